@@ -50,9 +50,18 @@ def virtual_status(status: os.stat_result, node: Node) -> os.stat_result:
     """Return the real `status`, with the fields that vary between runs taken from `node`."""
     mode = node.mode or status.st_mode
     links, size = (2, _BLOCK_BYTES) if stat.S_ISDIR(mode) else (status.st_nlink, status.st_size)
-    more: dict[str, Any] = {"st_blksize": _BLOCK_BYTES, "st_blocks": -(-size // 512)}
-    for kind, time_ns in zip("amc", node.times, strict=True):
-        more |= {f"st_{kind}time": time_ns / _NS_PER_S, f"st_{kind}time_ns": time_ns}
+    accessed, modified, changed = node.times
+    more = {
+        "st_blksize": _BLOCK_BYTES,
+        "st_blocks": -(-size // 512),
+        "st_atime": accessed / _NS_PER_S,
+        "st_mtime": modified / _NS_PER_S,
+        "st_ctime": changed / _NS_PER_S,
+        "st_atime_ns": accessed,
+        "st_mtime_ns": modified,
+        "st_ctime_ns": changed,
+    }
+    seconds = accessed // _NS_PER_S, modified // _NS_PER_S, changed // _NS_PER_S
     number = 0 if stat.S_ISFIFO(mode) else node.number
     fields = mode, number, 1, links, status.st_uid, status.st_gid, size
-    return os.stat_result((*fields, *(each // _NS_PER_S for each in node.times)), more)
+    return os.stat_result(fields + seconds, more)

@@ -146,6 +146,9 @@ class Overlay:
         self.root, self._on_copy = "", on_copy
         self.owned: set[str] = set()
         self.merged: set[str] = set()
+        # Folders without a link in their paths, which stay so unless they are owned. Libraries
+        # look at thousands of their own files.
+        self._plain_folders: set[str] = set()
         self.close: Callable[[], object] = lambda: None
 
     def owns(self, path: str) -> bool:
@@ -171,7 +174,13 @@ class Overlay:
 
         A link in the last part is kept, unless `follows`. Raises `OSError` as the system would.
         """
-        found, left, links = "", [each for each in reversed(path.split("/")) if each], 0
+        found = ""
+        folder, _, name = path.rpartition("/")
+        if folder in self._plain_folders and name and not self.owns(folder):
+            found = folder
+            path = name
+        left = [part for part in reversed(path.split("/")) if part]
+        links = 0
         while left:
             part = left.pop()
             if part in (".", ".."):
@@ -189,6 +198,8 @@ class Overlay:
                 raise failure(errno.ENOENT if status is None else errno.ENOTDIR)
             else:
                 found = inside
+                if status is not None and stat.S_ISDIR(status.st_mode):
+                    self._plain_folders.add(inside)
         return found or "/"
 
     def names(self, path: str) -> list[str]:

@@ -5,10 +5,15 @@ from __future__ import annotations
 from happysim.model.note import assumption
 from happysim.programs.fidelity.system import SHARED
 from happysim.programs.loop import Loop
-from happysim.programs.shims.files.overlay import is_below, parent_of
+from happysim.programs.shims.files.overlay import parent_of
 
 # The kinds of access to a path. An access is recorded as one of these characters and the path.
-CHANGES, USES, LISTS = "!", "?", "*"
+CHANGES = "!"
+USES = "?"
+LISTS = "*"
+_CHANGES_ENTRY = "+"
+# The pairs of accesses to one path that would affect each other on a shared disk.
+_CONFLICTS = {CHANGES: USES, USES: CHANGES, LISTS: _CHANGES_ENTRY, _CHANGES_ENTRY: LISTS}
 
 
 def note_own_disk(loop: Loop) -> None:
@@ -29,21 +34,14 @@ def record(loop: Loop, how: str, path: str) -> None:
     verdict.
     """
     config = loop.config
-    if not _has_others(loop) or (config.name, how + path) in config.notes.facts:
+    facts = config.notes.facts
+    if (config.name, how + path) in facts or not _has_others(loop):
         return
-    config.notes.facts.add((config.name, how + path))
-    for name, fact in config.notes.facts:
-        if name != config.name and (_is_seen(fact, how + path) or _is_seen(how + path, fact)):
-            loop.note(SHARED.note())
-
-
-def _is_seen(change: str, use: str) -> bool:
-    """Return whether the recorded access `change` would affect `use` on a shared disk.
-
-    Each is a path, prefixed by one character for the kind of access: change, use or listing.
-    """
-    if change[0] != CHANGES:
-        return False
-    if use[0] == LISTS:
-        return parent_of(change[1:]) == use[1:]
-    return use[0] == USES and is_below(use[1:], change[1:])
+    facts.add((config.name, how + path))
+    conflict = _CONFLICTS[how] + path
+    if any((name, conflict) in facts for name in config.names if name != config.name):
+        loop.note(SHARED.note())
+    if how == USES:
+        record(loop, USES, parent_of(path))
+    elif how == CHANGES:
+        record(loop, _CHANGES_ENTRY, parent_of(path))

@@ -178,7 +178,9 @@ class VirtualDisk:
         """
         if self.overlay.owns(path):
             return True
-        if path.endswith((".py", ".pyc")) or any(is_below(path, each) for each in _installed()):
+        if path.endswith((".py", ".pyc")) or f"{path}/".startswith(_installed()):
+            return False
+        if "/site-packages/" in path or "/dist-packages/" in path:
             return False
         return is_below(path, system.getcwd()) or is_below(path, _temporary_folder())
 
@@ -196,9 +198,12 @@ class VirtualDisk:
             try:
                 found = self.resolve(path, dir_fd, follows)
             except OSError:
-                found = os.path.abspath(os.fsdecode(path))
-            if changes or self.is_data(found):
-                self.switch()
+                if not (changes or self.is_data(os.path.abspath(os.fsdecode(path)))):
+                    raise
+            else:
+                if not (changes or self.is_data(found)):
+                    return found
+            self.switch()
         return self.resolve(path, dir_fd, follows)
 
     def writable(self, path: str, is_entry: bool = False) -> str:
@@ -509,8 +514,10 @@ def _may_notice_order() -> bool:
 
 
 @cache
-def _installed() -> set[str]:
-    return {os.path.realpath(each) for each in (sys.prefix, sys.base_prefix)}
+def _installed() -> tuple[str, ...]:
+    """Return Python's own folders, each with a slash at its end."""
+    folders = map(os.path.realpath, (sys.prefix, sys.base_prefix))
+    return tuple(folder.rstrip("/") + "/" for folder in folders)
 
 
 @cache
