@@ -11,7 +11,8 @@ import time
 from collections.abc import Awaitable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import count
+from itertools import count, repeat
+from operator import is_
 from typing import Any, TypeVar
 
 from happysim.content.freeze import freeze, thaw
@@ -237,7 +238,11 @@ def _definitions(target: Any) -> list[Any]:
     if any(map(_is_local, endpoints)):
         return []
     modules = list(sys.modules.items())
-    homes = [name for name, each in modules if id(target) in map(id, [*dict_of(each).values()])]
+    homes = [
+        name
+        for name, module in modules
+        if any(map(is_, [*dict_of(module).values()], repeat(target)))
+    ]
     others = (getattr(each, "__module__", "") for each in (type(target), *endpoints))
     return homes or [*filter(is_isolated, others)]
 

@@ -77,6 +77,8 @@ def dict_of(value: Any) -> Mapping[str, Any]:
     Neither `__getattr__` nor a `__dict__` property is called: that of a lazy proxy would create
     its target.
     """
+    if type(value) is types.FunctionType:  # A large library has thousands.
+        return value.__dict__
     try:
         for each in type(value).__mro__:
             if (found := each.__dict__.get("__dict__")) is not None:

@@ -20,7 +20,6 @@ _BLOCK, _RENEWALS_MAX = 24, 8
 _END = (object(),)
 _flat = chain.from_iterable
 _KEYS: type = type({}.keys())
-_VALUES: type = type({}.values())
 _Watcher = native_part("Watcher")
 _Viewed = Sequence[tuple[Place, Any]]
 
@@ -57,14 +56,13 @@ class _NativeScan:
 
     def __init__(self, viewed: _Viewed) -> None:
         self._places = [place for place, _ in viewed]
-        parts = [
-            (
-                get_referents(*(each for each in views if type(each) is _KEYS)),
-                [each for each in views if type(each) not in (_KEYS, _VALUES)],
-                [place.owner] if place.has_referents and get_referents(place.owner) else [],
-            )
-            for place, views in viewed
-        ]
+        parts = []
+        for place, views in viewed:
+            owners = [place.owner] if place.has_referents and get_referents(place.owner) else []
+            if views and type(views[0]) is _KEYS:
+                parts.append((get_referents(views[0]), [], owners))
+            else:
+                parts.append(([], list(views), owners))
         self._watcher = _Watcher(parts)
 
     def suspects(self) -> Iterable[Place]:
@@ -91,11 +89,11 @@ class Scanner:
     def changed(self) -> dict[Place, Held]:
         """Return each mutable location that has changed with its present values, in given order."""
         suspects = [*self._viewed.suspects()]
-        found = {
-            place: held
-            for place in chain(self._single, suspects)
-            if differ(held := place.read(), place.first)
-        }
+        found = {}
+        for place in self._single + suspects:
+            held = place.read()
+            if differ(held, place.first):
+                found[place] = held
         if suspects and not found and self._renewals < _RENEWALS_MAX:
             # Something other than their content has changed. Without a new snapshot, they would be
             # read at every scan.

@@ -31,8 +31,8 @@ ITERATORS: tuple[type, ...] = (type(iter([])), type(iter(())), type(iter(range(0
 _VARIADIC = inspect.CO_VARARGS | inspect.CO_VARKEYWORDS
 _BOUND = (BuiltinMethodType, MethodWrapperType)
 _ACCESSORS = [vars(property)[each] for each in ("fget", "fset", "fdel")]
-# The commonest types that wrap nothing.
-_LEAVES = ATOMS | {FunctionType, type, dict, list}
+# The commonest types that wrap nothing, and are never copied.
+_LEAVES = ATOMS | {FunctionType, type, list}
 # A copied cache repeats at most this many hits, so its `cache_info()` may report too few.
 _HITS_MAX = 1000
 
@@ -135,16 +135,21 @@ def with_copies(value: Any, copies: dict[int, Any]) -> Any:
 
 def holds_any(values: Iterable[Any], originals: Container[int]) -> bool:
     """Return whether one of `values`, or an object that it wraps, has its id in `originals`."""
-    return any(
-        id(each) in originals
-        or (type(each) not in _LEAVES and holds_any(parts_of(each), originals))
-        for each in values
-    )
+    for value in values:
+        if type(value) in _LEAVES:
+            continue
+        if id(value) in originals or (
+            type(value) is not dict and holds_any(parts_of(value), originals)
+        ):
+            return True
+    return False
 
 
 def parts_of(value: Any) -> tuple[Any, ...]:
     """Return the objects in the tuple, method, descriptor or `partial` `value`; otherwise ()."""
     kind = type(value)
+    if kind in _LEAVES:
+        return ()
     if kind in _BOUND:
         return (value.__self__,)
     if kind is MethodType:

@@ -32,20 +32,37 @@ class Statement(NamedTuple):
     is_certain: bool
 
 
-@lru_cache(maxsize=512)
-def drawing_statements(file: str) -> dict[tuple[str, str], Statement]:
-    """Return the assignments of random values in `file`, by their holder and their variable.
+@lru_cache(maxsize=4096)
+def drawing_statement(file: str, holder: str, variable: str) -> Statement | None:
+    """Return the last assignment of a random value to `variable` of `holder` in `file`, or None.
 
     The holder is the qualified name of a class, "<module>", or "<locals>" for any function.
     """
+    names, assignments = _parsed(file)
+    named = [assignment for assignment in assignments if assignment[2] == variable]
+    counts = Counter(scope for _, scope, _, _ in named)
+    for its_holder, scope, _, value in reversed(named):
+        if its_holder == holder and (function := _drawn_by(value, names)):
+            has_choice = any(isinstance(node, ast.BoolOp | ast.IfExp) for node in ast.walk(value))
+            return Statement(scope, value.lineno, function, counts[scope] == 1 and not has_choice)
+    return None
+
+
+@lru_cache(maxsize=16)
+def _parsed(file: str) -> tuple[dict[str, str], list[tuple[str, str, str, ast.expr]]]:
+    """Return the full names behind the names in `file`, and its `_assignments`."""
     source = "".join(linecache.getlines(file))
     try:
         tree = ast.parse(source if _MODULES.search(source) else "")
     except SyntaxError:  # It has been edited since its import.
-        return {}
+        return {}, []
     # The full names behind the file's imports, and behind its own functions that return a draw.
     names: dict[str, str] = {}
-    for node in ast.walk(tree):
+    statements: list[ast.AST] = [tree]
+    for node in statements:
+        statements += [
+            part for part in ast.iter_child_nodes(node) if not isinstance(part, ast.expr)
+        ]
         if isinstance(node, ast.Import | ast.ImportFrom):
             prefix = f"{node.module}." if isinstance(node, ast.ImportFrom) else ""
             names.update((each.asname or each.name, prefix + each.name) for each in node.names)
@@ -55,15 +72,7 @@ def drawing_statements(file: str) -> dict[tuple[str, str], Statement]:
         last = node.body[-1] if isinstance(node, ast.FunctionDef) else None
         if isinstance(last, ast.Return) and (function := _drawn_by(last, names)):
             names[vars(node)["name"]] = function
-    assignments = list(_assignments(tree, "<module>", "<module>"))
-    counts = Counter((scope, variable) for _, scope, variable, _ in assignments)
-    found = {}
-    for holder, scope, variable, value in assignments:
-        if function := _drawn_by(value, names):
-            has_choice = any(isinstance(each, ast.BoolOp | ast.IfExp) for each in ast.walk(value))
-            is_certain = counts[scope, variable] == 1 and not has_choice
-            found[holder, variable] = Statement(scope, value.lineno, function, is_certain)
-    return found
+    return names, list(_assignments(tree, "<module>", "<module>"))
 
 
 def _drawn_by(expression: ast.AST, names: dict[str, str]) -> str:

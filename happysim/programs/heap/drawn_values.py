@@ -21,15 +21,17 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import cache, cached_property, partial
 from hashlib import shake_128
+from itertools import repeat
 from operator import is_
 from os.path import commonprefix
+from types import FunctionType
 from typing import Any, NamedTuple
 from uuid import UUID  # noqa: TID251 - it only formats
 
 from happysim.model.note import SHARED_DRAW, assumption
 from happysim.programs.config import ProgramConfig
-from happysim.programs.heap.copies import parts_of, rebuilt
-from happysim.programs.heap.drawing_statements import drawing_statements
+from happysim.programs.heap.copies import holds_any, parts_of, rebuilt
+from happysim.programs.heap.drawing_statements import drawing_statement
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.places import Bases, Cell, Entries, Generator, Held, Items, Place
 from happysim.programs.heap.reachable import Reachable
@@ -44,7 +46,10 @@ _PREFIX = 8
 # Of the process that has imported the scenario, from which a worker may have been forked.
 _PID = sandboxed(None, os.getpid)
 _TEXT_MAX, _UUID_BYTES = 300, 16
+_NUMBER_MAX = 10**_TEXT_MAX
 _HEX = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|([0-9a-f]{2}){4,}")
+# The commonest types that neither are nor wrap a random value.
+_WITHOUT_TEXT = frozenset({FunctionType, type, type(None), bool, dict, list})
 _SEEDS = re.compile(r"\.(seed|setstate)\(")
 _LOOKS_RANDOM = re.compile(r"[0-9a-f]{8}|\A(?=.*\d)[\w+/=-]{16,}\Z|[\x80-\xff]", re.ASCII)
 _OF_SECRET = re.compile(r"key|secret|passw|token|salt|seed|nonce|auth|sign", re.IGNORECASE)
@@ -96,6 +101,8 @@ class DrawnValues:
         self._config, self._found, self._pid = config, found, str(os.getpid())
         # The libraries' ids and unseeded generators.
         self.own: list[_Value] = []
+        # A cache of `_is_users`.
+        self._of_user: dict[Place, bool] = {}
         self._with_pid = self._places_with_pid(found)
         restarts = config.may_crash or config.faults.crashes
         if not restarts and len(config.names) - len(config.servers) < 2:
@@ -137,7 +144,11 @@ class DrawnValues:
         """
         if any(issubclass(type(each), socket.socket) for each in found.objects):
             return []
-        places = [each for each in found.places if any(map(_has_pid, each.first))]
+        places = [
+            place
+            for place in found.filled_places
+            if any(_has_pid(value) for value in place.first if type(value) in (int, tuple))
+        ]
         return [
             place
             for place in places
@@ -162,6 +173,8 @@ class DrawnValues:
             is_label = not is_isolated(value.draw.stack[0].module)
             held = (each for each in held if not is_label or self._is_users(each.place))
             value.entries[:] = [*held] or value.entries
+        if not values:
+            return []
         position = {id(each): at for at, each in enumerate(entries)}
         return sorted((e for e in values if e.entries), key=lambda e: position[id(e.entries[0])])
 
@@ -173,7 +186,7 @@ class DrawnValues:
         if not is_likely and not self._is_users(entry.place):
             return
         for module, file, holder in self._sources(entry, found):
-            statement = drawing_statements(file).get((holder, entry.variable))
+            statement = drawing_statement(file, holder, entry.variable)
             if statement is None:
                 continue
             scope, number, function, is_certain = statement
@@ -237,7 +250,10 @@ class DrawnValues:
         return self._config.ownership.of_module(module)
 
     def _is_users(self, place: Place) -> bool:
-        return any(self._owner(module) is Owner.USER for module, _ in _definers(place)[:1])
+        if place not in self._of_user:
+            modules = [module for module, _ in _definers(place)]
+            self._of_user[place] = bool(modules) and self._owner(modules[0]) is Owner.USER
+        return self._of_user[place]
 
     def _line_of(self, value: _Value) -> str:
         stack = value.draw.stack
@@ -251,7 +267,9 @@ class DrawnValues:
         places = self._found.places
         if not any(type(place) is Generator for place in places):
             return []
-        held = [entry for entry in _entries(places) if type(entry.value) is random.Random]
+        generators = {id(place.owner) for place in places if type(place) is Generator}
+        holders = [place for place in places if holds_any(place.first, generators)]
+        held = [entry for entry in _entries(holders) if type(entry.value) is random.Random]
         return [
             entry.value
             for entry in held
@@ -322,14 +340,14 @@ def _with_version(draw: Draw) -> Draw:
 def _text_of(value: Any) -> str:
     if type(value) in (str, bytes) and len(value) <= _TEXT_MAX:
         return value if type(value) is str else str(value, "latin-1")
-    is_number = type(value) in (int, float) and abs(value) < 10**_TEXT_MAX
+    is_number = type(value) in (int, float) and abs(value) < _NUMBER_MAX
     return str(value) if is_number or type(value) is UUID else ""
 
 
 def _entries(places: list[Place]) -> Iterator[_Entry]:
     """Yield the short texts, numbers and generators in `places`, also those in tuples."""
     for place in places:
-        if type(place) is Generator or type(place.owner) is UUID:
+        if not place.first or type(place) is Generator or type(place.owner) is UUID:
             continue
         names, held = [place.name if type(place) is Cell else ""] * len(place.first), place.first
         if place.is_namespace and type(place) not in (Cell, Items, Bases):
@@ -337,10 +355,12 @@ def _entries(places: list[Place]) -> Iterator[_Entry]:
             names, held = [*map(str, held[:half])], held[half:]
         pending = list(zip(names, held, strict=True))
         for name, value in pending:
+            if type(value) in _WITHOUT_TEXT:
+                continue
             if (text := _text_of(value)) or type(value) is random.Random:
                 yield _Entry(place, name, value, text)
-            elif issubclass(type(value), tuple | partial):
-                pending += ((name, each) for each in parts_of(value))
+            elif issubclass(type(value), (tuple, partial)):
+                pending += zip(repeat(name), parts_of(value))
 
 
 def _replaced(held: Any, value: _Value, forms: list[str]) -> Any:

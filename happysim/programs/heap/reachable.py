@@ -161,7 +161,9 @@ class Reachable:
         waiting, known, classes = deque(roots), len(self.places), len(self.classes)
         searched = 0
         while waiting:
-            self._visit(*waiting.popleft(), waiting)
+            name, value = waiting.popleft()
+            if type(value) not in ATOMS:
+                self._visit(name, value, waiting)
             if not waiting and "__subclasses__" in self.words:
                 kinds: Any = map(type.__subclasses__, self.classes[searched:])
                 waiting += [(each.__name__, each) for some in kinds for each in some]
@@ -171,11 +173,12 @@ class Reachable:
         for place in self.places[known:]:
             if type(place) is OfClass:
                 place.first = place.read()
-            _rebind(place)
+            if any(map(callable, place.first)):
+                _rebind(place)
 
     def _visit(self, name: str, value: Any, waiting: deque[tuple[str, Any]]) -> None:
         kind: Any = type(value)
-        if kind in ATOMS or (address := id(value)) in self.names or address in self._searched:
+        if (address := id(value)) in self.names or address in self._searched:
             return
         if kind is types.FunctionType:
             name = self._named(name, value, address)
@@ -200,6 +203,11 @@ class Reachable:
             waiting += fakes_in(value, self._ownership)
         elif _may_change(value):
             waiting += self._inside(self._named(name, value, address), value)
+
+    @property
+    def filled_places(self) -> list[Place]:
+        """The `places` that hold something at first. Those of most functions do not."""
+        return [place for place in self.places if place.first]
 
     @property
     def functions(self) -> list[types.FunctionType]:
@@ -262,13 +270,7 @@ class Reachable:
         yield f"type({name})" if is_mock_class(kind) else kind.__name__, kind
         if issubclass(kind, dict):
             self.places.append(Entries(name, value))
-            for at, (key, held) in enumerate(dict.items(value)):
-                yield f"{name}.keys()[{at}]", key
-                yield f"{name}[{key if type(key) in ATOMS else at!r}]", held
-            yield (
-                f"{name}.default_factory",
-                value.default_factory if issubclass(kind, defaultdict) else None,
-            )
+            yield from _in_dict(name, value)
         elif issubclass(kind, list | set | deque | bytearray):
             self.places.append(Items(name, value))
             held = self.places[-1].first
@@ -354,6 +356,16 @@ class Reachable:
             name = self._named(str(space.get("__name__")).rpartition(".")[2], space, address)
             self.places.append(Entries(name, space, is_namespace=True))
         return [(word, space[word]) for word in words if word in space]
+
+
+def _in_dict(name: str, table: Any) -> _Found:
+    for at, (key, held) in enumerate(dict.items(table)):
+        if type(key) not in ATOMS:
+            yield f"{name}.keys()[{at}]", key
+        if type(held) not in ATOMS:
+            yield f"{name}[{key if type(key) in ATOMS else at!r}]", held
+    if issubclass(type(table), defaultdict):
+        yield f"{name}.default_factory", table.default_factory
 
 
 def _rebind(place: Place) -> None:

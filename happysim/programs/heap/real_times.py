@@ -239,6 +239,8 @@ class RealTimes:
         return [name for (_, name), (ns, of) in latest.items() if (of, ns // _S) not in self._used]
 
     def _converted(self, value: Any, place: Place, at: int) -> Any:
+        if _is_timeless(value):
+            return value
         if parts := parts_of(value):
             made = [self._converted(each, place, at) for each in parts]
             return value if all(map(is_, made, parts)) else rebuilt(value, made)
@@ -306,6 +308,15 @@ class RealTimes:
             return False
         is_short = abs(round(value, 9) - value) <= 2 * math.ulp(value)
         return type(value) is int or (is_short and round(value, 5) != value)
+
+
+def _is_timeless(value: Any) -> bool:
+    """Return True for a text, a small integer or a flat tuple of either, as in large tables."""
+    kind = type(value)
+    if kind is tuple:
+        kinds = set(map(type, value))
+        return kinds <= {str, type(None)} or (kinds == {int} and max(value) <= _S)
+    return kind is str or (kind is int and value <= _S)
 
 
 def _round_offset(

@@ -23,6 +23,7 @@ from types import GeneratorType, ModuleType
 from typing import Any, cast
 from weakref import WeakSet
 
+from happysim.content.garbage_collection import rare_collection
 from happysim.programs.clock import CLOCK_WORDS, monotonic_start_ns
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, StartAgain
@@ -68,6 +69,8 @@ _LOCK_STATES = {
 # Without these names, code neither reads a clock nor waits for a point in time.
 _OF_TIME = CLOCK_WORDS | {"call_at", "timeout_at", "reschedule"}
 _INSTEAD = "create it inside the program"
+# The heap walk leaves no garbage, so the collector waits for this many new objects.
+_OBJECTS_OF_WALK = 1_000_000
 # An import concerns the isolations of all programs.
 _ALIVE: WeakSet[Isolation] = WeakSet()
 
@@ -86,6 +89,7 @@ class Changed(dict[Place, Held]):
 class Isolation:
     """The initial globals of one program, and the means to swap a run's changes in and out."""
 
+    @rare_collection(_OBJECTS_OF_WALK)
     def __init__(self, config: ProgramConfig) -> None:
         LINGERING.end()
         self.config, self.context = config, copy_context()
@@ -153,6 +157,8 @@ class Isolation:
             place.write(held)
             for outer in self._outer:
                 outer.setdefault(place, held)
+        # The places that `_refilled` covers.
+        self._restored: set[Place] = set()
         self._containers = {id(each.container()) for each in found.places}
         stable_hashes.pin(found.objects)
         guard_ctypes(found.objects)
@@ -167,10 +173,14 @@ class Isolation:
         copied = {*self._copied, *self._originals.ids}
         if self.reads_sys_modules:  # as after `from sys import modules`
             copied.add(id(sys.modules))
-        holders = found.places if copied else ()
+        holders = found.filled_places if copied else ()
         self._holders = [each for each in holders if holds_any(each.first, copied)]
-        self._modules_with_id = [each for each in found.places if id(each.owner) in found.call_id]
-        may_hold_ids = found.places if found.call_id else ()
+        self._modules_with_id = [
+            place
+            for place in found.places
+            if issubclass(type(place.owner), dict) and id(place.owner) in found.call_id
+        ]
+        may_hold_ids = found.filled_places if found.call_id else ()
         values = (each for place in may_hold_ids for each in place.first)
         self.stored_ids = {each for each in values if type(each) is int and each in found.names}
         # An open file has no mark, and each run has a copy of it.
@@ -190,8 +200,9 @@ class Isolation:
         locks = [each for each, _ in marks if type(each) in _LOCK_STATES]
         self._lock_readers = [_LOCK_STATES[type(each)].__get__(each) for each in locks]
         self._lock_states = [*map(call, self._lock_readers)]
-        owners = {id(each.owner): each.owner for each in found.places}.values()
-        self.thread_locals = [each for each in owners if issubclass(type(each), threading.local)]
+        owners = [place.owner for place in found.places]
+        by_id = {id(owner): owner for owner in owners if issubclass(type(owner), threading.local)}
+        self.thread_locals = list(by_id.values())
 
     def check_threads(self) -> None:
         """Raise `ProgramError` if the program is known to share data with an older thread."""
@@ -229,7 +240,7 @@ class Isolation:
         if config.real_clocks is not None or not has_clock:
             return {}
         times = RealTimes(found.all_words, monotonic_start_ns(config))
-        real = times.convert(found.places)
+        real = times.convert(found.filled_places)
         self.holds_times |= bool(times.names) and not self.has_recorded
         config.notes.assumptions.update(times.notes(found.classes[self._classes_seen :]))
         self._classes_seen = len(found.classes)
@@ -282,15 +293,21 @@ class Isolation:
     def _put(self, wanted: dict[Place, Held]) -> dict[Place, Held]:
         found = self.changed()
         for place in found:
-            if (address := id(place.container())) not in self._refilled:
-                self._refilled.add(address)
-                for each in _ALIVE:
-                    each.version += address in each._iterated
+            if place not in self._restored:
+                self._note_refill(place)
             if place not in wanted:
                 place.write(place.first)
         for place, held in wanted.items():
             place.write(held)
         return found
+
+    def _note_refill(self, place: Place) -> None:
+        """Record that `place` is restored, which makes the runs stale that loop over it."""
+        self._restored.add(place)
+        if (address := id(place.container())) not in self._refilled:
+            self._refilled.add(address)
+            for isolation in _ALIVE:
+                isolation.version += address in isolation._iterated
 
     def may_pause_in(self, iterated: list[Any]) -> bool:
         """Return whether the current run may be suspended while it iterates over `iterated`.

@@ -6,7 +6,16 @@ from types import SimpleNamespace
 import pytest
 
 from happysim.programs.heap import changes
-from happysim.programs.heap.places import Attributes, Bases, Cell, Entries, Items, OfClass, Slots
+from happysim.programs.heap.places import (
+    Attributes,
+    Bases,
+    Cell,
+    Defaults,
+    Entries,
+    Items,
+    OfClass,
+    Slots,
+)
 
 CHANGES = [
     ("table", "table['a'] = 3"),
@@ -27,6 +36,11 @@ CHANGES = [
     ("half", "half.x = 2"),
     ("cell", "cell.cell_contents = 2"),
     ("cell", "del cell.cell_contents"),
+    ("empty", "empty['a'] = 1"),
+    ("thing", "for n in range(99): thing.x = n"),
+    ("function", "function.calls = 1"),
+    ("function", "function.__dict__ = {'calls': 1}"),
+    ("defaults", "function.__defaults__ = (2,)"),
     ("Kind", "Kind.x = 2"),
     ("bases", "Kind.__bases__ = (type('Other', (), {}),)"),
 ]
@@ -50,14 +64,20 @@ def test_exactly_the_changed_place_is_found(is_native, monkeypatch):
             half=type("Half", (), {"__slots__": ("x", "y")})(),
             cell=(lambda: value).__closure__[0],  # noqa: B023
             Kind=kind,
+            empty={},
+            function=lambda given=1: given,
         )
         held.thing.x = held.slotted.x = held.half.x = 1
-        places = [Entries(each, getattr(held, each)) for each in ("table", "ordered")]
+        places = [Entries(each, getattr(held, each)) for each in ("table", "ordered", "empty")]
         places += [Items(each, getattr(held, each)) for each in ("items", "queue", "group")]
         places += Attributes("thing", held.thing), Slots.of("slotted", held.slotted)
         places += Cell("cell", held.cell), OfClass("Kind", kind), Bases("bases", kind)
         places += [Slots.of("half", held.half)]
+        places += Attributes("function", held.function), Defaults("defaults", held.function)
         scanner = changes.Scanner(places)
-        assert not scanner.changed()
-        exec(statement, {}, vars(held))
-        assert [each.name for each in scanner.changed()] == [name], statement
+        for _ in range(2):
+            assert not scanner.changed()
+            exec(statement, {}, vars(held))
+            (place,) = scanner.changed()
+            assert place.name == name, statement
+            place.write(place.first)
