@@ -128,10 +128,12 @@ class Subjects(Accessors):
                 f"{self.invariant}: {role}= reads a clock, which stands still while the program "
                 f"{program.name} waits; read a flag that it sets for as long as it acts on that"
             )
+        is_truth = role in ("leads", "holds")
+        if is_truth and type(value) is bool:
+            return value
         check_value(self.invariant, role, value, program.name)
         # A program's objects come as proxies, which a `Past` cannot hold.
-        is_truth = role in ("leads", "holds") and not isinstance(value, set | frozenset)
-        if is_truth:
+        if is_truth and not isinstance(value, set | frozenset):
             return bool(value)
         if type(value) in EXACT_ATOMS:
             return value

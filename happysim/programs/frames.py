@@ -25,6 +25,9 @@ _USER, _LIBRARY = Owner.USER, Owner.LIBRARY
 # The module that calls into a program.
 _RUNNER = "happysim.programs.states.instance"
 _BELOW_DRIVERS = sys.stdlib_module_names | {"happysim"}
+# Caches for walks up the stack: the modules whose frames `is_aside` and `outer_callers` skip.
+_SCHEDULED_MODULES: set[object] = set()
+_SYSTEM_MODULES: set[object] = set()
 
 
 def nearest_own(inner_first: Iterable[FrameType], ownership: Ownership) -> FrameType | None:
@@ -96,13 +99,16 @@ def is_aside(is_write: bool = False) -> bool:
     # This runs at every switch point, so it does not use `callers`, and skips most frames.
     frame: FrameType | None = sys._getframe(1)
     has_hooks = len(gc.callbacks) > gc.callbacks.count(ON_COLLECTION)
-    while frame is not None and (module := frame.f_globals.get("__name__")) != _RUNNER:
-        if (
-            (has_hooks or is_free_module(module))
-            and is_free(frame, is_write)
-            and not _runs_a_file(frame)
-        ):
-            return True
+    skipped = () if has_hooks else _SCHEDULED_MODULES
+    while frame is not None:
+        module = frame.f_globals.get("__name__")
+        if module not in skipped:
+            if module == _RUNNER:
+                break
+            if is_free(frame, is_write) and not _runs_a_file(frame):
+                return True
+            if not is_free_module(module):
+                _SCHEDULED_MODULES.add(module)
         frame = frame.f_back
     return False
 
@@ -128,7 +134,25 @@ def driver_calling() -> str:
 
 def own_caller(ownership: Ownership) -> FrameType | None:
     """Return the innermost calling frame that is the user's, or else a library's."""
-    return nearest_own(callers(), ownership)
+    return nearest_own(outer_callers(), ownership)
+
+
+def outer_callers() -> Iterator[FrameType]:
+    """Like `callers`, without the frames of Python and happysim.
+
+    It goes by modules, because each reading of a frame's code calls the audit hook.
+    """
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        module = frame.f_globals.get("__name__")
+        if module not in _SYSTEM_MODULES:
+            if module == _RUNNER:
+                return
+            if str(module).partition(".")[0] in _BELOW_DRIVERS:
+                _SYSTEM_MODULES.add(module)
+            else:
+                yield frame
+        frame = frame.f_back
 
 
 def place(frame: FrameType | None, line: int | None = None) -> str:

@@ -34,7 +34,8 @@ class End(NamedTuple):
 
     @property
     def other(self) -> End:
-        return End(*self[:4], not self.serves)
+        client, server, port, number, serves = self
+        return tuple.__new__(End, (client, server, port, number, not serves))
 
     @property
     def owner(self) -> str:

@@ -61,7 +61,9 @@ def mute_streams(known: Container[int]) -> None:
     """
     for attribute, name in _STREAMS.items():
         stream = getattr(sys, attribute)
-        is_plain = issubclass(type(stream), io.TextIOWrapper)  # The usual case, and a quick one.
+        if type(stream) is io.TextIOWrapper and "happysim_mutes" in stream.__dict__:
+            continue  # The usual case, before each step.
+        is_plain = issubclass(type(stream), io.TextIOWrapper)
         attributes = vars(stream) if is_plain else dict_of(stream)
         if "happysim_mutes" in attributes or not isinstance(stream, io.TextIOBase):
             continue

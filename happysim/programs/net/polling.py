@@ -30,7 +30,9 @@ def _events(endpoint: Endpoint | None, asked: int) -> int:
     if endpoint is None:
         return _NVAL
     is_over = endpoint.has_ended or (endpoint.is_peer_gone and endpoint.twin is not None)
-    found = (_IN if endpoint.is_readable() else 0) | (_OUT if endpoint.is_writable() else 0)
+    found = _IN if endpoint.is_readable() else 0
+    if asked & _OUT and endpoint.is_writable():
+        found |= _OUT
     if endpoint.has_heard_end or endpoint.is_reset:
         found |= _RDHUP
     always = _HUP if endpoint.is_reset or (is_over and endpoint.has_heard_end) else 0
@@ -93,9 +95,11 @@ class Poll:
         del self.asked[_descriptor(fd)]
 
     def _ready(self) -> list[tuple[int, int]]:
-        pairs = self.asked.items()
-        found = [(each, _events(self.network.endpoint_of(each), asked)) for each, asked in pairs]
-        return [each for each in found if each[1]]
+        found = []
+        for descriptor, asked in self.asked.items():
+            if events := _events(self.network.endpoint_of(descriptor), asked):
+                found.append((descriptor, events))
+        return found
 
     def _wait(self, seconds: float | None) -> None:
         _wait(self.network, self._ready, seconds, [*map(self.network.endpoint_of, self.asked)])

@@ -259,6 +259,7 @@ class Fingerprinter:
         if local.is_done:
             return
         fill_running(local, instance, self.keys)
+        local.twins = tuple(twins(instance.loop, self.keys))
         local.incidentals = self.incidentals
         ends = loop.network.ends.items()
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
@@ -282,8 +283,6 @@ def fill_running(local: LocalState, instance: Instance, keys: list[int]) -> None
     local.has_fired_timer = loop.has_fired_timer
     local.keys = tuple(range(len(keys)))
     local.pending = tuple([loop.pending[key][0] for key in keys])
-    if len(loop.threads.all) > 1:
-        local.twins = tuple(twins(loop, keys))
     local.ports = frozenset(loop.network.bound)
     if loop.mail is not None:
         local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read

@@ -160,8 +160,15 @@ class Instance(SwappedRun):
         self.has_turned = kind not in (PACKET, DUE)
         try:
             self._deliver(kind, what)
-            self._run(may_fire is not None, may_arrive is not None, may_cancel)
+            self.is_polling = False
+            # The arrival of a packet and the pause of a thread end with a refresh.
+            needs_refresh = kind != PACKET and not (kind == DUE and self.has_turned)
+            if loop.has_work:
+                self._run(may_fire is not None, may_arrive is not None, may_cancel)
+                needs_refresh = True
             if loop.threads.all:
+                if needs_refresh or self.config.servers:
+                    loop.threads.refresh()
                 self._after_threads()
         except SystemExit as error:
             self.has_exited = True
@@ -228,7 +235,6 @@ class Instance(SwappedRun):
 
     def _run(self, fires: bool, arrives: bool, cancels: bool) -> None:
         loop = self.loop
-        self.is_polling = False
         for turns in range(TURNS_MAX):
             if not loop.has_work or self.main.done() or loop.aborted_by or loop.failure:
                 return
@@ -264,7 +270,6 @@ class Instance(SwappedRun):
 
     def _after_threads(self) -> None:
         loop = self.loop
-        loop.threads.refresh()
         loop.threads.copy_locals(self.isolation.thread_locals)
         if self.main.done():  # Only jobs go on.
             for key, (_, payload) in list(loop.pending.items()):
@@ -318,6 +323,8 @@ class Instance(SwappedRun):
         """Return the program's exception with its location, if any. Also drops finished tasks."""
         loop, main = self.loop, self.main
         ended = [*filter(asyncio.Future.done, loop.tasks)]
+        if not (ended or self.failed or main.done() or self.has_exited) and loop.failure is None:
+            return None
         # Not the tasks themselves, because `_report_unretrieved` counts the references to them.
         names = {id(each._exception): name_of(each) for each in ended}
         if ended or self.failed:

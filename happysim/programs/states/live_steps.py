@@ -5,8 +5,8 @@ Each step is still recorded, so an earlier state can be rebuilt by a replay if a
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Callable, Hashable
-from contextlib import suppress
 from functools import cached_property
 from typing import Any, Protocol, cast
 
@@ -31,7 +31,9 @@ from happysim.programs.states.replay import (
     replay,
 )
 from happysim.programs.states.waiters import waiter_of
+from happysim.programs.threads.reductions import twins
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.watchdog import end_if_late
 
 # One instance runs, and the others trail it for properties that compare two states.
@@ -92,16 +94,6 @@ def _texts(instance: Instance) -> tuple[str, ...]:
     loop = instance.loop
     waiting = () if instance.is_done else (*task_texts(loop.tasks), *thread_texts(loop.threads))
     return (*globals_text(changes), *waiting)
-
-
-def _evaluate(key: Hashable, accessor: _Accessor, local: LiveLocal, instance: Instance) -> None:
-    """Store the outcome of `accessor` in the state `local`, which `instance` is in."""
-    try:
-        local.results[key] = sandboxed(instance.sandbox, accessor, local, instance)
-    except AttributeError as error:
-        if error.obj is None:
-            raise
-        local.lacking |= {key}
 
 
 class LiveSteps:
@@ -221,9 +213,10 @@ class LiveSteps:
         """
         after = LiveLocal(self._name(instance), self)
         self._fill(after, instance)
-        places = {key: at for at, key in enumerate(keys)}
-        origins = tuple([places.get(key, -1) for key in instance.keys])
+        places = dict(zip(keys, itertools.count()))
+        origins = tuple(map(places.get, instance.keys, itertools.repeat(-1)))
         if self.known is self._cache.known:  # Only the guide of a random run needs them.
+            after.twins = tuple(twins(instance.loop, instance.keys))
             after.waiters = tuple(
                 [
                     before.waiters[at] if at >= 0 else waiter_of(instance.loop, key)
@@ -236,7 +229,7 @@ class LiveSteps:
         self.known[after.name] = after
         self._names.append(after.name)
         if not self._lingers:
-            self._evaluate_accessors(after, instance)
+            sandboxed(instance.sandbox, self._evaluate_accessors, after, instance)
         return Step(after, move, origins, move.sent, move.records, None, instance.is_polling)
 
     def _evaluate_accessors(self, local: LiveLocal, instance: Instance) -> None:
@@ -245,9 +238,12 @@ class LiveSteps:
         loop = instance.loop
         loop.scheduler = UNSCHEDULED
         for key, accessor in [*self.accessors.items()]:
-            with suppress(Exception):  # It is raised again if an invariant asks in this state.
+            try:
                 if key not in local.results:  # One accessor may have called another.
-                    _evaluate(key, accessor, local, instance)
+                    local.results[key] = accessor(local, instance)
+            except exception_or_panic() as error:  # It is raised again if an invariant asks.
+                if isinstance(error, AttributeError) and error.obj is not None:
+                    local.lacking |= {key}
         if isinstance(loop.aborted_by, ProgramError):
             loop.aborted_by = None
 

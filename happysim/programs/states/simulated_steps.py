@@ -82,7 +82,8 @@ class SimulatedSteps(LiveSteps):
             if cache.sending_steps in _REPEATED:
                 sandboxed(None, cache.encodings, step.after.first_path(), 0)
         # Histories and messages to nodes hold the user's objects, whose code may run next.
-        if not self._lingers or step.records or any(sent.kind == LETTER for sent in step.sent):
+        has_letter = step.sent and any(packet.kind == LETTER for packet in step.sent)
+        if has_letter or step.records or not self._lingers:
             self._pause()
         return step
 
@@ -136,9 +137,12 @@ class SimulatedSteps(LiveSteps):
         """Return whether the program runs in both states, and each accessor gives equal values."""
         if not (_is_running(before) and _is_running(after)):
             return False
-        keys = self.accessors.keys() - (before.lacking & after.lacking)
+        lacking = before.lacking & after.lacking
         try:
-            return all(before.results[key] == after.results[key] for key in keys)
+            return all(
+                key in lacking or before.results[key] == after.results[key]
+                for key in self.accessors
+            )
         except exception_or_panic():  # An accessor has raised, or its values cannot be compared.
             return False
 

@@ -18,10 +18,10 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import _base
-from functools import partial
+from functools import lru_cache, partial
 from types import BuiltinFunctionType, FrameType, MethodType
 from typing import Any
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, ref
 
 from happysim.programs.frames import callers
 from happysim.programs.heap.isolated_modules import is_isolated
@@ -61,6 +61,7 @@ class Locks:
         self.threads = threads
         # By lock: the number of its owner, and how often that holds it. Free ones are left out.
         self.held = WeakKeyDictionary[Any, tuple[int, int]]()
+        self._held_by_reference: dict[Any, tuple[int, int]] = vars(self.held)["data"]
         # By queue: its items, and the numbers of the threads that wait for one.
         self.queues = WeakKeyDictionary[Any, tuple[deque[Any], list[int]]]()
         # Called before each use of a lock or a queue.
@@ -77,8 +78,9 @@ class Locks:
     # -- Lock ------------------------------------------------------------------------------------
 
     def is_locked(self, lock: Any) -> bool:
-        if lock in self.held:
-            return self.held[lock][1] > 0
+        # Each blocked thread asks at each switch point, so this avoids the methods of `held`.
+        if (holder := self._held_by_reference.get(ref(lock))) is not None:
+            return holder[1] > 0
         return type(lock) is _thread.LockType and _is_really_locked(lock)
 
     def is_free(self, lock: Any) -> bool:
@@ -218,23 +220,27 @@ def is_called_by_user(frame: FrameType | None) -> bool:
     """
     while frame is not None:
         module = frame.f_globals.get("__name__", "")
-        if module in _TRANSPARENT and frame.f_code.co_qualname in _INNER:
-            return False
-        if module not in _TRANSPARENT and not module.startswith("happysim."):
-            library = library_of(module.partition(".")[0])
-            return is_isolated(module) and not library.locks_its_caches
+        if module in _TRANSPARENT:
+            if frame.f_code.co_qualname in _INNER:
+                return False
+        elif not module.startswith("happysim."):
+            return _switches_at_locks(module)
         frame = frame.f_back
     return False
+
+
+@lru_cache(maxsize=4096)
+def _switches_at_locks(module: str) -> bool:
+    return is_isolated(module) and not library_of(module.partition(".")[0]).locks_its_caches
 
 
 def _method_of_future(frame: FrameType | None) -> FrameType | None:
     """Return the frame of the `Future` method whose own lock is being used in `frame`, or None."""
     while frame is not None and frame.f_globals is globals():
         frame = frame.f_back
-    if frame is None or frame.f_code.co_qualname not in _WITH_CONDITION:
+    if frame is None or frame.f_back is None or frame.f_back.f_globals is not vars(_base):
         return None
-    method = frame.f_back
-    return method if method and method.f_globals is vars(_base) else None
+    return frame.f_back if frame.f_code.co_qualname in _WITH_CONDITION else None
 
 
 _CONDITION_WAIT = threading.Condition.wait.__code__

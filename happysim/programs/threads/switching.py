@@ -19,6 +19,7 @@ from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
 from itertools import count
+from operator import attrgetter
 from types import CodeType, FrameType
 from typing import Any
 
@@ -30,6 +31,7 @@ from happysim.programs.frames import (
     callers,
     is_aside,
     nearest_own,
+    outer_callers,
     own_caller,
     package_of,
     place,
@@ -55,6 +57,8 @@ _POLLING_AFTER = 16
 # Lines in the rest of the standard library are not traced, because its caches change which run.
 _CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
 _CACHED_PROPERTY = "functools", "cached_property.__get__"
+_WAKE = attrgetter("wake")
+_TIMER = attrgetter("timer")
 _ACTIVE: dict[int, threading.Thread] = vars(threading)["_active"]
 
 
@@ -222,13 +226,14 @@ class ThreadScheduler:
     def _hand_over(self, thread: ProgramThread, run: Callable[[], None]) -> None:
         self.current = thread
         # So that `threading.current_thread` works, wherever it was imported.
-        _ACTIVE.setdefault(thread.ident, thread.face)
+        ident = ident_of(thread.number)
+        _ACTIVE.setdefault(ident, thread.face)
         try:
             run()
         finally:
             self.current = None
             if thread.number:
-                del _ACTIVE[thread.ident]
+                del _ACTIVE[ident]
 
     def _forget(self, thread: ProgramThread) -> None:
         for key in thread.wake, thread.timer:
@@ -310,13 +315,16 @@ class ThreadScheduler:
         may_skip = loop.config.skips_switches and not (loop.may_fire or loop.has_work)
         if may_skip and me is not None and me.preempted < _POLLING_AFTER - 1:
             self.refresh()
-            if loop.scheduler is not UNSCHEDULED and not any(each.wake for each in self.all):
+            if any(map(_WAKE, self.all)):
+                self.switch_for_packets()
+            elif loop.scheduler is not UNSCHEDULED:
                 me.preempted += 1
-                return
-        self.switch()
+        else:
+            self.switch()
 
     def _preempt(self, why: Wait) -> None:
-        me = self._pausable()
+        """Pause the running thread, which is not in an import or a log handler."""
+        me = self._pausable(may_be_aside=False)
         me.preempted = (me.preempted + 1) % _POLLING_AFTER
         self._pause(me, _always, why if me.preempted else Wait.SIGNAL)
         me.is_fresh = False
@@ -379,7 +387,7 @@ class ThreadScheduler:
         if loop.scheduler is UNSCHEDULED or loop.aborted_by:
             return False
         self.refresh()
-        if any(each.wake or each.timer for each in self.all):
+        if any(map(_WAKE, self.all)) or any(map(_TIMER, self.all)):
             return True
         if me is None or me is self.host:
             return False
@@ -389,7 +397,7 @@ class ThreadScheduler:
         is_alone = len(self.all) == 1 and loop.is_blocked
         return not is_alone and bool(config.names[1:] or config.others or loop.network.ends)
 
-    def _pausable(self) -> ProgramThread:
+    def _pausable(self, may_be_aside: bool = True) -> ProgramThread:
         """Return the running thread. Reject or restart the run if that thread cannot pause here."""
         loop, me = self.loop, self.current
         if loop.is_over or loop.aborted_by:
@@ -401,7 +409,7 @@ class ThreadScheduler:
                 "is blocked in a property, which waits for one of its threads",
                 "read the fields without the lock in the property, or make it `quiescent`",
             )
-        if is_aside():
+        if may_be_aside and is_aside():
             loop.reject("blocks in an import or a log handler", "move the blocking call elsewhere")
         if me is None:
             loop.aborted_by = NeedsThread()
@@ -409,12 +417,13 @@ class ThreadScheduler:
         return me
 
     def _is_in_own_code(self) -> bool:
-        return any(is_own(self.loop.config.ownership, each) for each in callers())
+        return any(is_own(self.loop.config.ownership, frame) for frame in outer_callers())
 
     def _in_function(self) -> str:
         frame = own_caller(self.loop.config.ownership)
-        is_shown = frame is not None and is_own(self.loop.config.ownership, frame)
-        return f", in {step_name(frame, self.loop)}" if frame and is_shown else ""
+        if frame is None or not is_own(self.loop.config.ownership, frame):
+            return ""
+        return f", in {step_name(frame, self.loop)}"
 
     def _pause(
         self, me: ProgramThread, is_ready: Callable[[], object], why: Wait, text: str = ""

@@ -209,8 +209,8 @@ def test_a_loop_over_an_initial_dict_needs_no_replay(monkeypatch) -> None:
     assert len(made) == 1
 
 
-async def drops_a_cycle():
-    for _ in range(2):
+async def drops_a_cycle(times):
+    for _ in range(times):
         cycle = Counts()
         cycle.counts = cycle
         weak = weakref.ref(cycle)
@@ -219,9 +219,10 @@ async def drops_a_cycle():
     return weak() is not None
 
 
-def test_a_collection_between_steps_clears_no_weak_reference() -> None:
-    run = Simulation(World.of(program("main", drops_a_cycle)))
-    run.run(1.5)
+@pytest.mark.parametrize("times", [2, 45])
+def test_a_collection_between_steps_clears_no_weak_reference(times) -> None:
+    run = Simulation(World.of(program("main", drops_a_cycle, times)))
+    run.run(times - 0.5)
     gc.collect()
     assert run.run(1).world["main"].result
 

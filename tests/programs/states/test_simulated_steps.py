@@ -7,6 +7,7 @@ import pytest
 
 from happysim import Simulation, World, always, program
 from happysim.invariants import monotonic, mutual_exclusion
+from happysim.programs.states.isolation import Isolation
 from properties.support.sizes import sized
 
 
@@ -67,3 +68,44 @@ def test_a_change_inside_a_list_is_seen():
 
 def test_an_accessor_cannot_change_a_container_of_the_program():
     assert simulated(mutual_exclusion(workers, holds=lambda p: p.app.seen["x"] > 0)).broken is None
+
+
+TICKS = []
+
+
+class Unready:
+    """Has two events at each instant, and sets `holds` only in the end."""
+
+    async def run(self):
+        await asyncio.gather(self.tick(), self.tick())
+        self.holds = True
+        await asyncio.sleep(9)
+
+    async def tick(self):
+        for _ in range(10):
+            await asyncio.sleep(0.1)
+            TICKS.append(1)
+
+
+def unready():
+    return World.of(program("a", Unready()), program("b", Unready()))
+
+
+def test_an_invariant_waits_for_a_missing_attribute_without_being_evaluated():
+    exclusive = mutual_exclusion(unready, holds="app.holds")
+    run = Simulation(unready(), properties=[exclusive]).run(2)
+    assert run.broken
+    assert run.judged[exclusive] < 10
+
+
+def test_the_events_of_a_step_share_a_swap_that_no_property_sees(monkeypatch):
+    own_globals = always(unready)(lambda world: world.now >= 0 and not TICKS)
+    run = Simulation(unready(), properties=[own_globals]).run(0.05)
+    swaps = []
+    real = Isolation.swap
+    monkeypatch.setattr(Isolation, "swap", lambda *given: swaps.append(1) or real(*given))
+    before = run.handled
+    run.run(0.9)
+    assert run.broken is None
+    assert len(swaps) == 2 * (run.handled - before)
+    assert run.world["a"].read(lambda: len(TICKS)) == 18

@@ -115,7 +115,7 @@ class LosslessChannel(Channel):
 
     def take(self, segment: Segment) -> list[Packet]:
         # An answer shows that its connection was opened, although earlier segments may be late.
-        opened = CONNECT, segment.packet.end.other
+        opened = CONNECT, End(*segment.end).other
         self.unacknowledged = [e for e in self.unacknowledged if (e.kind, e.end) != opened]
         if segment.number > self.taken and segment.number not in self.passed:
             self.early[segment.number] = segment

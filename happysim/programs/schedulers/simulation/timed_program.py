@@ -8,6 +8,7 @@ In a trace of an earlier release they come from the scheduler's stream too.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import field
@@ -71,6 +72,7 @@ _MERGES = 1 << 64
 _CACHED = nullcontext()
 # The order of the event queue: by time, and then by tie-breaker.
 _WHEN = itemgetter(0, 1)
+_TIME = itemgetter(0)
 
 
 class TimedProgram(Member):
@@ -234,15 +236,17 @@ class _HandlerScheduler(Scheduler):
         """
         node, host = self.node, self.host
         for _ in range(self._events_max()):
-            due = [each for each in node.event_queue if each[0] <= self.now]
+            due = node.event_queue[: bisect_right(node.event_queue, self.now, key=_TIME)]
             if not due:
                 break
             entry = min(due, key=self._is_timer) if len(due) > 1 else due[0]
             node.event_queue.remove(entry)
             self._events += 1
             # Real ties are never exact, so all effects of the first event may precede the second.
-            is_apart = entry[0] == self.now and self._draw(2, len(due) == 1) == 0
-            self._happen(*entry[2:], is_last=len(due) == 1 or is_apart)
+            is_last = len(due) == 1
+            if entry[0] == self.now and not (is_last and self.config.is_on_links):
+                is_last |= self.sample(2) == 0
+            self._happen(entry[2], entry[3], is_last)
         if self.local.is_busy and all(each[2] != GO_ON for each in node.event_queue):
             self.plan(1000, 1000, GO_ON, None)
         check_alive(self.local)
@@ -269,7 +273,9 @@ class _HandlerScheduler(Scheduler):
         Delays are random but mostly short, and end on a whole millisecond, so that some events tie.
         """
         event_queue, span = self.node.event_queue, (most_us - least_us) * _US
-        at = self.now + least_us * _US + span * self._draw(1000, not span) ** 3 // 1000**3
+        at = self.now + least_us * _US
+        if span or not self.config.is_on_links:  # Otherwise the draw would have no effect.
+            at += span * self.sample(1000) ** 3 // 1000**3
         when = min(at + -at % _MS, self.now + most_us * _US), self._draw(1 << 16, not span)
         if kind == DUE and self.local.pending[what].is_timer and not self.config.reorders_timers:
             when = when[0], 0
@@ -374,12 +380,16 @@ class _HandlerScheduler(Scheduler):
     def _plan_pending(self, step: Step, parks: bool | None) -> None:
         """Queue the new events of `step`. If `parks` is False, the parked threads go on too."""
         origins, events, ages = step.origins, self.local.pending, step.move.order
-        woken = [e[3] for e in self.node.event_queue if e[1] == _PARKED and parks is False]
-        self.node.event_queue = [
-            (at, tie, kind, origins.index(what) if kind == DUE else what)
-            for at, tie, kind, what in self.node.event_queue
-            if kind != DUE or (what in origins and what not in woken)
-        ]
+        woken = []
+        kept = []
+        for time, tie, kind, what in self.node.event_queue:
+            if kind != DUE:
+                kept.append((time, tie, kind, what))
+            elif tie == _PARKED and parks is False:
+                woken.append(what)
+            elif what in origins:
+                kept.append((time, tie, kind, origins.index(what)))
+        self.node.event_queue = kept
         new = [place for place, origin in enumerate(origins) if origin < 0 or origin in woken]
         if parks:
             self.node.event_queue.append((self.now + _PARKED_NS, _PARKED, DUE, new.pop()))

@@ -26,8 +26,12 @@ _STARTUP_STEPS_MAX = 100
 class ProgramView:
     """A read-only view of a program in one state, as `world[name]` returns it."""
 
-    def __init__(self, cache: TransitionCache, local: LocalState) -> None:
-        self._cache, self._local = cache, local
+    def __init__(
+        self, cache: TransitionCache, local: LocalState, instance: Instance | None = None
+    ) -> None:
+        self._cache = cache
+        self._local = local
+        self._known_instance = instance
         self.name = cache.config.name
         if here.sandbox is None:
             cache.has_outside_views = True
@@ -141,6 +145,8 @@ class ProgramView:
 
         For an ASGI app that is down or still starting, the state after its startup is used.
         """
+        if self._known_instance is not None:
+            return self._known_instance
         local, cache = self._local, self._cache
         if cache.config.is_app:
             for local in startup_states(cache, self._local):
@@ -153,8 +159,7 @@ def _access(
     cache: TransitionCache, accessor: Callable[[Any], Any], local: LocalState, instance: Instance
 ) -> Any:
     """Call `accessor` with a view of the state `local`, inside `instance`, which is in that."""
-    view = ProgramView(cache, local)
-    vars(view)["_instance"] = lambda: instance
+    view = ProgramView(cache, local, instance)
     return instance.call_inside(accessor, view)
 
 

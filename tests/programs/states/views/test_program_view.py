@@ -8,7 +8,7 @@ from collections.abc import Callable, Hashable, Iterable, Sized
 
 import pytest
 
-from happysim import World, always, check, program
+from happysim import World, always, check, program, simulate
 from properties.support.sizes import sized
 
 
@@ -74,3 +74,41 @@ def test_an_expression_gives_the_same_on_a_proxy_as_on_the_object(name):
 
     verdict = check(same)
     assert verdict.holds, verdict.reason
+
+
+class Unbound:
+    """Like `flask.request` outside a request."""
+
+    __slots__ = ()
+
+    def __hash__(self):
+        raise RuntimeError("outside of a request")
+
+    def __getattr__(self, name):
+        raise RuntimeError("outside of a request")
+
+
+class Sealed(dict):
+    def __setitem__(self, key, value):
+        raise TypeError("immutable")
+
+
+def failing():
+    yield 1 / 0
+
+
+class Script:
+    async def run(self, make):
+        self.table = {"neighbour": make(), "term": 1}
+
+
+@pytest.mark.parametrize("make", [Unbound, lambda: Sealed(a=1), failing])
+def test_a_key_is_read_although_its_neighbour_cannot_be_copied(make):
+    run = simulate(World.of(program("p", Script(), make)))
+    assert run.world["p"].app.table["term"] == 1
+
+
+def test_the_use_of_such_a_neighbour_raises_its_own_error():
+    table = simulate(World.of(program("p", Script(), Unbound))).world["p"].app.table
+    with pytest.raises(RuntimeError, match="outside of a request"):
+        table["neighbour"].get_json()
