@@ -99,7 +99,8 @@ class Connected(Node):
         saved = None if self.saved is None else self.saved._happysim.snapshot
         outside = Outside(self._clock_ns or 0, self._draws)
         arguments = self._kind(), values, saved
-        interns = not identity_use(type(self)).depends
+        kind: type = type(self)
+        interns = not identity_use(kind).depends
         self.impl = constructed(
             connected_calls.constructed, arguments, {}, outside, interns=interns
         )[1]

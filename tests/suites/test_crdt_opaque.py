@@ -58,3 +58,18 @@ def test_a_proof_that_cannot_end_stops_after_its_first_part(monkeypatch):
     monkeypatch.setattr(sample, "RUNS", 20)
     verdict = check(next(iter(suites.state_crdt(Counter, updates=Counter.add).associative)))
     assert "no violation in 5 states, nor in 10 random runs" in verdict.reason
+
+
+def test_a_replica_counts_as_rebuilt_even_if_few_updates_apply():
+    class Rare(Counter):
+        def add(self, choose):
+            if choose(range(10)) == 0:
+                super().add()
+                return self.name
+            return None
+
+        def apply(self, name):
+            self.counts[name] = self.counts.get(name, 0) + 1
+
+    scenario = next(iter(suites.op_crdt(Rare, updates=Rare.add))).scenario
+    assert Sampler.of(data_type_of(scenario.worlds[""]), 1, [], may_grow=False).is_rebuilt

@@ -352,6 +352,8 @@ def _update(replica: Any, function: Callable[..., Any], picks: Iterable[int] | N
 
 
 def _receive(replica: Any, function: Callable[[Any, Any], Any], payload: Snapshot) -> Any:
+    if type(payload.tree) is bytes:  # As in most compiled libraries, whose calls are replayed.
+        return function(replica, payload.tree)
     return function(replica, Saved(payload).copy())
 
 

@@ -92,7 +92,7 @@ class Sample:
             return _EXACT_RUNS
         if sampler.merges_rebuilt:
             return RUNS // 2  # Its proof covers little, so the sample gets that time.
-        return _EXACT_RUNS if sampler.is_rebuilt else RUNS
+        return RUNS // 4 if sampler.is_rebuilt else RUNS
 
     def idle_updates(self, effective: Collection[int]) -> set[int]:
         """Return the update functions that never change a replica, and are not known `effective`.

@@ -202,6 +202,8 @@ class Sampler:
 
         A merge that appends to a list doubles the size of two replicas that merge each other.
         """
+        if self.subject.new[0].snapshot.uncopied:
+            return True, self.shape.steps_max
         draws, steps = Draws(0), list[Step]()
         for turn in range(_TURNS_TRIED):
             steps.append(Step(turn % 2, draws.unit(), turn // 2 % self.shape.functions))
