@@ -2,23 +2,24 @@
 
     python benchmarks/etcd_releases.py [BUG ...] [--seeds 3] [--only buggy] [--reproduce]
 
-It builds the example's driver against each release, in `build/etcd`, and runs `happysim check -x`
-on the example's suite. CPU time includes the driver's processes and shrinking. The exit code is 1
-if most seeds miss a bug, or if a fixed release does not pass.
+It builds the example's driver against each release, in `build/etcd`, and checks the example's
+suite up to its first violation. CPU time includes the driver's processes. The exit code is 1 if
+most seeds miss a bug, or if a fixed release violates a property.
 """
 
 from __future__ import annotations
 
 import argparse
-import json
 import os
+import runpy
 import shutil
 import subprocess
 import sys
-import tempfile
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
+
+from happysim import check
 
 HERE = Path(__file__).resolve().parent
 EXAMPLES = HERE.parent / "examples" / "external"
@@ -87,36 +88,23 @@ def reproduce(number: str, release: str) -> bool:
     return is_shown
 
 
-def check(number: str, release: str, seed: int) -> int:
-    """Check `release` with the suite of the bug `number`. Print a line; return the exit code."""
+def is_violated(number: str, release: str, seed: int) -> bool:
+    """Check `release` with the suite of the bug `number`, and print the result."""
     bug = BUGS[number]
-    driver = [str(build(release, "driver", *sorted(DRIVER.glob("*.go")))), *bug.flags]
-    source = (EXAMPLES / "check_etcd_store.py").read_text()
-    source = source.replace("(name, COMMAND)", f"(name, {driver!r})")
-    command = [sys.executable, "-m", "happysim", "check", f"etcd.py::{bug.suite}"]
-    command += ["-x", "--json", "--workers=1", f"--seed={seed}"]
-    began = children_seconds()
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "etcd.py").write_text(source)
-        done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-    seconds = children_seconds() - began
-    print(f"{number} in {release}, seed {seed}: {seconds:.0f} CPU s, {outcome(done)}", flush=True)
-    return done.returncode
+    driver = build(release, "driver", *sorted(DRIVER.glob("*.go")))
+    example = runpy.run_path(str(EXAMPLES / "check_etcd_store.py"))
+    example["COMMAND"][:] = [str(driver), *bug.flags]
+    began = cpu_seconds()
+    verdict = check(example[bug.suite], seed=seed, workers=1)
+    seconds = cpu_seconds() - began
+    result = f"violates {verdict.of.name}" if verdict.broken else str(verdict)
+    print(f"{number} in {release}, seed {seed}: {seconds:.0f} CPU s, {result}", flush=True)
+    return verdict.broken
 
 
-def outcome(done: subprocess.CompletedProcess[str]) -> str:
-    if done.returncode == 0:
-        return "passes"
-    if done.returncode != 1:
-        return f"exit code {done.returncode}\n{done.stderr}"
-    results = json.loads(done.stdout)["results"]
-    failed = [result["name"] for result in results if result["status"] == "failed"]
-    return f"violates {', '.join(failed)}"
-
-
-def children_seconds() -> float:
+def cpu_seconds() -> float:
     times = os.times()
-    return times.children_user + times.children_system
+    return times.user + times.system + times.children_user + times.children_system
 
 
 def is_as_expected(number: str, options: argparse.Namespace) -> bool:
@@ -125,9 +113,9 @@ def is_as_expected(number: str, options: argparse.Namespace) -> bool:
         return reproduce(number, bug.buggy) and not reproduce(number, bug.fixed)
     is_found = True
     if options.only != "fixed":
-        codes = [check(number, bug.buggy, seed) for seed in range(1, options.seeds + 1)]
-        is_found = codes.count(1) > options.seeds / 2
-    if options.only != "buggy" and check(number, bug.fixed, 1) != 0:
+        finds = [is_violated(number, bug.buggy, seed) for seed in range(1, options.seeds + 1)]
+        is_found = sum(finds) > options.seeds / 2
+    if options.only != "buggy" and is_violated(number, bug.fixed, 1):
         return False
     return is_found
 
