@@ -24,6 +24,7 @@ TWINS = {LOG: general.Log, ELECTION: general.Log, STORE: servers.LogStore, LOCK:
 # By a part of the name of an opening.
 CANARIES = {
     "read at the old leader": (STORE, servers.ReadsUnconfirmed),
+    "its own entries": (LOG, servers.VotesForLonger),
     "older log": (LOG, servers.VotesForLonger),
     "before anyone hears": (ELECTION, servers.VotesWithoutTerm),
     "campaign at once": (ELECTION, general.VotesTwice),

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from happysim.model.draws import PACE, Draw, Pace
 from happysim.model.script import Choose
 from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.event_queue import ns_of
+from happysim.sim.runtime.host import LiveHost
 from happysim.worlds.world import World
 
 # A time that no run reaches, in nanoseconds.
@@ -97,3 +99,25 @@ class SteeredRun(LossRecordingSimulation):
             return
         if self.handled >= self._steps_max or self._awaited():
             self.event_queue.stopped = True
+
+
+class _PromptHost(LiveHost):
+    __slots__ = ()
+
+    def _given_value(self, wanted: Draw) -> int | None:
+        if wanted.site == PACE.site:
+            return self._note_draw(wanted, int(Pace.MERGED))
+        return super()._given_value(wanted)
+
+
+class _PromptCluster(_SteeredCluster):
+    host_class = _PromptHost
+
+
+class PromptRun(SteeredRun):
+    """A steered run in which no thread of a program is delayed or preempted; see `Pace.MERGED`.
+
+    It takes fewer steps, and goes as planned more often. But no crash loses a program's writes.
+    """
+
+    _cluster_class = _PromptCluster

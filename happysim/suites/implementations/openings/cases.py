@@ -13,7 +13,7 @@ from happysim.model.latency import NS_PER_S, constant
 from happysim.model.link import Link
 from happysim.model.network import unordered
 from happysim.sim.adversary.healthy_run import probe_of
-from happysim.sim.adversary.steered_run import OutOfSteps, SteeredRun
+from happysim.sim.adversary.steered_run import OutOfSteps, PromptRun, SteeredRun
 from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.faults.network import Clog, Partition
 from happysim.sim.faults.node import Crash, Pause
@@ -26,7 +26,7 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.suite import EXACT_SLEEPS, may_oversleep
 from happysim.suites.implementations.openings.allowed_faults import AllowedFaults, Forbidden
 from happysim.suites.implementations.openings.cluster import Cluster
-from happysim.suites.implementations.openings.steps import Restart
+from happysim.suites.implementations.openings.steps import NoSuccessor, Restart
 from happysim.suites.implementations.openings.table import FAILOVERS, OPENINGS, Opening
 from happysim.suites.implementations.simulations import kinds_of_fault
 from happysim.suites.implementations.subject import Subject
@@ -132,6 +132,7 @@ def _knobs_of(subject: Subject, opening: Opening, calm: float | None) -> Knobs:
     faults = kinds_of_fault(subject)
     has_restart = any(isinstance(step, Restart) for step in opening.steps)
     forgetful = server_names(subject.size) if has_restart and faults.unsynced_loss else ()
+    run_class = SteeredRun if forgetful or opening.has_races else PromptRun
     pause_max_ns = Declared(faults, unordered()).pause_max_ns
     # These are only limits, for the validation and the shrinker.
     kinds = Partition(), Partition(one_way=True), Clog(), Crash(down_max=faults.down_max), Pause()
@@ -143,7 +144,7 @@ def _knobs_of(subject: Subject, opening: Opening, calm: float | None) -> Knobs:
         core="",
         link=_with_mean_latency if opening.keeps_order else None,
         description=opening.name,
-        simulation=partial(SteeredRun, partial(_steer, subject, opening), _RUN_STEPS),
+        simulation=partial(run_class, partial(_steer, subject, opening), _RUN_STEPS),
         allowed=tuple(Randomly(kind, 1, lasting_max_ns=pause_max_ns) for kind in kinds),
     )
 
@@ -156,7 +157,7 @@ def _steer(subject: Subject, opening: Opening, run: SteeredRun) -> None:
     cluster = Cluster(subject, run)
     allowed = AllowedFaults(subject)
     # The user's faults may spare the very server that has become the leader.
-    with suppress(Forbidden, OutOfSteps):
+    with suppress(Forbidden, NoSuccessor, OutOfSteps):
         for step in opening.steps:
             step.take(cluster, step.faults(allowed, cluster.servers))
     cluster.end(cluster.outages)

@@ -17,8 +17,12 @@ from happysim.suites.names import server_names
 
 # The timeouts of a few round trips.
 MOMENT = 0.1
-# The timeouts that an election or a write may take, if the cluster has started at once.
-_PATIENCE = 8
+# The timeouts that an election or a write may take, beyond the start and two leases.
+_PATIENCE = 2
+# Quiet servers get the time of so many steps instead, because `timeout=` may be too short for them.
+_PATIENCE_STEPS = 300
+# The most timeouts for that.
+_PATIENCE_MAX = 12
 # The timeouts between two rounds of attempts to write, and the factor by which they grow.
 _FIRST_RETRY = 0.25
 _BACK_OFF = 1.3
@@ -47,7 +51,7 @@ class Cluster:
 
     Attributes:
         servers: Their names, in the order of the roles.
-        patience: How long a step waits for a condition, before the opening goes on without it.
+        start_time: How long the cluster took to come up.
         election_time: How long the last election took, from the loss of the leader.
         outages: The faults of links that are in force.
     """
@@ -60,7 +64,7 @@ class Cluster:
         self.random = Random(run.seed, "opening")
         self.servers = list(server_names(subject.size))
         self.random.shuffle(self.servers)
-        self.patience = _PATIENCE + 2 * subject.spec.lease / subject.timeout
+        self.start_time = 0.0
         self.election_time = 1.0
         self.outages: list[Fault] = []
 
@@ -77,6 +81,12 @@ class Cluster:
     def now(self) -> float:
         """The time since the start."""
         return self.run.now / NS / self.timeout
+
+    @property
+    def patience(self) -> float:
+        """How long a step waits for a condition."""
+        affordable = min(_PATIENCE_MAX, _PATIENCE_STEPS * max(1, self.now) / (1 + self.run.handled))
+        return max(_PATIENCE, affordable) + self.start_time + 2 * self.spec.lease / self.timeout
 
     def wait(self, timeouts: float, until: Callable[[], object] = bool) -> bool:
         """See `SteeredRun.wait`."""

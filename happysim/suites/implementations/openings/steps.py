@@ -25,6 +25,10 @@ _CAMPAIGN_MAX = 3
 HEARTBEAT = 0.4
 
 
+class NoSuccessor(Exception):
+    """No follower has taken over, so the rest of the opening has no point."""
+
+
 class Step:
     """The base class of the steps."""
 
@@ -50,7 +54,7 @@ class AwaitCluster(Step):
         def have_joined() -> bool:
             return len({source for source, _ in cluster.traffic("delivered")}) == len(servers)
 
-        cluster.patience += cluster.now
+        cluster.start_time = cluster.now
         if cluster.spec.has_leads and len(servers) > 1:
             cluster.wait(cluster.patience, have_joined)
             cluster.wait(HEARTBEAT)
@@ -77,6 +81,8 @@ class AwaitLeader(Step):
         if leader and self.among in (Role.FOLLOWERS, Role.ALL):
             cluster.assign(self.among, leader)
             cluster.election_time = cluster.now - began
+        elif self.among is Role.FOLLOWERS and cluster.spec.has_leads:
+            raise NoSuccessor
 
 
 def _elect(cluster: Cluster, among: list[str], patience: float) -> str | None:
@@ -129,7 +135,10 @@ class AwaitCampaign(Step):
             peers = len(cluster.servers) - 1
             return in_new_term() or [name for name in terms if senders.count(name) == peers]
 
-        if cluster.wait(cluster.patience / 2, candidates) and self.among is Role.FOLLOWERS:
+        if (
+            cluster.wait(_CAMPAIGN_MAX + cluster.start_time, candidates)
+            and self.among is Role.FOLLOWERS
+        ):
             cluster.assign(Role.NEW, candidates()[0])
 
 

@@ -68,15 +68,26 @@ class Opening(NamedTuple):
     """One run. A counterexample shows its `name`. `when` says whether it suits the protocol.
 
     If it `keeps_order`, all latencies are equal, so no message overtakes one that was held back.
+    If it `has_races`, the threads of programs are delayed and preempted at random.
     """
 
     name: str
     steps: Sequence[Step]
     when: Callable[[Subject], bool] = _has_majority
     keeps_order: bool = False
+    has_races: bool = False
 
 
 _DEPOSE = AwaitCluster(), Links(cut_off=OLD), AwaitLeader(FOLLOWERS)
+# `OLD` gets the longer log, and the others get the newer one.
+_DIVERGE = (
+    AwaitCluster(),
+    Links(cut_off=OLD),
+    SendWrite(OLD),
+    SendWrite(OLD),
+    AwaitLeader(FOLLOWERS),
+    Write(NEW),
+)
 # Both followers ask for the vote of `OLD` in the same term.
 _TWO_CANDIDATES = AwaitCluster(), _HOLD_ALL, AwaitCampaign(FOLLOWERS), AwaitCampaign(REST)
 _SECOND_WINS = AwaitLeader(REST, _UNLIKELY), Read(ALL, MOMENT)
@@ -90,24 +101,13 @@ OPENINGS = (
         _reads,
     ),
     Opening(
-        "the old leader campaigns with a longer but older log",
+        "the old leader returns with its own entries as the new one is cut off",
         [
-            AwaitCluster(),
-            Links(cut_off=OLD),
-            SendWrite(OLD),
-            SendWrite(OLD),
-            AwaitLeader(FOLLOWERS),
-            Write(NEW),
-            Links(apart=(OLD, NEW)),
+            *_DIVERGE,
+            Links(cut_off=NEW),
             AwaitStepDown(),
-            Links(apart=(OLD, ALL)),
-            AwaitCampaign(OLD),
-            _HOLD_ALL,
-            AwaitSuspicion(),
-            Links(apart=(NEW, ALL)),
-            Wait(),
-            Read(OLD),
             AwaitLeader(OLD, _UNLIKELY),
+            Read(OLD),
             Write(OLD, _UNLIKELY),
         ],
         _replicates,
@@ -130,6 +130,24 @@ OPENINGS = (
         ],
     ),
     Opening(
+        "the old leader campaigns with a longer but older log",
+        [
+            *_DIVERGE,
+            Links(apart=(OLD, NEW)),
+            AwaitStepDown(),
+            Links(apart=(OLD, ALL)),
+            AwaitCampaign(OLD),
+            _HOLD_ALL,
+            AwaitSuspicion(),
+            Links(apart=(NEW, ALL)),
+            Wait(),
+            Read(OLD),
+            AwaitLeader(OLD, _UNLIKELY),
+            Write(OLD, _UNLIKELY),
+        ],
+        _replicates,
+    ),
+    Opening(
         "two followers campaign at once",
         [*_TWO_CANDIDATES, Links(apart=(NEW, REST)), AwaitLeader(FOLLOWERS), *_SECOND_WINS],
     ),
@@ -142,6 +160,7 @@ OPENINGS = (
             *_USE_ALL,
         ],
         _writes,
+        has_races=True,
     ),
     Opening(
         "a follower falls behind and campaigns",
