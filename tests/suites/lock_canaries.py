@@ -205,7 +205,9 @@ class FreesInTwoSteps(Lease):
             await self.ask("DEL", "lock")
 
 
-class FreesInFourSteps(FreesInTwoSteps):
+class FreesInFourSteps(FreesInTwoSteps, SetsExpiryLater):
+    """It has so many requests that their latency can change the order of the contenders."""
+
     async def free(self):
         await self.ask("INCR", "releases")
         if await self.ask("EXISTS", "lock"):

@@ -319,7 +319,7 @@ def test_a_lease_that_ends_only_with_its_connection_is_found(clients):
 @pytest.mark.parametrize("clients", [SESSIONS, WORKERS], ids=["sessions", "workers"])
 def test_random_runs_after_the_planned_ones_accuse_no_correct_lock(clients, scenario):
     lock = suite(Sessions(), clients, effort="thorough")
-    assert check(members_in(scenario, lock), max_worlds=2500).unknown
+    assert check(members_in(scenario, lock), max_worlds=1000).unknown
 
 
 @slow

@@ -10,12 +10,15 @@ from typing import Any
 
 from happysim.model.program_runs import Offer, OfferKind, PickKind
 from happysim.search.programs.mixed_scheduler import MixedScheduler
+from happysim.suites.server_lock.rules import NAMES
 from happysim.worlds.world import World
 
 # The most steps for which an event is held back, because a program that spins lets no time pass.
 _WAIT_STEPS = 200
 # The steps after a plan's end: enough for late packets, and for a few requests of each contender.
 _LAST_STEPS = 30
+# The turn of an event that goes before all others. Steps count from 1.
+_AT_ONCE = 0
 
 
 class Action(enum.Enum):
@@ -45,7 +48,7 @@ class Opening:
         victims: Returns the names of the contenders that may be hit in a state.
         at: If set, the action waits until such a packet is in flight.
         packets: The run is repeated for each further such packet, up to so many in all.
-        until: Whether the fault may end in a state. Without an action, whether the run may.
+        until: Whether the action may end in a state. Without an action, whether the run may.
             By default a fault ends at once, and such a run takes its whole time.
     """
 
@@ -168,12 +171,19 @@ class PlannedRun(MixedScheduler):
 
     def _turn(self, offer: Offer) -> tuple[int, float]:
         """Return the sort key of `offer`. The oldest event is first, and the seed breaks ties."""
-        step = self._since[offer.key]
-        is_timer = offer.kind is OfferKind.TIMER
+        since = self._since[offer.key]
+        rank = self._rank_of(offer.key)
         if offer == self._delayed:
-            step += _WAIT_STEPS
-        elif is_timer and self._delayed:  # Time is to pass, so that a lease ends.
-            step -= _WAIT_STEPS
-        elif is_timer:
-            step += _WAIT_STEPS
-        return step, self._rank_of(offer.key)
+            if self._may_repair:
+                return _AT_ONCE, rank
+            return since + _WAIT_STEPS, rank
+        if offer.kind is not OfferKind.TIMER:
+            return since, rank
+        if self.opening.action is Action.DELAY and not self._may_repair:
+            # The latency leaves the order of near timers open. Contenders are to come by name,
+            # and a server is to end the lease during the delay.
+            if offer.program in NAMES:
+                return self.seen.steps + 1, NAMES.index(offer.program)
+            if self._delayed:
+                return _AT_ONCE, rank
+        return since + _WAIT_STEPS, rank

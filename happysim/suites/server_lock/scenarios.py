@@ -183,7 +183,13 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
 
     kill = Opening(Action.KILL, rules.holders)
     kill_in_acquire = Opening(Action.KILL, acquiring, at=Packet.REPLY, packets=_PACKETS)
-    slow_release = Opening(Action.DELAY, rules.releasing, at=Packet.REQUEST, packets=_PACKETS)
+    slow_release = Opening(
+        Action.DELAY,
+        rules.releasing,
+        at=Packet.REQUEST,
+        packets=_PACKETS,
+        until=rules.has_successor,
+    )
     lost_reply = Opening(Action.DROP, lambda _: NAMES[:1], at=Packet.REPLY, packets=2)
     # Each scenario with a fault has an opening, because its first run would otherwise have none.
     early_pause = Opening(Action.PAUSE, lambda _: NAMES, until=rules.has_successor)
