@@ -107,8 +107,10 @@ def slot_values(value: Any) -> dict[str, Any]:
     found = {}
     kind: type = type(value)
     for name, slot in slots_of(kind).items():
-        with suppress(AttributeError):
+        try:
             found[name] = slot.__get__(value)
+        except AttributeError:  # It is empty.
+            continue
     return found
 
 

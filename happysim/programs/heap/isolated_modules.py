@@ -16,7 +16,7 @@ from weakref import WeakSet
 
 from happysim.programs.library import library_of
 from happysim.sandbox.cpython import dict_of, is_in_c
-from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.ownership import Owner, Ownership, package_of
 
 # Like the tools among the libraries, these are not part of any program.
 _OWN_TOOLS = frozenset({"happysim", "logging", "typing"})
@@ -42,6 +42,12 @@ def _is_isolated(module: str) -> bool:
     top = module.partition(".")[0]
     is_shared = any(library_of(e).is_framework for e in (top, ".".join(module.split(".")[:2])))
     return not (top in sys.stdlib_module_names or is_tool(top) or is_shared)
+
+
+def is_own(ownership: Ownership, frame: types.FrameType) -> bool:
+    """Return whether `frame` runs the user's code, or a library that is not a framework."""
+    owner = ownership.of_frame(frame)
+    return owner is Owner.USER or (owner is Owner.LIBRARY and is_isolated(package_of(frame)))
 
 
 def shared_generators() -> _Found:

@@ -12,7 +12,6 @@ import os
 import re
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache
 from itertools import repeat
 from logging import Logger
 from operator import is_, itemgetter
@@ -190,14 +189,14 @@ def change_variable(sandbox: _Run, real: Any, environ: Any, name: Any, *value: A
 
 
 def assigned_in(
-    code: CodeType, space: dict[str, Any], is_own: Callable[[object], bool]
+    paths: Iterable[tuple[str, ...]], space: dict[str, Any], is_own: Callable[[object], bool]
 ) -> Iterator[tuple[Any, str]]:
-    """Yield the owner and name of each library attribute that `code` assigns, as in `a.b = c`.
+    """Yield the owner and name of each library attribute among the `assigned_paths` of code.
 
-    `space` is the globals of `code`. `is_own(module_name)` is true for the program's own modules,
+    `space` has its globals. `is_own(module_name)` is true for the program's own modules,
     which are skipped.
     """
-    for first, *path, name in _assigned_paths(code):
+    for first, *path, name in paths:
         owner = space.get(first)
         for each in path:
             owner = vars(owner).get(each) if isinstance(owner, ModuleType | type) else None
@@ -207,8 +206,7 @@ def assigned_in(
                 yield owner, name
 
 
-@lru_cache(maxsize=1 << 14)
-def _assigned_paths(code: CodeType) -> list[tuple[str, ...]]:
+def assigned_paths(code: CodeType) -> list[tuple[str, ...]]:
     """Return the dotted names that start at a global and that `code` assigns to."""
     found: list[tuple[str, ...]] = []
     if not _ASSIGNMENT.search(code.co_code[::2].translate(None, _PADDING)):

@@ -82,7 +82,7 @@ def _update(space: dict[str, Any], held: Held) -> None:
     The dict is never emptied, because another thread may be reading it.
     """
     count = len(held) // 2
-    space.update(Place.pairs(held))
+    space.update(zip(held, held[count:], strict=False))
     if len(space) > count:
         for key in space.keys() - held[:count]:
             del space[key]

@@ -10,7 +10,6 @@ import ast
 import asyncio
 import builtins
 import copyreg
-import dis
 import enum
 import functools
 import gc
@@ -33,6 +32,7 @@ from pathlib import PurePath
 from typing import Any
 
 from happysim.programs.heap import orm
+from happysim.programs.heap.code_summary import CodeSummary, summary_of
 from happysim.programs.heap.copies import CACHED, CSV_WRITER, ITERATORS, cache_entries, call_behind
 from happysim.programs.heap.fingerprint import digest
 from happysim.programs.heap.isolated_modules import (
@@ -63,7 +63,6 @@ from happysim.sandbox.cpython import (
     imports_in,
     is_in_c,
     makes_set,
-    names_in,
     nested_code,
 )
 from happysim.sandbox.early_bindings import intercept_defaults, intercepted
@@ -131,7 +130,7 @@ class Reachable:
         # Objects that lead to others, and have no places themselves.
         self._searched: dict[int, Any] = {}
         self._taken: dict[str, int] = {}
-        self._functions: list[tuple[types.FunctionType, bool]] = []
+        self._functions: list[tuple[types.FunctionType, CodeSummary, bool]] = []
         self.classes: list[type] = []
         self._modules = [*sys.modules.values()]
         self._walk(roots.items())
@@ -212,7 +211,7 @@ class Reachable:
     @property
     def functions(self) -> list[types.FunctionType]:
         """The isolated functions that the program can reach."""
-        return [function for function, _ in self._functions]
+        return [function for function, _, _ in self._functions]
 
     def where(self, name: str) -> str:
         """Return " (file, line, in function)" for the first function found to use `name`, or ""."""
@@ -310,34 +309,35 @@ class Reachable:
                 if function.__kwdefaults__:
                     self.places.append(Entries(title, function.__kwdefaults__))
             yield title, defaults
-        for word in names_in(code).union(code.co_freevars).difference(self.words):
+        summary = summary_of(code)
+        for word in summary.words.difference(self.words):
             self.words[word] = code
             self.all_words.add(word)
         is_own = self._ownership.of_function(function) is not Owner.LIBRARY
-        for each in nested_code(code):
-            self.assigned += assigned_in(each, function.__globals__, is_isolated)
-            self.makes_sets = self.makes_sets or (is_own and makes_set(each))
-        self._functions.append((function, is_own))
-        yield from self._named_by(function, is_own)
+        if summary.assigned:
+            self.assigned += assigned_in(summary.assigned, function.__globals__, is_isolated)
+        if is_own and not self.makes_sets:
+            self.makes_sets = any(map(makes_set, nested_code(code)))
+        self._functions.append((function, summary, is_own))
+        yield from self._named_by(function, summary, is_own)
 
-    def _named_by(self, function: types.FunctionType, is_own: bool) -> _Found:
+    def _named_by(self, function: types.FunctionType, summary: CodeSummary, is_own: bool) -> _Found:
         """Yield the globals that `function` names, in its own module and in the modules it uses.
 
         `is_own` says that `function` is the user's code, and not a library's.
         """
-        code = function.__code__
-        words = sorted(names_in(code))
-        if "id" in words and any(map(_loads_id, nested_code(code))):
+        words = list(summary.names)
+        if summary.loads_id:
             self.call_id.add(id(function.__globals__))
         if "globals" in words:
             words += [each for each in function.__globals__ if each[:2] != "__"]
         if not _BY_STRING.isdisjoint(words):
-            texts = [each for part in nested_code(code) for each in part.co_consts]
+            texts = [each for part in nested_code(function.__code__) for each in part.co_consts]
             if "__name__" in words:
                 texts.append(function.__module__)
             yield from ((each, sys.modules.get(each)) for each in texts if type(each) is str)
         spaces = [function.__globals__]
-        if imports_in(code):
+        if summary.has_imports:
             spaces += map(vars, _imported(function, is_own))
         for space in spaces:
             if is_own and not is_isolated(space.get("__name__")):
@@ -384,12 +384,6 @@ def _rebind(place: Place) -> None:
 def _unbind(place: Place, real: dict[int, tuple[Any, Any]]) -> None:
     """Undo `_rebind`. `real` has each replacement and its original, by the replacement's `id`."""
     place.write(tuple(real[id(each)][1] if id(each) in real else each for each in place.read()))
-
-
-@functools.lru_cache(maxsize=4096)
-def _loads_id(code: types.CodeType) -> bool:
-    """Return whether `code` uses the name `id` other than as an attribute."""
-    return any(e.argval == "id" and "ATTR" not in e.opname for e in dis.get_instructions(code))
 
 
 def _is_large(value: Any) -> bool:

@@ -67,7 +67,8 @@ class _BufferLock:
         return not self.is_held or self.loop.is_over
 
     def __enter__(self) -> None:
-        self.loop.threads.wait(self.is_free, None, Wait.LOCK)
+        if self.is_held:
+            self.loop.threads.wait(self.is_free, None, Wait.LOCK)
         self.is_held = True
 
     def __exit__(self, *error: object) -> None:

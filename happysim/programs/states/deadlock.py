@@ -8,6 +8,7 @@ from typing import Any
 from happysim.programs.comprehensions import function_name
 from happysim.programs.errors import Stuck
 from happysim.programs.frames import frames_of, own_frame, ownership_in, place
+from happysim.programs.heap.isolated_modules import is_own
 from happysim.programs.states.captions.details import with_waits
 from happysim.programs.states.captions.task_text import (
     is_shown,
@@ -18,7 +19,6 @@ from happysim.programs.states.instance import Instance
 from happysim.programs.threads.fingerprint import (
     paused,
 )
-from happysim.programs.threads.switching import is_own
 from happysim.programs.threads.thread import Wait
 
 # The waits in which a server's main task is idle. "" is a bare future, or `gather`.

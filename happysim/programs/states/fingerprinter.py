@@ -6,6 +6,7 @@ import asyncio
 import gc
 from collections import OrderedDict, deque
 from itertools import groupby
+from operator import itemgetter
 from typing import Any
 from weakref import ref
 
@@ -44,6 +45,8 @@ FRAGILE = frozenset(map(type, (*map(iter, _ORDERED), *map(reversed, _ORDERED), i
 # A weak reference to one of these is harmless: they outlive a step, and a reader that only its
 # stream holds is never read.
 NOT_MISSED = (type(None), type, asyncio.AbstractEventLoop, asyncio.StreamReader)
+# Of an entry of `Loop.pending`.
+_EVENT = itemgetter(0)
 
 
 class Fingerprinter:
@@ -282,7 +285,7 @@ def fill_running(local: LocalState, instance: Instance, keys: list[int]) -> None
     local.is_up, local.is_busy = True, instance.is_busy
     local.has_fired_timer = loop.has_fired_timer
     local.keys = tuple(range(len(keys)))
-    local.pending = tuple([loop.pending[key][0] for key in keys])
+    local.pending = tuple(map(_EVENT, map(loop.pending.__getitem__, keys)))
     local.ports = frozenset(loop.network.bound)
     if loop.mail is not None:
         local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read

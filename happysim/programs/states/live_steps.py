@@ -32,7 +32,7 @@ from happysim.programs.states.replay import (
 )
 from happysim.programs.states.waiters import waiter_of
 from happysim.programs.threads.reductions import twins
-from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.watchdog import end_if_late
 
@@ -188,14 +188,15 @@ class LiveSteps:
                     error = happen(instance, step_input, scheduler)
                 finally:
                     answers[:] = scheduler.answers
-                sandboxed(None, instance.isolation.check, bool(error) or self._is_audited())
+                here.sandbox = None
+                instance.isolation.check(bool(error) or self._is_audited())
                 if error is not None:
                     move = Recorded(local, local, step_input, tuple(answers), [], {})
                     return Step(local, move, error=error)
-                step = sandboxed(None, self._record, instance, keys, local, step_input, answers)
+                step = self._record(instance, keys, local, step_input, answers)
             finally:
                 if step is None:
-                    instance.close()
+                    sandboxed(instance.sandbox, instance.close)
         self._keep(step.after, instance)
         return step
 

@@ -66,7 +66,7 @@ def happen(
     instance.happen(kind, what, may_fire, may_arrive, scheduler, *may_cancel)
     if loop.expected > last or len(keys) > len(loop.pending):
         keys = [*keys, *range(last + 1, loop.expected + 1)]
-        instance.keys = [key for key in keys if key in loop.pending]
+        instance.keys = list(filter(loop.pending.__contains__, keys))
     if keys and instance.is_done:
         instance.keys = []
     return raised_in(instance) if instance.has_turned else None

@@ -21,10 +21,9 @@ from typing import Any, Generic, Protocol
 
 from happysim.programs.comprehensions import function_variables
 from happysim.programs.frames import frames_of
-from happysim.programs.heap.isolated_modules import is_isolated, is_tool
+from happysim.programs.heap.isolated_modules import is_isolated, is_own, is_tool
 from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.threads.fingerprint import paused
-from happysim.programs.threads.switching import is_own
 from happysim.sandbox.cpython import attributes_of, dict_of, locals_of
 from happysim.sandbox.stacks import variables_of
 

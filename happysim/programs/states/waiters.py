@@ -15,7 +15,7 @@ from typing import Any
 
 from happysim.programs.comprehensions import qualified_function_name
 from happysim.programs.frames import frames_of, package_of
-from happysim.programs.threads.switching import is_own
+from happysim.programs.heap.isolated_modules import is_own
 from happysim.programs.threads.thread import ProgramThread
 
 

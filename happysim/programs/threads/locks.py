@@ -78,13 +78,13 @@ class Locks:
     # -- Lock ------------------------------------------------------------------------------------
 
     def is_locked(self, lock: Any) -> bool:
-        # Each blocked thread asks at each switch point, so this avoids the methods of `held`.
-        if (holder := self._held_by_reference.get(ref(lock))) is not None:
-            return holder[1] > 0
-        return type(lock) is _thread.LockType and _is_really_locked(lock)
+        return not self.is_free(lock)
 
     def is_free(self, lock: Any) -> bool:
-        return not self.is_locked(lock)
+        # Each blocked thread asks at each switch point, so this avoids the methods of `held`.
+        if (holder := self._held_by_reference.get(ref(lock))) is not None:
+            return not holder[1]
+        return type(lock) is not _thread.LockType or not _is_really_locked(lock)
 
     def acquire(self, lock: Any, blocking: bool = True, timeout: float = -1) -> bool:
         if timeout != -1 and not blocking:
@@ -96,7 +96,7 @@ class Locks:
         # If it has to wait, others run anyway.
         if not blocking or self.is_free(lock):
             self.switch()
-        if self.is_locked(lock):
+        if not self.is_free(lock):
             why = Wait.SIGNAL if sys._getframe(2).f_code is _CONDITION_WAIT else Wait.LOCK
             limit = None if timeout < 0 else timeout
             if not blocking or not self.threads.wait(partial(self.is_free, lock), limit, why):
@@ -113,7 +113,7 @@ class Locks:
         if self.on_use is not None:
             self.on_use(lock)
         self.held.pop(lock, None)
-        if self.is_locked(lock):
+        if not self.is_free(lock):
             self.held[lock] = _OUTSIDE, 0
         self.switch(is_release=True)
 

@@ -33,11 +33,10 @@ from happysim.programs.frames import (
     nearest_own,
     outer_callers,
     own_caller,
-    package_of,
     place,
     step_name,
 )
-from happysim.programs.heap.isolated_modules import is_isolated
+from happysim.programs.heap.isolated_modules import is_isolated, is_own
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
@@ -46,7 +45,6 @@ from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_
 from happysim.programs.threads.tracers import start_tracer
 from happysim.sandbox.cpython import awaits_next, local_values
 from happysim.sandbox.intercept import here, sandboxed
-from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.rejecting_sandbox import is_free
 
 # The two options of the choice whether a thread is preempted before a line. Traces save them.
@@ -57,6 +55,9 @@ _POLLING_AFTER = 16
 # Lines in the rest of the standard library are not traced, because its caches change which run.
 _CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
 _CACHED_PROPERTY = "functools", "cached_property.__get__"
+# Python 3.11 is slow to look up a member of an enum.
+_SIGNAL = Wait.SIGNAL
+_TURN = Wait.TURN
 _WAKE = attrgetter("wake")
 _TIMER = attrgetter("timer")
 _ACTIVE: dict[int, threading.Thread] = vars(threading)["_active"]
@@ -236,23 +237,24 @@ class ThreadScheduler:
                 del _ACTIVE[ident]
 
     def _forget(self, thread: ProgramThread) -> None:
-        for key in thread.wake, thread.timer:
-            self.loop.pending.pop(key, None)
+        self.loop.pending.pop(thread.wake, None)
+        self.loop.pending.pop(thread.timer, None)
         thread.wake = thread.timer = 0
 
     def refresh(self) -> None:
         """Update the loop's pending events, so that exactly the runnable threads have one."""
-        for each in self.all:
-            is_ready = each.is_ready is not None and each.is_ready()
-            if is_ready and not each.wake:
+        for thread in self.all:
+            is_ready = thread.is_ready
+            if is_ready is None or not is_ready():
+                if thread.wake:
+                    self.loop.pending.pop(thread.wake, None)
+                    thread.wake = 0
+            elif not thread.wake:
                 delay = (0, 0)
-                if each.why is Wait.SIGNAL:
-                    self._forget(each)
+                if thread.why is _SIGNAL:
+                    self._forget(thread)
                     delay = self._delay
-                each.wake = self.loop.expect(Pending(each.text, *delay, False, True), each)
-            elif each.wake and not is_ready:
-                self.loop.pending.pop(each.wake, None)
-                each.wake = 0
+                thread.wake = self.loop.expect(Pending(thread.text, *delay, False, True), thread)
 
     # -- called by the program's threads ---------------------------------------------------------
 
@@ -271,14 +273,15 @@ class ThreadScheduler:
         if is_ready() or (timeout is not None and timeout <= 0):
             return bool(is_ready())
         me = self._pausable()
+        function = self._in_function()
         if timeout is not None and timeout != math.inf:
             least = self.loop.clock.delay_us(timeout)
             most = least + (self.loop.longer_sleep() if is_ready is _never else 0)
-            text = text or f"{seconds(least)} are over for {me.title}{self._in_function()}"
+            text = text or f"{seconds(least)} are over for {me.title}{function}"
             me.timer = self.loop.expect(Pending(text, least, most, False), me)
         me.preempted, me.is_fresh, me.owes_delay, me.has_timed_out = 0, False, False, False
-        self._pause(me, is_ready, why)
-        me.is_fresh, me.owes_delay, me.has_timed_out = why is Wait.SIGNAL, True, not is_ready()
+        self._pause(me, is_ready, why, f"{me.title} goes on{function}")
+        me.is_fresh, me.owes_delay, me.has_timed_out = why is _SIGNAL, True, not is_ready()
         return not me.has_timed_out
 
     def sleep(self, duration: float) -> None:
@@ -434,7 +437,7 @@ class ThreadScheduler:
         self.loop.rest()
         me.strand.pause()
         me.is_ready = me.context = me.handled = None
-        me.why, me.text = Wait.TURN, ""
+        me.why, me.text = _TURN, ""
 
     # -- preemption between lines ----------------------------------------------------------------
 
@@ -510,9 +513,3 @@ def _is_container_method(frame: FrameType) -> bool:
     is_container = module in _CONTAINERS or (module, name) == _CACHED_PROPERTY
     # The callbacks of weak references are nested functions.
     return is_container and "<" not in name and bool(frame.f_back and frame.f_back.f_trace)
-
-
-def is_own(ownership: Ownership, frame: FrameType) -> bool:
-    """Return whether `frame` runs the user's code, or a library that is not a framework."""
-    owner = ownership.of_frame(frame)
-    return owner is Owner.USER or (owner is Owner.LIBRARY and is_isolated(package_of(frame)))

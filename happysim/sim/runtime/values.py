@@ -124,6 +124,8 @@ def _stable_frozenset(value: Any) -> Any:
 
 
 def _stable_tuple(value: Any) -> Any:
+    if FIELD_ATOMS.issuperset(map(type, value)):
+        return value
     made = [stable(each) for each in value]
     if all(one is other for one, other in zip(made, value, strict=True)):
         return value

@@ -8,7 +8,7 @@ In a trace of an earlier release they come from the scheduler's stream too.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_right, insort
 from collections.abc import Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import field
@@ -280,12 +280,10 @@ class _HandlerScheduler(Scheduler):
         if kind == DUE and self.local.pending[what].is_timer and not self.config.reorders_timers:
             when = when[0], 0
         if kind == PACKET and what.kind != packets.DATAGRAM:
-            before = [
-                each[:2] for each in event_queue if each[2] == PACKET and each[3].end == what.end
-            ]
-            when = max([when, *before])
-        event_queue.append((*when, kind, what))
-        event_queue.sort(key=_WHEN)
+            for time, tie, other_kind, other in event_queue:
+                if other_kind == PACKET and other.end == what.end:
+                    when = max(when, (time, tie))
+        insort(event_queue, (*when, kind, what), key=_WHEN)
 
     @property
     def _is_prompt(self) -> bool:
@@ -390,6 +388,8 @@ class _HandlerScheduler(Scheduler):
             elif what in origins:
                 kept.append((time, tie, kind, origins.index(what)))
         self.node.event_queue = kept
+        if not woken and -1 not in origins:
+            return
         new = [place for place, origin in enumerate(origins) if origin < 0 or origin in woken]
         if parks:
             self.node.event_queue.append((self.now + _PARKED_NS, _PARKED, DUE, new.pop()))
@@ -554,10 +554,11 @@ class _HandlerScheduler(Scheduler):
     # -- Scheduler -------------------------------------------------------------------------------
 
     def sample(self, outcomes: int) -> int:
-        if self._is_prompt:
+        chance = self.node.chance
+        if chance < 0:
             return 0
-        state, drawn = splitmix64(self.node.chance)
-        self.node.chance = state | (self.node.chance & _MERGES)
+        state, drawn = splitmix64(chance)
+        self.node.chance = state | (chance & _MERGES)
         return outcomes * drawn >> 64
 
     def draw(self, wanted: Draw) -> int:

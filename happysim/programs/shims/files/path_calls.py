@@ -126,7 +126,9 @@ def _stat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None, follow_symlinks: 
     if isinstance(path, int):
         file = disk.file(path)
         return disk.virtual_stat(system.fstat(file.real), file.node)
-    return disk.status(_existing(disk, path, dir_fd, follow_symlinks))
+    if _trailing_slash(path):
+        return disk.status(_existing(disk, path, dir_fd, follow_symlinks))
+    return disk.status(disk.reach(path, dir_fd, follow_symlinks))
 
 
 def _lstat(disk: VirtualDisk, path: Any, *, dir_fd: _Fd = None) -> Any:

@@ -76,6 +76,13 @@ def disk_of(sandbox: Any) -> VirtualDisk:
     return disk
 
 
+def note_writers() -> set[str]:
+    """Record that the calling packages change files, and return them."""
+    packages = set(map(package_of, callers()))
+    CHECKED.writers |= packages
+    return packages
+
+
 class VirtualDisk:
     """The files of one run: a copy-on-write overlay of the real file system, and the open files.
 
@@ -212,8 +219,7 @@ class VirtualDisk:
         `is_entry` says that the path itself is created, moved or removed, which changes its folder.
         """
         overlay, config = self.overlay, self.loop.config
-        packages = set(map(package_of, callers()))
-        CHECKED.writers |= packages
+        packages = note_writers()
         if not overlay.owns(path) and not self.takes_logs:
             guard = parent_of(path) if is_entry else path
             if not overlay.has_copy(guard) or is_entry:

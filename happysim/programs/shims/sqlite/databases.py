@@ -10,9 +10,9 @@ from functools import cache, partial
 from hashlib import blake2b
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
-from happysim.programs.shims.files.overlay import NotEmulated
-from happysim.programs.shims.files.virtual_disk import VirtualDisk
-from happysim.programs.shims.sqlite.database_file import BESIDE, without_counters
+from happysim.programs.shims.files.overlay import NotEmulated, parent_of
+from happysim.programs.shims.files.virtual_disk import VirtualDisk, note_writers
+from happysim.programs.shims.sqlite.database_file import BESIDE, committed, without_counters
 from happysim.sandbox.intercept import sandboxed
 
 # No file can be there, so SQLite raises its own error.
@@ -87,8 +87,13 @@ class FileDatabase(Database):
         self.name = place.removeprefix(disk.declared)
 
     def opened(self) -> None:
-        self._node = self._disk.node_at(self.place)
-        self._node.is_database = True
+        node = self._node = self._disk.node_at(self.place)
+        # Much code connects for each query, and a new snapshot of the whole disk is costly.
+        if node.is_database and node.cached:
+            real = self._disk.overlay.locate(self.place)
+            if committed(real) == node.cached[0]:
+                return
+        node.is_database = True
         self.changed("")
 
     def changed(self, inputs: str) -> None:
@@ -139,6 +144,9 @@ def _on_disk(disk: VirtualDisk, name: str, only_reads: bool) -> tuple[Database, 
         path = disk.resolve(name)
         if overlay.status(path) is None:
             real = disk.writable(path, is_entry=True)
+        elif overlay.owns(parent_of(path)) and not only_reads:
+            note_writers()
+            return FileDatabase(disk, path), overlay.root + path
         else:
             real = overlay.own(path) if only_reads else disk.writable(path)
     except OSError:

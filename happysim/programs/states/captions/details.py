@@ -12,10 +12,10 @@ from typing import Any
 from happysim.model.raised import Details, Line, Place, Stack, lines_of
 from happysim.programs.comprehensions import function_name
 from happysim.programs.frames import name_of, package_of
+from happysim.programs.heap.isolated_modules import is_own
 from happysim.programs.states.captions.task_text import called_in, shown_frame, task_text
 from happysim.programs.threads.fingerprint import paused
 from happysim.programs.threads.locks import Locks
-from happysim.programs.threads.switching import is_own
 from happysim.programs.threads.thread import ProgramThread, Wait
 from happysim.sandbox.ownership import Ownership
 

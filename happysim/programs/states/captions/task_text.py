@@ -18,8 +18,9 @@ from happysim.programs.frames import (
     package_of,
     step_name,
 )
+from happysim.programs.heap.isolated_modules import is_own
 from happysim.programs.threads.fingerprint import paused
-from happysim.programs.threads.switching import ThreadScheduler, is_own
+from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread
 from happysim.sandbox.cpython import FIELD_ATOMS, locals_of
 from happysim.sandbox.ownership import Ownership
