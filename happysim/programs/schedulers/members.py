@@ -44,7 +44,8 @@ def _first_ports(search: ProgramSearch) -> dict[tuple[bool, Port], str]:
     """Map each (is datagram, port) that is bound at startup to the program that binds it."""
     found = []
     for (name, cache), first in zip(search.caches.items(), search.first, strict=True):
-        with closing(SimulatedSteps(cache)) as steps, steps:
+        with closing(SimulatedSteps(cache)) as steps:
             states = startup_states(cache, steps.down(first.disk))
-            found.append((name, next((each.ports for each in states if each.ports), ())))
+            ports = (local.ports for local in states if local.ports)
+            found.append((name, steps.in_series(next, ports, ())))
     return owners_of(found)

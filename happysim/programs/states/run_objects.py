@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Mapping
 from contextlib import suppress
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 from weakref import WeakSet, ref
 
 from happysim.programs.heap.fingerprint import Opaque
-from happysim.programs.heap.places import Held, Place
+from happysim.programs.heap.places import Items
 from happysim.programs.loop import Future, Task
 from happysim.programs.states.fingerprinter import NOT_MISSED
 from happysim.programs.states.instance import Instance
@@ -27,10 +26,7 @@ def objects_of(instance: Instance) -> list[Any]:
     """Return the objects that the run `instance` has made, and that it can still reach."""
     loop = instance.loop
     old = instance.isolation.reachable.names
-    changed: Mapping[Place, Held] = instance.changed
-    if instance.changed.is_outside:
-        changed = instance.isolation.changed()
-    level: list[Any] = [place.changes(held) for place, held in changed.items()]
+    level = _changed_globals(instance)
     level += loop.tasks, loop._ready, loop.pending
     with suppress(Opaque):
         level += [value for thread in paused(loop.threads) for value in _stack_of(thread)]
@@ -53,6 +49,16 @@ def objects_of(instance: Instance) -> list[Any]:
     return list(found.values())
 
 
+def _changed_globals(instance: Instance) -> list[Any]:
+    if instance.changed.is_outside:  # It is swapped in.
+        return [place.changes(held) for place, held in instance.isolation.changed().items()]
+    # A copy of a dict or a set would call the user's `__hash__` without the run's globals.
+    return [
+        held if type(place) is Items or not place.is_namespace else place.changes(held)
+        for place, held in instance.changed.items()
+    ]
+
+
 def _stack_of(thread: Any) -> Any:
     thread.strand.stack = thread.strand.stack or read_stack(thread)
     return thread.strand.stack[0]
@@ -73,8 +79,12 @@ def keep_weak_targets(instance: Instance, objects: list[Any]) -> list[Any]:
 def _before_collection() -> None:
     for instance in list(HOLD_WEAKLY):
         loop = instance.loop
-        if not (loop.is_entered or loop.is_over or ref in instance.reads):
-            keep_weak_targets(instance, sandboxed(None, objects_of, instance))
+        try:
+            instance.is_walked = True
+            if not (loop.is_entered or loop.is_over or ref in instance.reads):
+                keep_weak_targets(instance, sandboxed(None, objects_of, instance))
+        finally:
+            instance.is_walked = False
 
 
 FINALIZERS.before_collection.append(_before_collection)

@@ -11,7 +11,7 @@ import gc
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, TypeVar
 from weakref import WeakMethod
 
 from happysim.programs.errors import StartAgain
@@ -32,6 +32,7 @@ from happysim.programs.states.views.program_view import ProgramView
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.panics import exception_or_panic
 
+_T = TypeVar("_T")
 # A simulation has no end, so the instances of all but this many are closed. A replay rebuilds them.
 _RUNS_MAX = 3
 # A program's objects are walked after each of its first steps. Shared objects in C are compared
@@ -62,13 +63,21 @@ class SimulatedSteps(LiveSteps):
             self._down.disk = disk
         return self._down
 
-    def __enter__(self) -> None:
-        """Begin a series of steps, between which the program stays swapped in."""
-        self._lingers = True
-
-    def __exit__(self, *error: object) -> None:
-        self._lingers = False
-        self._pause()
+    def in_series(self, take_steps: Callable[..., _T], *args: Any) -> _T:
+        """Return `take_steps(*args)`, between whose steps the program stays swapped in."""
+        try:
+            self._lingers = True
+            result = take_steps(*args)
+            self._pause()
+        except BaseException:  # Not `finally`, because Ctrl-C or a budget may interrupt `_pause`.
+            sandboxed(None, LINGERING.end)
+            for instance in self._instances.values():
+                instance.lingers = False
+            self._pause()
+            raise
+        finally:
+            self._lingers = False
+        return result
 
     def step(self, local: LocalState, step_input: tuple[Any, ...], scheduler: Scheduler) -> Step:
         if LINGERING.run is None and self._last is not None:  # Another run has come between.
@@ -93,14 +102,10 @@ class SimulatedSteps(LiveSteps):
         last = self._last
         self._first = self._last = None
         instance = self._instances.get(last)
-        try:
-            if instance is not None:
-                instance.lingers = False
-                if self.accessors and LINGERING.run is instance:
-                    sandboxed(None, instance.call_inside, self._evaluate_accessors, last, instance)
-        finally:
-            if LINGERING.run is not None:
-                sandboxed(None, LINGERING.end)
+        if instance is not None:
+            instance.lingers = False
+            if LINGERING.run is instance:
+                sandboxed(None, instance.call_inside, self._evaluate_accessors, last, instance)
         if first is not None and not self._has_changed:
             self._has_changed = not self._looks_alike(first, last)
         if instance is not None and self._disturbs_a_loop(instance):

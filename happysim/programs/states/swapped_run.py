@@ -42,6 +42,8 @@ class SwappedRun:
         self.is_pooled = False
         # Whether it stays swapped in after `with`; see `lingering.py`.
         self.lingers = False
+        # Whether a garbage collection, which may be on any thread, is reading its paused stacks.
+        self.is_walked = False
         # The number of garbage collections at its last step.
         self._collections = 0
         # The same object in all steps, because generators hold it and so it is in their
@@ -64,6 +66,8 @@ class SwappedRun:
         self._outer_sandbox = here.sandbox
         here.sandbox = self.sandbox
         self.loop.is_entered = True
+        while self.is_walked:
+            pass
         return self
 
     @uninterrupted

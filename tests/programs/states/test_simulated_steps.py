@@ -8,6 +8,7 @@ import pytest
 from happysim import Simulation, World, always, program
 from happysim.invariants import monotonic, mutual_exclusion
 from happysim.programs.states.isolation import Isolation
+from happysim.programs.states.simulated_steps import SimulatedSteps
 from properties.support.sizes import sized
 
 
@@ -109,3 +110,16 @@ def test_the_events_of_a_step_share_a_swap_that_no_property_sees(monkeypatch):
     assert run.broken is None
     assert len(swaps) == 2 * (run.handled - before)
     assert run.world["a"].read(lambda: len(TICKS)) == 18
+
+
+def test_an_interrupt_after_an_event_leaves_the_callers_globals_unchanged(monkeypatch):
+    run = Simulation(unready()).run(0.25)
+
+    def interrupt(steps):
+        monkeypatch.undo()
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(SimulatedSteps, "_pause", interrupt)
+    with pytest.raises(KeyboardInterrupt):
+        run.run(1)
+    assert not TICKS

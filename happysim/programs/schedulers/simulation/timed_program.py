@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from bisect import bisect_right, insort
 from collections.abc import Callable, Sequence
-from contextlib import nullcontext
 from dataclasses import field
 from operator import itemgetter
 from typing import Any, ClassVar
@@ -68,8 +67,6 @@ _MERGED_MAX = 64
 _RANDOM_MERGED_MAX = 1024
 # The bit above the state of the random generator that stands for `Pace.RANDOM_MERGED`.
 _MERGES = 1 << 64
-# Stands for the `SimulatedSteps` of a node whose steps are cached.
-_CACHED = nullcontext()
 # The order of the event queue: by time, and then by tie-breaker.
 _WHEN = itemgetter(0, 1)
 _TIME = itemgetter(0)
@@ -143,23 +140,23 @@ class TimedProgram(Member):
     @on.timer("next")
     def go_on(self, host: Host, what: str) -> None:
         """Run all events that are due."""
-        with own_errors_rejected(self.name), getattr(self, "happysim_steps", None) or _CACHED:
-            _HandlerScheduler(self, host).finish()
+        _in_series(self, lambda: _HandlerScheduler(self, host).finish())
 
     def take(self, host: Host, sender: str, message: Any) -> None:
         """Handle a message of any type."""
-        with own_errors_rejected(self.name), getattr(self, "happysim_steps", None) or _CACHED:
-            scheduler = _HandlerScheduler(self, host)
-            if isinstance(message, Segment | Acknowledged):
-                scheduler.hear(sender, message)
-            else:
-                # It may have to wait in a field, which cannot hold a frozen value.
-                packet = letter(sender, self.name, None, host.operation)._replace(data=message)
-                scheduler.plan(0, 0, PACKET, packet)
-            scheduler.finish()
+        _in_series(self, lambda: _HandlerScheduler(self, host).receive(sender, message))
 
 
 TimedProgram.happysim_hidden = frozenset(TimedProgram.happysim_fields) - {"tasks"}
+
+
+def _in_series(node: TimedProgram, take_steps: Callable[[], None]) -> None:
+    steps: SimulatedSteps | None = getattr(node, "happysim_steps", None)
+    with own_errors_rejected(node.name):
+        if steps is None:
+            take_steps()
+        else:
+            steps.in_series(take_steps)
 
 
 def text_of_entry(kind: str, what: Any) -> str:
@@ -228,6 +225,16 @@ class _HandlerScheduler(Scheduler):
         _, paid, left = self.choose([each for each in after_crash(file) if each[1] in allowed])
         self.node.spent += paid and f" {paid}"
         return File(file.name, (left,))
+
+    def receive(self, sender: str, message: Any) -> None:
+        """Queue the arrival of `message`, and `finish`."""
+        if isinstance(message, Segment | Acknowledged):
+            self.hear(sender, message)
+        else:
+            # It may have to wait in a field, which cannot hold a frozen value.
+            packet = letter(sender, self.node.name, None, self.host.operation)
+            self.plan(0, 0, PACKET, packet._replace(data=message))
+        self.finish()
 
     def finish(self) -> None:
         """Run the due events, and set the node's timer for the next one.
