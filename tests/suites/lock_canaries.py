@@ -129,6 +129,14 @@ class SavesTokenLate(Lease):
         await super().free()
 
 
+class CountsInTwoSteps(Lease):
+    async def take(self):
+        if not await super().take():
+            return False
+        self.token = int(await self.ask("GET", "token") or 0) + 1
+        return await self.ask("SET", "token", self.token)
+
+
 class RereadsToken(Fenced):
     """A leader that has lost its lease takes the token of its successor."""
 

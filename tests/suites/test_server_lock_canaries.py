@@ -52,6 +52,8 @@ PLANNED = [
     Canary("mutual_exclusion", "release_at_expiry", locks.FreesInFourSteps, LOCKS, run=4),
     Canary("never_stuck", "dead_holder", locks.SleepsThroughExpiry, ALL, run=1),
     Canary("never_stuck", "dead_holder", locks.SetsExpiryLater, LOCKS, run=3),
+    Canary("fencing_unique", "pauses", locks.CountsInTwoSteps, LOCKS, run=3),
+    Canary("mutual_exclusion", "dead_holder_latecomers", locks.BreaksStaleLock, LOCKS, run=2),
 ]
 SAMPLED = [
     Canary("never_stuck", "two_clients", locks.TidiesWakeUp, LOCKS, locks.Waking),
@@ -65,7 +67,6 @@ SAMPLED = [
     Canary("mutual_exclusion", "overlapping_requests", locks.StaggersItsRace, ALL),
     Canary("never_stuck", "overlapping_requests", locks.TidiesWakeUp, LOCKS, locks.Waking),
     Canary("mutual_exclusion", "long_hold", locks.LapsesEarly, LOCKS),
-    Canary("mutual_exclusion", "dead_holder_latecomers", locks.BreaksStaleLock, LOCKS),
     Canary("mutual_exclusion", "restarts", locks.CleansUpAfterRestart, WORKERS),
     Canary("mutual_exclusion", "lost_replies", locks.FailsOpen, ALL),
 ]

@@ -47,6 +47,7 @@ class Opening:
         action: What happens to the victim, if anything.
         victims: Returns the names of the contenders that may be hit in a state.
         at: If set, the action waits until such a packet is in flight.
+        slow: Instead of `at`: a contender that falls behind the others at one of its requests.
         packets: The run is repeated for each further such packet, up to so many in all.
         until: Whether the action may end in a state. Without an action, whether the run may.
             By default a fault ends at once, and such a run takes its whole time.
@@ -56,6 +57,7 @@ class Opening:
     victims: Callable[[World], Sequence[str]] = lambda _: ()
     _: KW_ONLY
     at: Packet | None = None
+    slow: str = ""
     packets: int = 1
     until: Callable[[World], bool] | None = None
 
@@ -129,13 +131,13 @@ class PlannedRun(MixedScheduler):
         event = events[super().event(events)]
         if event == self._delayed:
             self._delayed = None
-        if any(self._is_awaited(event, victim) for victim in self._victims):
+        if self._is_slow(event) or any(self._is_awaited(event, victim) for victim in self._victims):
             self._packets += 1
         return offers.index(event)
 
     def _act(self, events: list[Offer], faults: list[Offer]) -> Offer | None:
         """Take the action if it is due. Return the one of `faults` that it needs, if any."""
-        if self._packets < self.skips:
+        if self.opening.at and self._packets < self.skips:
             return None
         for victim in self._victims:
             packets = [event for event in events if self._is_awaited(event, victim)]
@@ -158,6 +160,9 @@ class PlannedRun(MixedScheduler):
             return offer.sender == victim
         return self.opening.at is Packet.REPLY and offer.receiver == victim
 
+    def _is_slow(self, offer: Offer) -> bool:
+        return bool(offer.sender) and offer.sender == self.opening.slow
+
     def _hits(self, fault: Offer, victim: str) -> bool:
         action = self.opening.action
         if action is None or fault.strand not in action.value:
@@ -173,11 +178,14 @@ class PlannedRun(MixedScheduler):
         """Return the sort key of `offer`. The oldest event is first, and the seed breaks ties."""
         since = self._since[offer.key]
         rank = self._rank_of(offer.key)
+        if offer.sender in self._victims and not self.has_acted:
+            rank = 0  # The victim wins each tie, so that it has the same packets in each run.
         if offer == self._delayed:
-            if self._may_repair:
-                return _AT_ONCE, rank
+            return _AT_ONCE if self._may_repair else since + _WAIT_STEPS, rank
+        if self._is_slow(offer) and self._packets >= self.skips:
             return since + _WAIT_STEPS, rank
-        if offer.kind is not OfferKind.TIMER:
+        # Before one of them falls behind, contenders that wake together must be in lockstep.
+        if offer.kind is not OfferKind.TIMER or self.opening.slow:
             return since, rank
         if self.opening.action is Action.DELAY and not self._may_repair:
             # The latency leaves the order of near timers open. Contenders are to come by name,

@@ -42,7 +42,8 @@ class Row:
         long_hold: The seconds of the first contender's hold, if that takes most of its lease.
         within: Whether a run is still worth its steps.
         openings: The plans of its first runs. Random runs follow.
-        runs: If not 0, the most runs in a quick suite. Such scenarios are checked first.
+        runs: If not 0, the most runs in a quick suite.
+        is_early: Whether it is checked before the others, because its runs are mostly planned.
     """
 
     name: str
@@ -60,6 +61,7 @@ class Row:
     within: Callable[[World], bool] | None = None
     openings: Sequence[Opening] = ()
     runs: int = 0
+    is_early: bool = False
     exhaustive: bool = False
 
 
@@ -127,7 +129,7 @@ def _planned_rows(rules: Rules, options: Options) -> list[Row]:
         cut_needs = "token="
 
     def planned(name: str, checks: list[Rule], openings: list[Opening], **fields: Any) -> Row:
-        fields = {"plan": [once] * count, "spans": deadline, **fields}
+        fields = {"plan": [once] * count, "spans": deadline, "is_early": True, **fields}
         return Row(name, _PLANNED_STEPS, checks, openings=openings, runs=len(openings), **fields)
 
     healthy = planned("simultaneous_start", safety, [Opening()], plan=[once] * 2)
@@ -192,7 +194,9 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
     )
     lost_reply = Opening(Action.DROP, lambda _: NAMES[:1], at=Packet.REPLY, packets=2)
     # Each scenario with a fault has an opening, because its first run would otherwise have none.
-    early_pause = Opening(Action.PAUSE, lambda _: NAMES, until=rules.has_successor)
+    pause = Opening(
+        Action.PAUSE, lambda _: NAMES[:1], at=Packet.REQUEST, packets=4, until=rules.has_successor
+    )
     restart = Opening(Action.KILL, rules.holders, at=Packet.REPLY)
 
     of_lock, of_worker = ("", "worker= and holds=") if is_lock else ("acquire= and release=", "")
@@ -231,7 +235,7 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
     least = min(2 * _BRIEF, latency)
     dead_holder = Row("dead_holder", 1500, progress, waiting, deadline, death)
     if is_lock:
-        dead_holder = replace(dead_holder, openings=[kill, kill_in_acquire])
+        dead_holder = replace(dead_holder, openings=[kill, kill_in_acquire], runs=30)
     else:
         dead_holder = replace(
             dead_holder, steps=1100, openings=[kill], within=rules.is_worth_running
@@ -246,14 +250,14 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
             usual,
             stall,
             needs=of_pauses,
-            openings=[early_pause],
+            openings=[pause],
         ),
         faultless("contention", 600, twice),
         faultless("overlapping_requests", 1000, [brief * 2, brief, brief], latency=latency),
         staged(
             "long_hold", 600, plan=outwaited, spans=[long, *usual], needs=of_lock, long_hold=long
         ),
-        staged("late_release", 200, plan=too_late, openings=[Opening()], runs=6),
+        staged("late_release", 200, plan=too_late, openings=[Opening()], runs=3, is_early=True),
         # With some latency, the lease can lapse between two requests of a release.
         staged(
             "release_at_expiry",
@@ -261,7 +265,8 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
             plan=on_time,
             latency=beat / 4,
             openings=[slow_release],
-            runs=_PACKETS + 4,
+            runs=_PACKETS,
+            is_early=True,
         ),
         Row(
             "dead_holder_latecomers",
@@ -271,7 +276,8 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
             deadline,
             death,
             needs=of_lock,
-            openings=[kill],
+            openings=[replace(kill, slow=NAMES[2], packets=6)],
+            runs=24,
         ),
         dead_holder,
         Row("restarts", 1100, safety, twice, usual, crash, needs=of_worker, openings=[restart]),

@@ -130,5 +130,5 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         left_out["mutual_exclusion[lost_replies]"] = "expiry="
     if tested.has_postgres and "cut_off_holder" not in left_out:
         left_out["never_stuck[cut_off_holder]"] = "a server other than PostgreSQL"
-    table.sort(key=lambda row: not row.runs)
+    table.sort(key=lambda row: not row.is_early)
     return requiring_evidence(Suite("server_lock", [case(row) for row in table if not row.needs]))
