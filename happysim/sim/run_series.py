@@ -302,6 +302,8 @@ class RunSeries:
                 self.take(result)
                 if result.broken and not self.policy.keep_going:
                     break
+                if self.broken and getattr(self.policy, "ends_after_violation", False):
+                    break
                 if self._is_over_budget(undecided) or self.handled >= self.steps_max:
                     break
                 if self.seconds_left is not None and self.seconds_left < 0:

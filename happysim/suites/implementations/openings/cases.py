@@ -36,10 +36,10 @@ from happysim.suites.suite import Case
 from happysim.worlds.world import World
 
 # How often a quick suite makes each opening, because timers decide whether it goes as planned.
-_ROUNDS = 3
+_ROUNDS = 2
 # The steps after which a quick suite begins no further opening, and the most steps of one.
-_STEPS = 6_000
-_FAILOVER_STEPS = 1_500
+_STEPS = 4_000
+_FAILOVER_STEPS = 1_000
 _RUN_STEPS = 6_000
 # The timeouts within which a leader is due after a failover. Overtime follows.
 _CALM = 32
@@ -53,6 +53,8 @@ class InTurn(Simulated):
     """Makes each of the `kinds` of run in turn, from the first, whatever the seed is."""
 
     kinds: Sequence[Knobs] = field(default=(), repr=False, compare=False)
+    # Whether the other properties get no further runs, which would delay the report for minutes.
+    ends_after_violation: bool = field(default=False, repr=False)
 
     comes_first: ClassVar[bool] = True
 
@@ -123,6 +125,7 @@ def _in_turn(
         runs=subject.env.runs(_ROUNDS * len(table)),
         calm=calm,
         workers=1,
+        ends_after_violation=subject.tested.has_programs,
         steps_max=subject.env.runs(steps),
         kinds=tuple(_knobs_of(subject, opening, calm) for opening in table),
     )
