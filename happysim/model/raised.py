@@ -9,7 +9,7 @@ from contextvars import ContextVar
 from types import FrameType
 from typing import NamedTuple
 
-from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
 # Python 3.11 is slow to look up a member of an enum.
 _USER = Owner.USER
@@ -108,6 +108,19 @@ class Raised(NamedTuple):
     def line(self) -> Line | None:
         """The line that has raised, if that is known."""
         return self.where.line if isinstance(self.where, Place) else None
+
+    @property
+    def library_line(self) -> Line | None:
+        """The innermost line of an installed package below `line`, which may be under test too."""
+        stacks = self.where.stacks if isinstance(self.where, Place) else ()
+        if not stacks or self.line is None:
+            return None
+        for line in reversed(stacks[0].lines):
+            if line.file == self.line.file:
+                break
+            if owner_of_file(line.file) is Owner.LIBRARY:
+                return line
+        return None
 
     @property
     def reason(self) -> RaisedReason:

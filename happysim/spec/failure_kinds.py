@@ -80,6 +80,8 @@ def _kind_of_raised(raised: Raised, names: Collection[str]) -> str:
     if raised.line is None:  # An external node has only its message.
         return f"{kind_of_message(raised.message, None, names)} ({raised.where})"
     name = re.split(r"[:\n]", raised.message)[0]
+    if inner := raised.library_line:
+        return f"{name} ({raised.where}, through {inner.function}, line {inner.number})"
     return f"{name} ({raised.where})"
 
 

@@ -10,6 +10,7 @@ import linecache
 import re
 from collections.abc import Collection, Iterable, Iterator
 from functools import lru_cache
+from itertools import islice
 from types import CodeType, FunctionType
 
 from happysim.sandbox.cpython import closure_of, nested_code
@@ -64,7 +65,7 @@ def _asserted(assertion: re.Match[str], functions: Iterable[FunctionType]) -> st
     operands = re.findall(r" = ((?:(?! = |; ).)*)(?:; |$)", assertion["operands"])
     # Only the source says whether the 1 in `assert 2 <= 1` is a literal.
     if operands and (bound := _BOUND.search(test)):
-        written = operands[0] + bound[0]
+        written = f"{operands[0]}{bound[0]}"
         if any(_is_in_source(written, function.__code__) for function in functions):
             return written
     comparisons = "_".join(["", *_COMPARISON.findall(test), ""])
@@ -163,7 +164,10 @@ def _functions_in(value: object) -> Iterator[tuple[FunctionType, str]]:
     if type(value) is dict:
         entries = value.items()
     elif type(value) is list or type(value) is tuple:
-        entries = enumerate(value[:_FUNCTIONS_MAX])
-    for key, member in entries:
+        entries = enumerate(value)
+    for entry in islice(entries, _FUNCTIONS_MAX):
+        key, member = entry
+        if type(member) is tuple and len(member) == 2:
+            key, member = member
         if type(member) is FunctionType:
             yield member, key if isinstance(key, str) else member.__name__

@@ -223,7 +223,7 @@ class BugSearch:
             may_fail = self._fails_as_recorded and trace.course is None
             found = timed.as_recorded(None if may_fail else self._share * self._speed)
             if self._fails_as_recorded and (self._keeps_times(found) or timed.happens_as_saved()):
-                if found and found[0].is_of_liveness:
+                if found and found[0].sort is Sort.EVENTUALLY:
                     return BugSearchResult(missed_goal=found[1].wrong or "")
                 if found or not self._has_fixed_runs:
                     return BugSearchResult()

@@ -12,6 +12,8 @@ from typing import Any
 from happysim.model.choice import Choice
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.shrinking.other_failures import with_other_failures
+from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.shrink import shrink
 from happysim.spec.verdict import Broken, Holds
 
@@ -41,14 +43,15 @@ def shrink_and_prove(
         from happysim.trace.timed.other_runs import SHORT_ENOUGH, failing_sooner  # noqa: PLC0415
         from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415
 
-        if (other := failing_sooner(verdict, deadline)) is not verdict:
+        failure = SameFailure(verdict)
+        if (other := failing_sooner(verdict, deadline, failure)) is not verdict:
             # Its schedules do not fit `verdict`, so they are not reported as progress.
             found.append(shrink_in_time(other, seconds=deadline.seconds_left))
         # The longer run may shrink further.
         if not found or len(found[0].schedule) > SHORT_ENOUGH:
             found.append(shrink_in_time(verdict, **limits | {"seconds": deadline.seconds_left}))
         shortest = min(found, key=lambda each: len(each.schedule))
-        return replace(shortest, search_size=verdict.search_size)
+        return replace(with_other_failures(shortest, failure), search_size=verdict.search_size)
     if quick and verdict.minimal:  # Its strategy has shrunk it.
         return verdict
     if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:

@@ -50,9 +50,8 @@ def _with_evidence_checked(replayed: Replayed) -> Replayed:
     """Return `replayed` with the warning of a check that says why it could not have failed."""
     prop = replayed.prop
     accepted = replayed.trace.accepted
-    is_accepted = accepted is not None and replayed.followed >= min(
-        accepted, len(replayed.trace.steps)
-    )
+    steps = len(replayed.trace.steps)
+    is_accepted = accepted is not None and replayed.followed >= min(accepted, steps)
     if is_accepted or prop.sort is Sort.REACHABLE:
         return replayed
     searched = replayed.searched.scenario

@@ -14,7 +14,7 @@ from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearchResult
 from happysim.trace.equal_search import smaller_search
-from happysim.trace.file.format import Trace
+from happysim.trace.file.format import Trace, one_line
 from happysim.trace.file.setup import changed_parts, setup_of
 from happysim.trace.saved_failure import is_saved_failure
 from happysim.trace.weaker_scenario import changed_numbers, changed_settings
@@ -118,13 +118,14 @@ class Replayed:
         wrong = self.run.wrong
         if wrong is None or self.prop.sort is Sort.REACHABLE:
             return False
-        if (
-            self.prop.sort is Sort.NO_RAISE
-            and NO_RAISE in self.trace.prop
-            and not self.trace.reason
-        ):
+        if NO_RAISE in self.trace.prop and not self.trace.reason:
             return False  # It was saved without a failure.
-        return not is_saved_failure(self.trace, self.prop, wrong, self.as_recorded)
+        # The steps to a stuck state do not show what follows it. But an older trace of a simulation
+        # has only the goal's message after its steps.
+        is_same_run = self.as_recorded and not self.trace.is_stuck
+        if is_same_run and self.searched.missed_goal:
+            is_same_run = one_line(self.prop.judge(self.run.world) or "") == self.trace.reason
+        return not is_saved_failure(self.trace, self.prop, wrong, is_same_run)
 
     @property
     def is_gone(self) -> bool:

@@ -42,9 +42,7 @@ def is_saved_failure(trace: Trace, prop: Property, reason: str, as_recorded: boo
     if reason in (prop.scenario.errors or ()):
         error = kind_of_message(one_line(reason), None, names)
         return error == kind_of_message(trace.reason, None, names)
-    # The system does what it did, so only the message was reworded. But the steps to a stuck
-    # state do not show what follows it.
-    if as_recorded and not trace.is_stuck:
+    if as_recorded:  # The system does what it did, so only the message was reworded.
         return True
     first_line, _, rest = reason.partition("\n")
     kind = kind_of_failure(prop, one_line(first_line), names)

@@ -133,3 +133,18 @@ def test_a_trace_from_before_shrinking_is_replaced_only_by_one_of_its_failure(pr
         assert len([*project.root.rglob("*.trace")]) == 2
         reporter.line(deep, "", None)
         assert len([*project.root.rglob("*.trace")]) == 2
+
+
+def test_two_bugs_of_an_installed_package_below_one_line_are_two_failures(project, monkeypatch):
+    library = "def none(): pass\ndef shallow(): {}['shallow']\ndef deep(): {}['deep']\n"
+    library += "def book(damage): [none, shallow, deep][damage]()\n"
+    monkeypatch.syspath_prepend(project.write("site-packages/ledger.py", library).parent)
+    source = "import ledger\n" + source_with("specification", "deep")
+    path = saved(
+        project,
+        source.replace("= damage_at(self.count)", "= ledger.book(damage_at(self.count)) or 0"),
+    )
+    project.edit("till.py", ("False and", "True and"))
+    assert "4 steps before, 4 now" in project.run("shrink", str(path)).flat
+    project.edit("till.py", ("return 2", "return 1"))
+    assert replayed(project, path).is_gone

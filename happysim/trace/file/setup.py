@@ -108,6 +108,8 @@ def digest_of_raising_line(reason: str | None) -> str:
         return ""
     linecache.checkcache(raised.line.file)
     code = linecache.getline(raised.line.file, raised.line.number).partition(" #")[0]
+    if code and (inner := raised.library_line):
+        code += f" {inner.function.partition('.<')[0]}"  # Comprehensions depend on the Python.
     return digest(" ".join(re.findall(r"\w+", code)))[:_DIGITS] if code else ""
 
 

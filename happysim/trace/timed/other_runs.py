@@ -29,8 +29,13 @@ _MORE_RUNS = 8
 
 @patched()
 @children_stopped()
-def failing_sooner(broken: Broken, deadline: Deadline) -> Broken:
-    """Return the shortest simulated run found by the `deadline` that fails like `broken`."""
+def failing_sooner(
+    broken: Broken, deadline: Deadline, failure: SameFailure | None = None
+) -> Broken:
+    """Return the shortest simulated run found by the `deadline` that fails like `broken`.
+
+    `failure` collects the runs that fail otherwise.
+    """
     scenario, policy = broken.of.scenario, broken.of.scenario.bounds.by
     # A saved trace has no plans, and must stay the run that it is.
     is_new = is_of_suite(scenario) and getattr(broken.course, "plans", None) is not None
@@ -40,7 +45,7 @@ def failing_sooner(broken: Broken, deadline: Deadline) -> Broken:
         return broken
     prop, clients = broken.of.case_of or broken.of, optional_clients(scenario)
     best, effort, steps_max = broken, 0, min(len(broken.schedule), _STEPS_MAX)
-    failure = SameFailure(broken)
+    failure = failure or SameFailure(broken)
     for number in range(_MORE_RUNS * policy.runs):
         if effort > _EFFORT or steps_max <= SHORT_ENOUGH or deadline.has_passed():
             break
@@ -52,7 +57,7 @@ def failing_sooner(broken: Broken, deadline: Deadline) -> Broken:
         except HappysimError:  # Another bug in the user's code, which is not the one to show.
             found, steps = None, steps_max
         effort += _SETUP_STEPS + steps
-        is_alike = found is not None and failure.matches(found.reason)
+        is_alike = found is not None and failure.accepts_verdict(found)
         if found is not None and is_alike and len(found.schedule) < len(best.schedule):
             best, steps_max = found, min(steps, len(found.schedule))
     return best
