@@ -25,7 +25,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check quick test record test-rust lint docs picture lock bench corpus verify mutate soak clean
+.PHONY: help check quick test record test-rust test-wine lint docs picture lock bench corpus verify mutate soak clean
 
 help: ## List these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -62,6 +62,9 @@ record: $(READY) ## Record the runs of fixed seeds again, after a deliberate cha
 
 test-rust: $(READY) ## Run the unit tests of the native kernel, if Rust is installed
 	@$(RUN) .ci/rust.py test
+
+test-wine: $(NEEDS) ## Run the tutorials, programs and traces with Windows' Python, under Wine
+	@PYTHON=$(abspath $(RUN)) .ci/wine
 
 # The variable keeps pyright from asking PyPI for a newer release.
 lint: $(READY) ## Check style, formatting, types and (if actionlint is installed) the workflows

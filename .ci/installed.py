@@ -1,11 +1,14 @@
 """Test an installed wheel or sdist: `python .ci/installed.py`, with the interpreter that has it.
 
-Checks that every file of this checkout's package was installed, then runs one search. With
+Checks that every file of this checkout's package was installed, then runs the tests that must pass
+on every platform. They need cloudpickle and pytest-xdist. Further arguments go to pytest. With
 HAPPYSIM_KERNEL=native, it also fails if the native kernel is missing.
 """
 
 from __future__ import annotations
 
+import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -16,24 +19,46 @@ import happysimulator
 
 import happysim
 
-SOURCE = Path(__file__).resolve().parents[1] / "happysim"
-PROPERTY = """
-from happysim import Node, World, action, always
+ROOT = Path(__file__).resolve().parents[1]
+SOURCE = ROOT / "happysim"
+PAGES = (
+    "README.md",
+    "docs/tutorial-implementation.md",  # a suite
+    "docs/programs.md",
+    "docs/threads.md",
+    "docs/histories.md",
+    "docs/logs.md",
+)
+TESTS = (
+    *(f"tests/test_docs.py::test_the_examples_of_a_page_run[{page}]" for page in PAGES),
+    "tests/test_docs.py::test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest",
+    "tests/test_platforms.py",
+    "traces",
+)
+# The tests run in a copy of these, so that they cannot import the checkout's package.
+FOLDERS = ("docs", "properties", "tests/support", "traces")
+FILES = (
+    "README.md",
+    "happysim.toml",
+    "pyproject.toml",
+    "tests/test_docs.py",
+    "tests/test_platforms.py",
+)
 
-class Counter(Node):
-    n: int = 0
 
-    @action(when=lambda self: self.n < 3)
-    def count(self, host):
-        self.n += 1
-
-def counting():
-    return World.of(Counter("a"))
-
-@always(counting)
-def stays_small(world):
-    return world["a"].n <= 3
-"""
+def run_tests(options: list[str]) -> int:
+    """Run `TESTS` with pytest's `options`, and return its exit code."""
+    with tempfile.TemporaryDirectory() as copy:
+        for name in FOLDERS:
+            # Wine 8 lacks the system call of the default function.
+            shutil.copytree(ROOT / name, Path(copy, name), copy_function=shutil.copyfile)
+        for name in FILES:
+            shutil.copyfile(ROOT / name, Path(copy, name))
+        # Without the patches of conftest.py, the package runs as it does for a user.
+        command = [sys.executable, "-m", "pytest", "-q", "-m", "", *options, *TESTS]
+        environment = os.environ | {"HAPPYSIM_SAMPLES": "full", "HAPPYSIM_CACHE": "false"}
+        environment.pop("CI", None)  # It changes the output that the manual shows.
+        return subprocess.run(command, cwd=copy, env=environment, check=False).returncode
 
 
 def missing(source: Path, installed: Path) -> list[str]:
@@ -58,10 +83,7 @@ def main() -> int:
         problems.append("pyproject.toml and happysim/__init__.py have different versions")
     for problem in problems:
         print(problem)
-    with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "counter.py").write_text(PROPERTY, encoding="utf-8")
-        command = [sys.executable, "-m", "happysim", "check", "counter.py"]
-        return subprocess.run(command, cwd=folder, check=False).returncode or int(bool(problems))
+    return run_tests(sys.argv[1:]) or int(bool(problems))
 
 
 if __name__ == "__main__":

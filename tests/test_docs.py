@@ -75,7 +75,12 @@ class Patient:
 sys.exit(pytest.main(plugins=[Patient()]))
 """
 
-ENVIRONMENT = os.environ | {"COLUMNS": "100", "NO_COLOR": "1", "PYTHONDONTWRITEBYTECODE": "1"}
+ENVIRONMENT = os.environ | {
+    "COLUMNS": "100",
+    "NO_COLOR": "1",
+    "PYTHONDONTWRITEBYTECODE": "1",
+    "PYTHONIOENCODING": "utf-8",
+}
 COMMAND_SECONDS_MAX = 120
 
 
@@ -235,12 +240,15 @@ def run_console(block: Block, folder: Path) -> Iterator[tuple[str, int]]:
 
 def expanded(word: str, folder: Path) -> list[str]:
     """Return the files in `folder` that the pattern `word` matches, or else `word` itself."""
+    if sys.platform == "win32":  # Its shells leave that to the command.
+        return [word]
     paths = folder.glob(word) if "*" in word else ()
     return sorted(str(path.relative_to(folder)) for path in paths) or [word]
 
 
 def plain(output: str) -> str:
-    """Return `output` without trailing spaces and trailing empty lines."""
+    """Return `output` without trailing spaces and trailing empty lines, and with Unix's paths."""
+    output = output.replace(os.sep, "/")
     text = "\n".join(line.rstrip() for line in output.splitlines()).rstrip("\n")
     return text + "\n" if text else ""
 

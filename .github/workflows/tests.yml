@@ -28,14 +28,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest, macos-latest, windows-latest]
+        os: [ubuntu-latest, macos-latest]
         python: ["3.11", "3.12", "3.13", "3.14"]
         kernel: [native, reference]
     env:
       HAPPYSIM_KERNEL: ${{ matrix.kernel }}
     steps:
-      # Tests compare golden files and traces byte for byte.
-      - run: git config --global core.autocrlf false
       - uses: actions/checkout@v7
       - uses: actions/setup-python@v7
         with:
@@ -48,6 +46,27 @@ jobs:
       - run: python -c "import happysim.kernel._native"
       - run: happysim doctor
       - run: python -m pytest -q -rs --numprocesses auto --dist worksteal
+
+  # Most other tests need Unix. git checks the traces out with CRLF here, as it does for a user.
+  windows:
+    name: Windows, Python ${{ matrix.python }}, ${{ matrix.kernel }} kernel
+    runs-on: windows-latest
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.13", "3.14"]
+        kernel: [native, reference]
+    env:
+      HAPPYSIM_KERNEL: ${{ matrix.kernel }}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: ${{ matrix.python }}
+      - run: python -m pip install --constraint requirements-dev.txt . cloudpickle pytest-xdist
+      - run: happysim doctor
+      - run: python .ci/installed.py
 
   minimum-versions:
     name: Minimum versions, Python ${{ matrix.python }}

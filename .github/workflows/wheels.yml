@@ -51,7 +51,7 @@ jobs:
           python-version: "3.11"
       - run: python -m pip install build
       - run: python -m build --sdist
-      - run: python -m pip install dist/*.tar.gz
+      - run: python -m pip install dist/*.tar.gz cloudpickle pytest-xdist
       - run: python .ci/installed.py
         env:
           HAPPYSIM_KERNEL: native

@@ -14,6 +14,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
@@ -29,6 +30,9 @@ Command = Callable[[Path, list[str]], tuple[int, str]]
 @contextmanager
 def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]:
     """Yield a function that runs a command. The fork server stops when the block ends."""
+    if not hasattr(os, "fork"):
+        yield partial(_run_in_new_process, environment, seconds_max)
+        return
     program, pipe = [sys.executable, "-P", __file__], subprocess.PIPE
     with subprocess.Popen(program, env=environment, stdin=pipe, stdout=pipe, text=True) as server:
 
@@ -41,10 +45,30 @@ def commands(environment: dict[str, str], seconds_max: int) -> Iterator[Command]
         yield run
 
 
-def _serve() -> None:
+def _run_in_new_process(
+    environment: dict[str, str], seconds_max: int, folder: Path, arguments: list[str]
+) -> tuple[int, str]:
+    done = subprocess.run(
+        [sys.executable, "-P", __file__, *arguments],
+        cwd=folder,
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        encoding="utf-8",
+        timeout=seconds_max,
+        check=False,
+    )
+    return done.returncode, done.stdout
+
+
+def _configure() -> None:
     # Turn off progress output, because it depends on the speed of the machine.
     search_listener.PATIENCE = check_results._LONG = progress._FIRST_SECONDS = math.inf
     budget.SECOND //= 50  # So that the default budget ends within a second.
+
+
+def _serve() -> None:
     cli.parser()  # It imports all commands.
     gc.freeze()
     for line in sys.stdin:
@@ -62,4 +86,7 @@ def _serve() -> None:
 
 
 if __name__ == "__main__":
+    _configure()
+    if sys.argv[1:]:
+        sys.exit(cli.main())
     _serve()
