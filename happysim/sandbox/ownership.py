@@ -26,6 +26,8 @@ _SITE_FOLDERS = frozenset({"site-packages", "dist-packages"})
 _STDLIB, _PURELIB, _PLATLIB = (
     f"{path}{os.sep}" for path in itemgetter("stdlib", "purelib", "platlib")(sysconfig.get_paths())
 )
+# Windows keeps the compiled modules of the standard library outside its folder.
+_DLLS = f"{Path(sys.base_exec_prefix, 'DLLs')}{os.sep}"
 
 
 class Owner(enum.Enum):
@@ -51,7 +53,7 @@ def owner_of_file(file: str) -> Owner:
     # Before the standard library, because without a virtual environment that holds site-packages.
     if not _SITE_FOLDERS.isdisjoint(Path(file).parts) or file.startswith((_PURELIB, _PLATLIB)):
         return Owner.LIBRARY
-    return Owner.PYTHON if file.startswith(_STDLIB) else Owner.USER
+    return Owner.PYTHON if file.startswith((_STDLIB, _DLLS)) else Owner.USER
 
 
 def package_of(frame: FrameType) -> str:
