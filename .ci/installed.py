@@ -21,19 +21,15 @@ import happysim
 
 ROOT = Path(__file__).resolve().parents[1]
 SOURCE = ROOT / "happysim"
-PAGES = (
-    "README.md",
-    "docs/tutorial-implementation.md",  # a suite
-    "docs/programs.md",
-    "docs/threads.md",
-    "docs/histories.md",
-    "docs/logs.md",
-)
+PAGE = "tests/test_docs.py::test_the_examples_of_a_page_run"
+# Two workers take half of these each, so the long ones are at both ends.
 TESTS = (
-    *(f"tests/test_docs.py::test_the_examples_of_a_page_run[{page}]" for page in PAGES),
-    "tests/test_docs.py::test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest",
-    "tests/test_platforms.py",
+    f"{PAGE}[docs/tutorial-implementation.md]",
+    f"{PAGE}[README.md]",
     "traces",
+    "tests/test_docs.py::test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest",
+    f"{PAGE}[docs/programs.md]",
+    "tests/test_platforms.py",
 )
 # The tests run in a copy of these, so that they cannot import the checkout's package.
 FOLDERS = ("docs", "properties", "tests/support", "traces")

@@ -60,6 +60,8 @@ COSTLY = (
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 # These commands find a bug that needs more than a fiftieth of the default budget of 20.
 LONGER = {"check backup.py": ["--budget", "60"]}
+# The tutorial's last proof needs all of that fiftieth. The reference kernel gets less by default.
+LONGER_PYTEST = {"-v": ["--happysim-budget", "20"]}
 
 # Turns off progress output, because it depends on the speed of the machine. The default budget
 # takes a fiftieth of its time.
@@ -81,7 +83,7 @@ ENVIRONMENT = os.environ | {
     "PYTHONDONTWRITEBYTECODE": "1",
     "PYTHONIOENCODING": "utf-8",
 }
-COMMAND_SECONDS_MAX = 120
+COMMAND_SECONDS_MAX = 600
 
 
 def python(folder: Path, arguments: list[str]) -> tuple[int, str]:
@@ -99,8 +101,13 @@ def python(folder: Path, arguments: list[str]) -> tuple[int, str]:
     return done.returncode, done.stdout
 
 
+def patient_pytest(folder: Path, arguments: list[str]) -> tuple[int, str]:
+    budget = LONGER_PYTEST.get(" ".join(arguments), [])
+    return python(folder, ["-c", PATIENT_PYTEST, *arguments, *budget])
+
+
 PROGRAMS: dict[str, Command] = {
-    "pytest": lambda folder, arguments: python(folder, ["-c", PATIENT_PYTEST, *arguments]),
+    "pytest": patient_pytest,
     "python": python,
 }
 

@@ -230,7 +230,9 @@ def πλήθος(world):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("command", ["happysim check", "pytest", "pytest -n 1"])
+@pytest.mark.parametrize(
+    "command", ["happysim check", "pytest", pytest.param("pytest -n 1", id="xdist")]
+)
 def test_a_diagram_can_be_read_in_a_code_page(command, tmp_path_factory):
     folder = tmp_path_factory.mktemp("project")
     (folder / "model.py").write_text(COUNTER, encoding="utf-8-sig", newline="\r\n")
