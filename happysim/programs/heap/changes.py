@@ -56,11 +56,14 @@ class _NativeScan:
 
     def __init__(self, viewed: _Viewed) -> None:
         self._places = [place for place, _ in viewed]
-        parts = []
+        parts: list[tuple[list[Any], list[Any], list[Any]]] = []
         for place, views in viewed:
             owners = [place.owner] if place.has_referents and get_referents(place.owner) else []
             if views and type(views[0]) is _KEYS:
                 parts.append((get_referents(views[0]), [], owners))
+            elif type(place.owner) in (list, set):
+                # Unlike a loop, a traversal does not touch the memory of each item.
+                parts.append(([], [], [place.owner]))
             else:
                 parts.append(([], list(views), owners))
         self._watcher = _Watcher(parts)

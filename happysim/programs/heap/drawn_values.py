@@ -186,6 +186,8 @@ class DrawnValues:
         if not is_likely and not self._is_users(entry.place):
             return
         for module, file, holder in self._sources(entry, found):
+            if not self._is_users(entry.place) and _is_literal(entry, file):
+                continue
             statement = drawing_statement(file, holder, entry.variable)
             if statement is None:
                 continue
@@ -301,6 +303,11 @@ class DrawnValues:
                 )
             for place in dict.fromkeys(each.place for each in value.entries):
                 place.write(tuple(_replaced(each, value, forms) for each in place.read()))
+
+
+def _is_literal(entry: _Entry, file: str) -> bool:
+    """Return whether `file` spells out the long text of `entry`, so that it need not be parsed."""
+    return len(entry.text) >= _PREFIX and entry.text in "".join(linecache.getlines(file))
 
 
 def _has_pid(value: Any) -> bool:

@@ -25,6 +25,7 @@ CHANGES = [
     ("ordered", "ordered.move_to_end('a')"),
     ("items", "items.append(None)"),
     ("items", "items.pop()"),
+    ("items", "items.reverse()"),
     ("queue", "queue.rotate()"),
     ("group", "group.add(7)"),
     ("thing", "thing.y = 1"),

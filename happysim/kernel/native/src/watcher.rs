@@ -201,7 +201,7 @@ fn each_reference<F: FnMut(*mut ffi::PyObject)>(object: &Bound<'_, PyAny>, read:
                 visit(held?.as_ptr());
             }
         }
-        // SAFETY: as `gc.get_referents`. The caller passes only objects for which that finds something.
+        // SAFETY: as `gc.get_referents`. The caller passes only objects that the collector traverses.
         Read::Referents => unsafe {
             let slot = ffi::PyType_GetSlot(ffi::Py_TYPE(address), ffi::Py_tp_traverse);
             if !slot.is_null() {
