@@ -204,6 +204,9 @@ class FailureGroup:
 
     def _shrunk(self, failure: Failure) -> Broken:
         shrinks = not (failure.verdict.shortest or self.reporter.is_interrupted)
+        is_awaited = shrinks and self.is_suite and self.reporter.is_slow and not self.is_expected
+        if is_awaited and failure.verdict.of.scenario.tables.has_programs:
+            self.reporter.announce_before_keeping(failure.verdict, failure.origin)
         self.reporter.keep(failure.verdict, failure.origin)
         if self.announces and failure.verdict.schedule and shrinks:
             self.reporter.announce(failure.verdict, SHRINKING, failure.origin)

@@ -155,6 +155,14 @@ class Reporter:
         self.keep(verdict, origin)
         self._announce_once(verdict, then)
 
+    def announce_before_keeping(self, verdict: Broken, origin: Origin | None) -> None:
+        """Like `announce` before shrinking, for a run that may take minutes to save."""
+        is_new = _key_of(verdict) not in self._kept
+        self._announce_once(verdict, SHRINKING)
+        self.keep(verdict, origin)
+        for line in self._kept_path(verdict) if is_new else ():
+            self.screen.write(line)
+
     def _announce_once(self, verdict: Broken, then: str) -> None:
         """Print what is not yet said of `verdict`: a line, and in a slow check its message."""
         prop = verdict.of
@@ -174,6 +182,9 @@ class Reporter:
         message = clip(verdict.reason, _MESSAGE_MAX, "...")
         for line in message.splitlines()[:_MESSAGE_LINES_MAX]:
             yield from self.screen.wrapped(line, 2)
+        yield from self._kept_path(verdict)
+
+    def _kept_path(self, verdict: Broken) -> Iterator[str]:
         _, saved = self._kept.get(_key_of(verdict), ((), Saved()))
         if saved.path is not None:
             yield self.screen.styled(f"  its trace, until it is shrunk: {short_path(saved.path)}")

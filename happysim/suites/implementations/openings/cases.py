@@ -35,8 +35,9 @@ from happysim.suites.protocols.checks import checks_of
 from happysim.suites.suite import Case
 from happysim.worlds.world import World
 
-# How often a quick suite makes each opening, because timers decide whether it goes as planned.
-_ROUNDS = 2
+# How often a quick suite of programs makes each opening, because timers decide whether it goes as
+# planned. Nodes get it once, because thousands of other runs follow.
+_PROGRAM_ROUNDS = 2
 # The steps after which a quick suite begins no further opening, and the most steps of one.
 _STEPS = 4_000
 _FAILOVER_STEPS = 1_000
@@ -120,9 +121,10 @@ def failovers(subject: Subject, name: str) -> Case:
 def _in_turn(
     subject: Subject, table: Sequence[Opening], steps: int, calm: float | None = None
 ) -> InTurn:
+    rounds = _PROGRAM_ROUNDS if subject.tested.has_programs else 1
     return InTurn(
         seed=1,
-        runs=subject.env.runs(_ROUNDS * len(table)),
+        runs=subject.env.runs(rounds * len(table)),
         calm=calm,
         workers=1,
         ends_after_violation=subject.tested.has_programs,
