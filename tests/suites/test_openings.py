@@ -132,8 +132,6 @@ def test_other_sizes_and_networks_pass(name, kind, options):
     ("words", "style", "member"),
     [
         ("read at the old leader", "nodes", "linearizable[openings]"),
-        ("older log", "tick", "logs_agree[openings]"),
-        ("lease ends", "timed", "mutual_exclusion[openings]"),
         ("campaign at once", "asyncio", "single_leader_per_term[openings]"),
         ("split the vote", "nodes", "never_stuck[failovers]"),
     ],

@@ -9,13 +9,16 @@ import time
 
 import pytest
 
-from happysim import Faults, Simulation, Timing, explore, program, rpc, suites
+from happysim import Faults, Simulation, Timing, check, explore, program, rpc, suites
+from happysim.errors import ScenarioError
 from happysim.front.cli import main
 from happysim.model.choice import Kind
 from happysim.notes import NoteKind
+from happysim.sandbox.watchdog import current_place
 from happysim.sim.adversary.healthy_run import probe_of
 from happysim.sim.adversary.program_runs import Adversarial
 from happysim.sim.single_run import run_once
+from happysim.suites.implementations.first_run import FirstRun
 from properties.support.sizes import sized
 
 NS = 10**9
@@ -233,3 +236,22 @@ def test_progress_is_vacuous_if_all_runs_end_before_the_start(timeout, is_vacuou
     prop = suite["never_stuck[transient_faults]"]
     notes = explore(prop.scenario, prop).notes_on(prop)
     assert any(e.kind is NoteKind.VACUOUS and "timeout=" in e for e in notes) == is_vacuous
+
+
+def test_the_scenarios_of_a_suite_share_one_healthy_run():
+    suite = election(Sleeping, wait=1, nodes=1)
+    names = "1_nodes", "random_faults", "transient_faults"
+    first, *others = (probe_of(scenario_of(suite, name)) for name in names)
+    assert others == [first, first]
+
+
+def test_the_progress_of_the_first_run_names_an_accessor_that_fails(monkeypatch):
+    places = []
+    monkeypatch.setattr(FirstRun, "_check_pace", lambda *_: places.append(current_place()))
+    suite = suites.leader_election(
+        lambda name, peers: program(name, Sleeping(), 2), leads="app.laeds", nodes=1
+    )
+    with pytest.raises(ScenarioError, match="laeds"):
+        check(suite.never_stuck)
+    assert places[0].startswith("the first run was at 0 s")
+    assert "of the first run, leads= raised AttributeError" in places[-1]

@@ -119,10 +119,10 @@ class FirstRun(FirstSteps):
 
         def is_up(world: Any) -> object:
             nonlocal due
-            self._check_pace(run)
             if run.now >= due:
                 due = run.now + timeout
                 self._problems(run)
+            self._check_pace(run)
             try:
                 return self._startup.is_up(world)
             except ScenarioError as error:  # It skips a server that is starting, so this is a bug.

@@ -20,7 +20,7 @@ from happysim.suites.suite import Case, Suite
 Build = Callable[[Subject, str], Case]
 
 # The steps of all timed runs of a quick suite: of nodes without clients, and of programs.
-_TIMED_STEPS, _PROGRAM_STEPS = 190_000, 27_000
+_TIMED_STEPS, _PROGRAM_STEPS = 200_000, 27_000
 # The most adversarial runs of a scenario, because a start costs as much as many steps.
 _ADVERSARIAL_RUNS = 200
 

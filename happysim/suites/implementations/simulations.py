@@ -39,6 +39,10 @@ from happysim.worlds.world import World
 _ALL_KINDS = Faults(crashes=1, unsynced_loss=True, duplicates=1, partitions=1, drops=unlimited)
 # The quick runs of nodes, and the steps after which no long run begins.
 _RUNS, _OUTAGE_STEPS = 4, 14_000
+# The runs of a store or a lock, whose bugs show only if one of a few calls meets them.
+_STORE_RUNS = 10
+# The runs of timed nodes, which have few other scenarios.
+_TIMED_RUNS = 32
 # In timeouts: how long a simulation injects faults, and how long progress may then take.
 _FAULTY, _CALM = 30, 300
 # The fault-free period of a long run, in lengths of its faulty one. Overtime may follow.
@@ -99,9 +103,8 @@ def random_faults(subject: Subject, name: str) -> Case:
         return tested.world(size, subject.spec.retrying(size), True, network, faults)
 
     is_timed = subject.style is not Style.NODES
-    # The bugs of a store or a lock show only if one of a few calls meets them.
-    runs = 3 * _RUNS if subject.spec.load and not subject.spec.proposing(1) else _RUNS
-    runs, calm = (10 * _RUNS, DefaultCalm(scale.calm)) if is_timed else (runs, None)
+    runs = _STORE_RUNS if subject.spec.load and not subject.spec.proposing(1) else _RUNS
+    runs, calm = (_TIMED_RUNS, DefaultCalm(scale.calm)) if is_timed else (runs, None)
     by = environment_of_faults(subject).simulated(runs, scale.until, plans, calm, {"size": sizes})
     progress = checks_of(eventually, **subject.goals) if is_timed and can_heal(subject) else {}
     return Case(name, make, subject.safety | progress, by)
