@@ -60,7 +60,7 @@ def test_a_fix_that_is_followed_to_its_end_warns_until_it_is_recorded_again(
     path = saved_trace(project)
     project.edit("store.py", NEVER_LEADS, *CHANGES["a round trip"])
     assert details(project, path) == (6, True)
-    assert "the replay led through other states" in project.run("replay", str(path)).flat
+    assert "nothing_is_lost is vacuous" in project.run("replay", str(path)).flat
     assert project.run("shrink", "--update", str(path)).code == 0
     (new,) = Path("traces").glob("*/*.trace")
     assert len(read(new).steps) == 8
