@@ -4,7 +4,7 @@
 
 It builds the example's driver against each release, in `build/etcd`, and checks the example's
 suite up to its first violation. CPU time includes the driver's processes. The exit code is 1 if
-most seeds miss a bug, or if a fixed release violates a property.
+most seeds miss a bug that is not rare, or if a fixed release violates a property.
 """
 
 from __future__ import annotations
@@ -33,12 +33,16 @@ class Bug(NamedTuple):
     flags: list[str]
     buggy: str
     fixed: str
+    # Whether the quick suite may miss it.
+    is_rare: bool = False
 
 
-# By their numbers in etcd's tracker.
+# A number is that of an issue in etcd's tracker.
 BUGS = {
     "7331": Bug("store", [], "v3.1.0", "v3.3.27"),
-    "8243": Bug("election", ["-pre-vote"], "v3.1.0", "v3.3.27"),
+    # v3.3.27 has fixed this one, but its elections still have the next.
+    "8243": Bug("election", ["-pre-vote"], "v3.1.0", "v3.6.0"),
+    "ignored-pre-vote": Bug("election", ["-pre-vote"], "v3.3.27", "v3.6.0", is_rare=True),
     "20418": Bug("store", ["-repeat-reads"], "v3.6.0", "v3.7.0"),
 }
 # These have the library inside etcd's own module, which does not list its dependencies.
@@ -79,18 +83,18 @@ def build(release: str, name: str, *sources: Path) -> Path:
     return folder / name
 
 
-def reproduce(number: str, release: str) -> bool:
-    """Return whether plain calls, without happysim, show the bug `number` in `release`."""
+def reproduce(name: str, release: str) -> bool:
+    """Return whether plain calls, without happysim, show the bug `name` in `release`."""
     script = HERE / "reproductions" / "etcd_raft.go"
     program = build(release, "reproduction", script, DRIVER / "types.go", DRIVER / "library.go")
-    is_shown = number in subprocess.check_output([program], text=True).split()
-    print(f"{number} in {release}, by plain calls: {'shown' if is_shown else 'not shown'}")
+    is_shown = name in subprocess.check_output([program], text=True).split()
+    print(f"{name} in {release}, by plain calls: {'shown' if is_shown else 'not shown'}")
     return is_shown
 
 
-def is_violated(number: str, release: str, seed: int) -> bool:
-    """Check `release` with the suite of the bug `number`, and print the result."""
-    bug = BUGS[number]
+def is_violated(name: str, release: str, seed: int) -> bool:
+    """Check `release` with the suite of the bug `name`, and print the result."""
+    bug = BUGS[name]
     driver = build(release, "driver", *sorted(DRIVER.glob("*.go")))
     example = runpy.run_path(str(EXAMPLES / "check_etcd_store.py"))
     example["COMMAND"][:] = [str(driver), *bug.flags]
@@ -98,7 +102,7 @@ def is_violated(number: str, release: str, seed: int) -> bool:
     verdict = check(example[bug.suite], seed=seed, workers=1)
     seconds = cpu_seconds() - began
     result = f"violates {verdict.of.name}" if verdict.broken else str(verdict)
-    print(f"{number} in {release}, seed {seed}: {seconds:.0f} CPU s, {result}", flush=True)
+    print(f"{name} in {release}, seed {seed}: {seconds:.0f} CPU s, {result}", flush=True)
     return verdict.broken
 
 
@@ -107,15 +111,15 @@ def cpu_seconds() -> float:
     return times.user + times.system + times.children_user + times.children_system
 
 
-def is_as_expected(number: str, options: argparse.Namespace) -> bool:
-    bug = BUGS[number]
+def is_as_expected(name: str, options: argparse.Namespace) -> bool:
+    bug = BUGS[name]
     if options.reproduce:
-        return reproduce(number, bug.buggy) and not reproduce(number, bug.fixed)
+        return reproduce(name, bug.buggy) and not reproduce(name, bug.fixed)
     is_found = True
     if options.only != "fixed":
-        finds = [is_violated(number, bug.buggy, seed) for seed in range(1, options.seeds + 1)]
-        is_found = sum(finds) > options.seeds / 2
-    if options.only != "buggy" and is_violated(number, bug.fixed, 1):
+        finds = [is_violated(name, bug.buggy, seed) for seed in range(1, options.seeds + 1)]
+        is_found = bug.is_rare or sum(finds) > options.seeds / 2
+    if options.only != "buggy" and is_violated(name, bug.fixed, 1):
         return False
     return is_found
 
@@ -132,7 +136,7 @@ def main() -> int:
     if shutil.which("go") is None:
         print("skipped: this needs Go, to build the driver for etcd's Raft")
         return 0
-    results = [is_as_expected(number, options) for number in options.bugs or BUGS]
+    results = [is_as_expected(name, options) for name in options.bugs or BUGS]
     return int(not all(results))
 
 

@@ -1,4 +1,4 @@
-// Shows three bugs of etcd's Raft by plain calls of three RawNodes, and prints those that it saw.
+// Shows four bugs of etcd's Raft by plain calls of three RawNodes, and prints those that it saw.
 //
 // `python benchmarks/etcd_releases.py --reproduce` builds it for each release, with types.go and
 // library.go from examples/external/etcd_raft.
@@ -83,6 +83,19 @@ func (c *cluster) isStale(context string, committed uint64) bool {
 	return isServed && index < committed
 }
 
+// electsNobodyWithout loses all messages in flight, and lets the other two campaign in turn.
+func (c *cluster) electsNobodyWithout(dead uint64) bool {
+	c.inFlight = nil
+	for round := range uint64(1000) {
+		candidate := (dead+round%2)%3 + 1
+		c.campaign(candidate, without(dead))
+		if c.nodes[candidate].status().role == raft.StateLeader {
+			return false
+		}
+	}
+	return true
+}
+
 func without(id uint64) func(packet) bool {
 	return func(p packet) bool { return p.from != id && p.to != id }
 }
@@ -103,15 +116,18 @@ func preVoteElectsNobody() bool {
 	c := newCluster(true)
 	c.campaign(2, without(3))
 	c.campaign(1, without(3))
-	c.inFlight = nil
-	for round := range uint64(1000) {
-		candidate := 2 + round%2
-		c.campaign(candidate, without(1))
-		if c.nodes[candidate].status().role == raft.StateLeader {
-			return false
-		}
+	return c.electsNobodyWithout(1)
+}
+
+// A server with a newer term and an older log ignores a pre-vote, so its peer never learns the term.
+func preVoteIsIgnored() bool {
+	c := newCluster(true)
+	c.write(1, without(1))
+	for range 2 {
+		c.campaign(3, func(p packet) bool { return without(1)(p) && p.body.Type != "MsgVoteResp" })
 	}
-	return true
+	c.nodes[1] = newNode(1, 3, c.nodes[1].disk(), true)
+	return c.electsNobodyWithout(3)
 }
 
 // A late response to a heartbeat confirms a repeated read, and with it all reads before that.
@@ -133,6 +149,9 @@ func main() {
 	}
 	if preVoteElectsNobody() {
 		fmt.Println("8243")
+	}
+	if preVoteIsIgnored() {
+		fmt.Println("ignored-pre-vote")
 	}
 	if repeatedReadConfirmsOthers() {
 		fmt.Println("20418")
