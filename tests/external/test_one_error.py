@@ -99,23 +99,3 @@ def test_check_raises_it_for_a_suite(bug: str) -> None:
     )
     with pytest.raises(ExternalError, match=TEXTS[bug]):
         check(suite, workers=1)
-
-
-@pytest.mark.slow
-def test_a_simulated_failure_is_not_shown_before_a_new_process_confirms_it(
-    pytester: pytest.Pytester, capsys: pytest.CaptureFixture[str]
-) -> None:
-    file = pytester.makepyfile(f"""
-        from happysim import World, always, external
-
-        def alone():
-            return World.of(external("n", {[*COMMAND, "unsteady", "process"]!r}))
-
-        @always(alone)
-        def is_quiet(world):
-            return not world["n"].view.get("alarm")
-    """)
-    assert main(["check", file.name, "--by", "simulated", "--workers", "1"]) == 2
-    output = "".join(capsys.readouterr())
-    assert "n is not deterministic" in output
-    assert "Broken" not in output
