@@ -21,6 +21,7 @@ from collections.abc import Generator, Iterator
 from contextlib import closing, suppress
 from functools import cache, lru_cache, partial
 from itertools import count
+from pathlib import PurePath
 from types import CodeType, FrameType
 from typing import Any, NamedTuple
 
@@ -115,7 +116,7 @@ def _place(frames: list[FrameType]) -> str:
     at = next(
         (each for each in frames if owner_of_file(each.f_code.co_filename) in shown), frames[0]
     )
-    return f"{at.f_code.co_filename.rpartition('/')[2]}, line {at.f_lineno}"
+    return f"{PurePath(at.f_code.co_filename).name}, line {at.f_lineno}"
 
 
 def variables_of(frame: FrameType) -> dict[str, Any]:

@@ -24,6 +24,7 @@ from hashlib import shake_128
 from itertools import repeat
 from operator import is_
 from os.path import commonprefix
+from pathlib import PurePath
 from types import FunctionType
 from typing import Any, NamedTuple
 from uuid import UUID  # noqa: TID251 - it only formats
@@ -260,7 +261,7 @@ class DrawnValues:
     def _line_of(self, value: _Value) -> str:
         stack = value.draw.stack
         lines = [stack[0], *[each for each in stack if self._owner(each.module) is Owner.USER][:1]]
-        texts = (f"{each.file.rpartition('/')[2]}, line {each.number}" for each in lines)
+        texts = (f"{PurePath(each.file).name}, line {each.number}" for each in lines)
         return ", called from ".join(dict.fromkeys(texts))
 
     @cached_property
