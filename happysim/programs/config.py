@@ -93,6 +93,8 @@ class ProgramConfig:
     # and the time up to which the polls of an idle server grow.
     skips_switches: bool = False
     poll_us: int = 0
+    # For the worker of a suite: whether it may exit with any status, because of a fault.
+    may_exit: bool = False
     # Whether a simulation lets a spinning thread wait until something else runs.
     parks_spinners: bool = field(default_factory=lambda: not OLD_PACE.get())
     # See `Scenario.has_old_names`.

@@ -58,10 +58,15 @@ OS.rejected(
     "mkfifo mknod getxattr setxattr removexattr pathconf chflags lchflags chroot splice",
 )
 OS.rejected("The real environment", "change os.environ", "putenv unsetenv", allows="files")
+OS.exact(
+    "Ending the program at once",
+    "tests/programs/shims/test_exits.py::test_an_exit_leaves_the_file_that_a_real_one_does",
+    "abort",
+)
 OS.rejected(
-    "Ending, copying or replacing the checker",
-    "use sys.exit() or subprocess",
-    "abort fork forkpty execl execle execlp execlpe execv execve execvp execvpe",
+    "Copying or replacing the checker",
+    "use subprocess",
+    "fork forkpty execl execle execlp execlpe execv execve execvp execvpe",
 )
 OS.rejected(
     "Other processes",

@@ -14,6 +14,7 @@ from typing import Any
 
 from happysim.programs.fidelity.calls import BY_PROCESS_ID
 from happysim.programs.frames import callers, is_aside, package_of
+from happysim.programs.shims import exits
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.shims.virtual_descriptors import reject_virtual
 from happysim.sandbox.annotations import signature
@@ -59,12 +60,6 @@ def _is_virtual(sandbox: ProgramSandbox, pid: object) -> bool:
     return pid in range(first, first + len(config.names))
 
 
-def _signal_process(sandbox: ProgramSandbox, real: Any, pid: int, number: int, /) -> None:
-    """Emulate `os.kill` if it only asks whether the program itself is alive."""
-    if number or pid != sandbox.pid() or is_aside():
-        real(pid, number)
-
-
 def _query_process(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> Any:
     """Call `real`, whose last argument is a process id, with 0 in place of a program's id."""
     *others, pid = *args, *kwargs.values()
@@ -75,14 +70,6 @@ def _register_at_fork(sandbox: ProgramSandbox, real: Any, **hooks: Any) -> None:
     """Drop the `hooks` of a run. It cannot fork, and the checker's forks must not call them."""
     if is_aside():
         real(**hooks)
-
-
-def _exit(sandbox: ProgramSandbox, real: Any, /, *args: Any, **kwargs: Any) -> None:
-    if all(each.f_code.co_name != "_spawnvef" for each in callers()):  # Else this is the child.
-        sandbox.loop.reject(
-            f"calls os.{real.__name__}(), which would end the checker", "use sys.exit() instead"
-        )
-    real(*args, **kwargs)
 
 
 def _end_with_run(sandbox: ProgramSandbox, end: Callable[[], None]) -> None:
@@ -196,16 +183,14 @@ LISTENERS["os.fork"] = LISTENERS["os.forkpty"] = partial(_reject, _FORKS)
 LISTENERS["os.kill"] = LISTENERS["os.killpg"] = _check_signal
 LISTENERS["os.exec"] = partial(_reject, _EXECUTES)
 SHIMS: dict[str, Callable[..., Any]] = {
+    **exits.SHIMS,
     "subprocess:Popen.__init__": _popen,
     "subprocess:Popen._execute_child": _execute_child,
     **{f"os:{name}": _query_process for name in BY_PROCESS_ID.names},
-    "os:kill": _signal_process,
     "os:register_at_fork": _register_at_fork,
     "os:sched_yield": lambda sandbox, real: sandbox.loop.threads.switch(),
     "os:posix_spawn": _spawn,
     "os:posix_spawnp": _spawn,
-    "os:_exit": _exit,
-    "os:abort": _exit,
     "os:_spawnvef": _spawn_or_wait,
 }
 OF_MULTIPROCESSING: dict[str, Callable[..., Any]] = {

@@ -172,7 +172,9 @@ class Instance(SwappedRun):
                 self._after_threads()
         except SystemExit as error:
             self.has_exited = True
-            if error.code:
+            if self.config.may_exit:
+                loop.note_set_aside(error, "ended a worker")
+            elif error.code:
                 loop.failure = error
         if loop.aborted_by is not None:
             if type(loop.aborted_by) is NeedsThread:
@@ -368,6 +370,8 @@ class Instance(SwappedRun):
         self.failed.clear()
         while ended:
             task = ended.pop(0)
+            if self.has_exited and isinstance(task._exception, SystemExit):
+                task._log_traceback = False  # `happen` has dealt with it.
             if task._log_traceback and task is not self.main:
                 # If it has only one reference, like `alone`, nothing can await it any more.
                 alone = object()

@@ -96,6 +96,8 @@ class ThreadScheduler:
         # How many preemptions between lines were used, and how many default thread names were made.
         self.preemptions = self.named = 0
         self.hashes = count(1)
+        # Set by `exit_program`, until `resume` raises it.
+        self._exit: SystemExit | None = None
         # How often the running thread has run each line since it was resumed.
         self._lines = Counter[tuple[CodeType, int]]()
         least, most = loop.config.latency
@@ -205,7 +207,7 @@ class ThreadScheduler:
         return may_yield and any(each.wake and not pending[each.wake][0].least for each in self.all)
 
     def resume(self, thread: ProgramThread) -> None:
-        """Run `thread` until it pauses or ends."""
+        """Run `thread` until it pauses or ends. Raises `SystemExit` if it ends the program."""
         self._forget(thread)
         self._lines.clear()
         thread.last_step = ""
@@ -222,6 +224,9 @@ class ThreadScheduler:
         finally:
             if thread.strand.is_done:
                 self.all.remove(thread)
+        if (error := self._exit) is not None:
+            self._exit = None
+            raise error
         self.refresh()
 
     def _hand_over(self, thread: ProgramThread, run: Callable[[], None]) -> None:
@@ -283,6 +288,12 @@ class ThreadScheduler:
         self._pause(me, is_ready, why, f"{me.title} goes on{function}")
         me.is_fresh, me.owes_delay, me.has_timed_out = why is _SIGNAL, True, not is_ready()
         return not me.has_timed_out
+
+    def exit_program(self, error: SystemExit) -> None:
+        """End the program with `error`. No stack is unwound until the run is discarded."""
+        me = self._pausable()
+        self._exit = error
+        me.strand.pause()
 
     def sleep(self, duration: float) -> None:
         """Emulate `time.sleep`."""

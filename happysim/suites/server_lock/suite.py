@@ -68,7 +68,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         release: A function or coroutine function of the grant. It may raise if the lock has lapsed.
         worker: A target as for `program`, or a class of such objects. The class, the function or
             `run` gets the contender's name if it needs an argument. After a lost reply, a cut or a
-            pause, an exception only ends that worker.
+            pause, an exception or an exit with any status only ends that worker.
         holds: The accessor for whether a worker holds the lock or leads. It gets the program, as in
             `"app.is_leader"` or `lambda p: p.globals.is_leader`, and must not read a clock.
         token: The accessor for the fencing token, a number or a tuple. It gets the grant, or the

@@ -126,7 +126,9 @@ class LockUnderTest:
             # A worker that a fault has stopped may still say that it leads, so it must stay down.
             errors = ConnectionRefusedError if has_errors else OSError
             main = until_connected(main, errors, self.startup)
-        return _with(made, main=until_error(main) if has_errors else main)
+        if has_errors:
+            return _with(made, main=until_error(main), may_exit=True)
+        return _with(made, main=main)
 
 
 def _in_scenario(server: Program, row: Row) -> Program:

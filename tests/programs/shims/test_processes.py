@@ -260,7 +260,7 @@ def test_runs_that_differ_are_shown_from_the_first_different_byte() -> None:
 
 def test_a_signal_to_a_programs_id_does_not_reach_the_real_process_with_that_id(monkeypatch):
     def main():
-        os.kill(os.getpid(), signal.SIGKILL)
+        os.kill(os.getpid(), signal.SIGTERM)
 
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as other:
         monkeypatch.setattr("happysim.programs.shims.time_and_random.FIRST_PID", other.pid)
@@ -272,7 +272,6 @@ def test_a_signal_to_a_programs_id_does_not_reach_the_real_process_with_that_id(
 @pytest.mark.slow
 def test_a_program_cannot_end_the_checker(tmp_path):
     source = "import os, happysim as h\nh.run_programs(h.program('app', lambda: os._exit(0)))"
-    command = [sys.executable, "-c", source]
-    done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, check=False)
-    assert done.returncode == 1
-    assert "would end the checker" in done.stderr
+    command = [sys.executable, "-c", f"{source}\nprint('goes on')"]
+    done = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, check=True)
+    assert "goes on" in done.stdout
