@@ -313,7 +313,8 @@ class CheckResults(Observer):
                 key = min(due)[1]
                 self.show_failures(self.searches[key[0]], key)
                 self.announced.add(group)
-                log(f"\n{_GOES_ON}")
+                if not self.options.exitfirst:
+                    log(f"\n{_GOES_ON}")
 
     def show_failures(self, search: ScenarioSearch, only: _Key | None = None) -> None:
         """Shrink, print and save the waiting failures of the suite or scenario of `search`.
