@@ -95,6 +95,8 @@ class ProgramConfig:
     poll_us: int = 0
     # For the worker of a suite: whether it may exit with any status, because of a fault.
     may_exit: bool = False
+    # For a suite: the seconds up to which a deadline of TCP is recorded; see `tcp_deadlines.py`.
+    tcp_deadline_max: float = 0
     # Whether a simulation lets a spinning thread wait until something else runs.
     parks_spinners: bool = field(default_factory=lambda: not OLD_PACE.get())
     # See `Scenario.has_old_names`.

@@ -51,6 +51,12 @@ KEEPALIVE = SOCKETS.approximated(
     "no TCP keepalive",
     "TCP keepalive did not end a connection during a partition",
 )
+TCP_DEADLINE = SOCKETS.approximated(
+    "A short `TCP_USER_TIMEOUT` or keepalive in `suites.server_lock`",
+    "TCP's deadlines not checked",
+    "TCP_USER_TIMEOUT and keepalive are not emulated, so it was not checked that a worker with "
+    "such a deadline stops holding after a cut, or that a server with one frees the lock",
+)
 ADDRESSES = SOCKETS.approximated(
     "Binding to one of several addresses, and mixing IPv4 and IPv6",
     "one address per program",

@@ -13,7 +13,7 @@ from functools import partialmethod
 from typing import Any, TypeVar
 
 from happysim.programs.fidelity.system import OPTION
-from happysim.programs.net import approximations, inherited_sockets
+from happysim.programs.net import approximations, inherited_sockets, tcp_deadlines
 from happysim.programs.net.addresses import error_of, in_family, parts_of
 from happysim.programs.net.endpoint import Endpoint
 from happysim.programs.net.network import Network
@@ -337,6 +337,7 @@ class Socket(socket.socket):
             self._reject("setsockopt() for multicast")
         approximations.after_option(endpoint, option, value)
         self.options = self.options | {option: int(value) if type(value) is bool else value}
+        tcp_deadlines.note_options(self.network.loop, self.options)
 
     def getsockopt(self, level: int, name: int, buflen: int = 0) -> Any:
         endpoint, window = self.opened(), self.network.loop.config.window

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, shown
 from happysim.invariants.subjects import Subjects
+from happysim.programs.states.views.program_view import ProgramView
 from happysim.spec.evidence import SOMETIMES, Sometimes
 from happysim.spec.scenario import Scenario
 from happysim.spec.witness import Witness
@@ -195,12 +196,14 @@ class Rules:
     def mutual_exclusion(self, world: World) -> bool | str:
         """No two contenders hold the lock at the same time."""
         holders = self.holders(world)
+        if len(holders) > 1:
+            holders = [name for name in holders if not _may_have_timed_out(world, name)]
         if len(holders) < 2:
             return True
         problem = f"{holders[0]} and {holders[1]} both hold the lock"
         for name in _cut_off(world):
             if name in holders:
-                problem += f"; {name} is cut off, and needs a deadline other than TCP's own"
+                problem += f"; {name} is cut off, and needs a deadline within its lease"
         return problem
 
     def fencing_unique(self, world: World) -> bool | str:
@@ -218,7 +221,11 @@ class Rules:
         for one, other in permutations(_contenders(world), 2):
             if self._is_holder(one) and not self._is_holder(other):
                 new, old = self._token_of(one), max(self._tokens(world, other.name), default=None)
-                if None not in (new, old) and new < old:
+                if (
+                    None not in (new, old)
+                    and new < old
+                    and not _may_have_timed_out(world, one.name)
+                ):
                     return f"{one.name} got token {shown(new)} after {other.name} had {shown(old)}"
         return self.fencing_unique(world)
 
@@ -240,6 +247,8 @@ class Rules:
         if not any(self._has_held(world, world[name]) for name in absent):
             return True
         others = [program for program in world.nodes() if program.name not in absent]
+        if any(_has_tcp_deadline(server) for server in others if server.name not in NAMES):
+            return True
         waiting = [other for other in others if other.name in NAMES and not _has_finished(other)]
         return not waiting or _is_any_down(others) or self._stuck(waiting[0], _NEVER_GETS)
 
@@ -299,6 +308,18 @@ def acquiring(world: World) -> Sequence[str]:
 def _cut_off(world: World) -> list[str]:
     """Return the name of the contender that a partition has cut off, if any."""
     return [side[0] for side in world.happysim_sides() if len(side) == 1]
+
+
+def _has_tcp_deadline(program: object) -> bool:
+    return isinstance(program, ProgramView) and program.happysim_has_tcp_deadline()
+
+
+def _may_have_timed_out(world: World, name: str) -> bool:
+    """Return whether a cut may have made TCP end a connection of `name`, which is not emulated."""
+    if not _has_tcp_deadline(world[name]) or world.faults_left["partitions"]:
+        return False
+    # Once the cut has healed, a state does not say whom it has hit.
+    return name in (_cut_off(world) or NAMES)
 
 
 def _absent(world: World) -> list[str]:

@@ -86,6 +86,8 @@ class LockUnderTest:
                 client = _with(client, latency=_microseconds(row.latency_min, row.latency_min))
             clients.append(client)
         servers = [_in_scenario(each, row) for each in self.servers]
+        if row.faults.partitions:
+            servers = [_with(server, tcp_deadline_max=self.patience) for server in servers]
         clock, faults = program(TIMER, timer(*row.spans)), row.faults
         if faults.droppable:
             faults = replace(faults, droppable=(*faults.droppable, *(e.name for e in servers)))
@@ -126,6 +128,8 @@ class LockUnderTest:
             # A worker that a fault has stopped may still say that it leads, so it must stay down.
             errors = ConnectionRefusedError if has_errors else OSError
             main = until_connected(main, errors, self.startup)
+        if row.faults.partitions:
+            made = _with(made, tcp_deadline_max=self.expiry)
         if has_errors:
             return _with(made, main=until_error(main), may_exit=True)
         return _with(made, main=main)

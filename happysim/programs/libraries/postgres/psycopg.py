@@ -18,6 +18,7 @@ from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import install_postgres_shim
 from happysim.programs.library import Library, is_tested_version
 from happysim.programs.loop import settle
+from happysim.programs.net import tcp_deadlines
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait
 
@@ -147,6 +148,7 @@ def _attempts(
 ) -> list[dict[str, Any]]:
     """Return only the first connection attempt for `parameters`, without resolving its host."""
     (first, *_) = sys.modules["psycopg._conninfo_utils"].split_attempts(parameters)
+    tcp_deadlines.note_parameters(sandbox.loop, first)
     return [{**first, **libpq.overrides(first)}]
 
 

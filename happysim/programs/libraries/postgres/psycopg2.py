@@ -15,6 +15,7 @@ from happysim.programs.heap.fingerprint import Opaque, register_rules
 from happysim.programs.libraries.postgres import libpq
 from happysim.programs.libraries.postgres.link import Link, install_postgres_shim, servers_of
 from happysim.programs.library import Library, is_tested_version
+from happysim.programs.net import tcp_deadlines
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.threads.thread import Wait
 from happysim.sandbox.cpython import attributes_of, mutable
@@ -107,6 +108,7 @@ def _connect(
     sandbox: ProgramSandbox, real: Any, dsn: str, connection_factory: Any = None, **kwargs: Any
 ) -> Any:
     extensions = sys.modules["psycopg2.extensions"]
+    tcp_deadlines.note_parameters(sandbox.loop, extensions.parse_dsn(dsn))
     dsn = extensions.make_dsn(dsn, **libpq.overrides(extensions.parse_dsn(dsn)))
     kind = connection_factory or _base("connection")
     try:

@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any
 
 from happysim.programs.net.asgi.server import is_serving
+from happysim.programs.net.tcp_deadlines import has_tcp_deadline
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Instance
 from happysim.programs.states.live_steps import LiveLocal
@@ -44,6 +45,10 @@ class ProgramView:
     def happysim_clock(self) -> Any:
         """Return the `Clock` that the program's objects read if a property calls them."""
         return self._instance().loop.clock
+
+    def happysim_has_tcp_deadline(self) -> bool:
+        """Return whether it has set TCP's timers to at most `ProgramConfig.tcp_deadline_max`."""
+        return bool(self._cache.config.tcp_deadline_max) and has_tcp_deadline(self._instance().loop)
 
     def __repr__(self) -> str:
         return f"<{self.name}: {'; '.join(self.tasks)}>"
