@@ -6,7 +6,8 @@
   too, and only its last record ends in a newline.
 - `docker compose logs` and `docker service logs` put `NAME | ` before each line, and
   `kubectl logs --prefix` puts `[pod/POD/CONTAINER] `. With `--timestamps` the time is there too.
-- `stern` puts `POD CONTAINER ` before the time, and `grep` puts `FILE:` before a whole record.
+- `stern` puts `POD CONTAINER ` before the time.
+- `grep` puts `FILE:` before a whole record, and with `-n` or `-b` a number and a colon.
 - `tail` and `kubectl cluster-info dump` put a heading above the lines of each file or container.
 """
 
@@ -38,6 +39,10 @@ _STERN = re.compile(
 )
 # A logger may be named `raft.log`, so the file must have a folder, or a runtime's time after it.
 _GREP = re.compile(rf"(?P<file>[\w./-]*/[\w.-]+\.log|[\w.-]+\.log(?=:{_TIME})):")
+# Before a runtime's record, any name but a level is that of a file.
+_GREP_OF_RECORD = re.compile(
+    rf"(?:(?!\d+:|{_NOT_A_NAME.rstrip()}:)(?P<file>(?:[A-Z]:)?[\w.~@+=/\\-]+):)?(?:\d+:){{0,2}}"
+)
 _HEADING = re.compile(r"==> (.+) <==|==== START logs for (container .+) ====")
 _RECORD_KEYS = frozenset({"log", "stream", "time", "attrs"})
 # `docker logs --timestamps` repeats the time before each piece of a long line.
@@ -90,10 +95,8 @@ def written_lines(texts: Iterable[str], unwraps: bool = True) -> list[Line]:
         text = marked.replace("\ufeff", "")
         if found := _HEADING.fullmatch(text):
             heading = found[1] or found[2]
-        source = heading
-        if found := _GREP.match(text):
-            source = found["file"]
-            text = text[found.end() :]
+        file, text = _split_grep_prefix(text)
+        source = file or heading
         line, content, is_partial = _record(number, text, unwraps)
         if source and not line.writer.container:
             line = line._replace(writer=Writer(source, line.writer.stream))
@@ -108,12 +111,26 @@ def written_lines(texts: Iterable[str], unwraps: bool = True) -> list[Line]:
     return lines
 
 
+def _split_grep_prefix(text: str) -> tuple[str, str]:
+    """Return the file that `grep` has named before the line `text`, or "", and the line itself."""
+    found = _GREP_OF_RECORD.match(text)
+    if found and found[0]:
+        rest = text[found.end() :]
+        line = _record(0, rest, unwraps=True).line
+        if line.time is not None or line.writer.container.startswith("pod/"):
+            return found["file"] or "", rest
+    if found := _GREP.match(text):
+        return found["file"], text[found.end() :]
+    return "", text
+
+
 def reads_records(function: Callable[[Any], Any], texts: Iterable[str], text_key: str) -> bool:
     """Return whether the mapping `function` unwraps the json-file records among `texts` itself.
 
     It does if it reads the key `log` of a record, and no key that records lack but `text_key`.
     """
-    for record in filter(None, map(_json_record, texts)):
+    lines = (_split_grep_prefix(text)[1] for text in texts)
+    for record in filter(None, map(_json_record, lines)):
         watched = _WatchedRecord({**record, text_key: ""})
         with suppress(Exception):  # It is raised again, with its place, when the line is mapped.
             function(watched)

@@ -83,8 +83,13 @@ NAMED = {
     "kubectl": lambda node, second, text: f"[pod/{node}-0/app] {stamp(second)} {text}\n",
     "stern": lambda node, second, text: f"{node}-0 app {stamp(second)} {text}\n",
     "grep": lambda node, second, text: f"pods/{node}/0.log:{stamp(second)} stdout F {text}\n",
+    "grep -n": lambda node, second, text: f"{node}/0.log:7:{stamp(second)} stdout F {text}\n",
+    "grep, any file": lambda node, second, text: f"{node}.txt:{stamp(second)} {text}\n",
+    "grep, json-file": lambda node, second, text: f"{node}:" + docker_record(text + "\n", second),
+    "grep, kubectl": lambda node, second, text: f"all:7:[pod/{node}/app] {stamp(second)} {text}\n",
 }
 UNNAMED = {
+    "grep -n, one file": lambda node, second, text: f"{second}:{stamp(second)} {text}\n",
     "kubectl without prefix": lambda node, second, text: f"{stamp(second)} {text}\n",
     "CRI": lambda node, second, text: f"{stamp(second)} stdout F {text}\n",
     "json-file": lambda node, second, text: docker_record(text + "\n", second),
