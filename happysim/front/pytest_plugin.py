@@ -280,7 +280,22 @@ def pytest_runtest_makereport(
     if hasattr(item.config, "workerinput") and LONG_PARTS in item.config.stash:
         report.happysim_long_parts = item.config.stash[LONG_PARTS]
         del item.config.stash[LONG_PARTS]
+    items = sys.modules.get("happysim.front.plugin.property_items")
+    if items and isinstance(item, items.PropertyItem) and isinstance(report.longrepr, tuple):
+        report.happysim_skip_reason = report.longrepr[-1].removeprefix("Skipped: ")
+    if ROW in item.stash or FAILURE in item.stash:
+        report.longrepr = _encodable(report.longrepr)
+        report.user_properties = [
+            (name, _encodable(value)) for name, value in report.user_properties
+        ]
     return report
+
+
+def _encodable(value: object) -> object:
+    """Escape the lone surrogates in `value` if it is a string, because xdist cannot send them."""
+    if isinstance(value, str):
+        return value.encode(errors="backslashreplace").decode()
+    return value
 
 
 @pytest.hookimpl(wrapper=True)

@@ -91,10 +91,19 @@ def summarize(terminal: Any, reports: Sequence[Any], of_properties: Sequence[Any
         rows = [row for row in rows if row.outcome is not Outcome.FAILED]
     summary.add_rows(rows)
     summary.unchecked += _errors(reports)
+    summary.unchecked += _skipped(reports)
     screen = replace(reporter_of(config).screen, has_color=terminal.hasmarkup)
     terminal.section("happysim long check")
     for lines in terminal_blocks(summary, screen):
         terminal.line("\n".join([*lines, ""]))
+
+
+def _skipped(reports: Sequence[Any]) -> Iterator[Unchecked]:
+    """Yield the properties that a mark, a fixture or their scenario has skipped."""
+    for report in reports:
+        if hasattr(report, "happysim_skip_reason") and not getattr(report, "happysim_row", ""):
+            file, _, name = report.nodeid.partition("::")
+            yield Unchecked(Why.SKIPPED, file, name, report.happysim_skip_reason)
 
 
 def _errors(reports: Sequence[Any]) -> Iterator[Unchecked]:
@@ -104,6 +113,6 @@ def _errors(reports: Sequence[Any]) -> Iterator[Unchecked]:
             continue
         file, _, name = report.nodeid.partition("::")
         if getattr(report, "happysim_row", None) == "":
-            yield Unchecked(Why.ERROR, file, name, report.longreprtext)
+            yield Unchecked(Why.ERROR, file, name, str(report.longrepr))
         elif report.when != "call":
             yield Unchecked(Why.ERROR, file, name or "*", "see its report above")

@@ -41,6 +41,14 @@ undecided = always(endless)(lambda world: world["a"].count >= 0)
 empty = mutual_exclusion(idle, holds=lambda node: node.is_on)
 never = reachable(idle)(lambda world: world["a"].is_on)
 """
+SKIPPED = """
+import pytest
+
+@pytest.mark.skip(reason="not today")
+@always(idle)
+def later(world):
+    return True
+"""
 UNCHECKED = [("error", "twins"), ("inconclusive", "undecided"), ("vacuous", "empty")]
 SUITE = """
 from happysim.suites import Case, Suite
@@ -92,9 +100,18 @@ def test_the_terminal_the_json_and_the_page_agree(night):
 @pytest.mark.parametrize("options", [[], pytest.param(["-n2"], marks=pytest.mark.slow)])
 def test_pytest_has_the_same_summary(project, run, options):
     project.write("conftest.py", ONE_JOB)
-    project.write("dials.py", DIALS.replace("VERDICT", TWO_BUGS) + TROUBLES)
+    project.write("dials.py", DIALS.replace("VERDICT", TWO_BUGS) + TROUBLES + SKIPPED)
     words = "dials.py --happysim-for 1h --happysim-seed 1 -o happysim_workers=1"
-    assert_is_complete(run(*words.split(), *options).stdout.str())
+    text = run(*words.split(), *options).stdout.str()
+    assert_is_complete(text)
+    assert "skipped: dials.py::later: not today" in text
+    assert "twins: [gw" not in text
+
+
+@pytest.mark.slow
+def test_a_message_that_is_not_valid_unicode_does_not_end_xdist(project, run):
+    project.write("dials.py", DIALS.replace("VERDICT", r"'caf\udce9'"))
+    run("dials.py", "-n1", "-o", "happysim_workers=1").assert_outcomes(failed=1)
 
 
 def test_a_suite_draws_each_finding_once_even_if_it_is_slow(night, monkeypatch):
