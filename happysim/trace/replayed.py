@@ -189,7 +189,9 @@ class Replayed:
         if steps_suffice:
             return False
         # Even a proof says little if the scenario now gives the same steps other amounts.
-        if changed_numbers(self.trace, self.run.worlds[0]) and self.changed_setup:
+        # The initial state does not show the arguments of a program.
+        world = self.run.worlds[0]
+        if (world.tables.has_programs or changed_numbers(self.trace, world)) and self.changed_setup:
             return True
         return not self.searched.scenario.is_complete
 

@@ -150,3 +150,14 @@ def test_a_word_is_a_setting_too(tmp_path):
 def test_a_fix_that_leaves_the_settings_alone_is_quiet(tmp_path, is_older):
     fix = "kept: int = 0", "kept: int = durable(0)"
     assert not warning_after(tmp_path, STORE, *fix, is_older=is_older)
+
+
+@pytest.mark.parametrize("change", [('"tea", "tea"', '"tea", "jam"'), ("ITEMS, 1", "ITEMS, 0")])
+def test_other_arguments_of_a_program_are_not_a_fix(tmp_path, change):
+    source = SHOP.replace("main))", "main, ITEMS, 1))") + 'ITEMS = ["tea", "tea"]\n'
+    source = source.replace("main()", "main(items, amount)").replace("-= 1", "-= amount")
+    source = source.replace("def sell()", "def sell(amount)")
+    source = source.replace(
+        "sell()) for _ in range(2)", "sell(amount * (x == 'tea'))) for x in items"
+    )
+    assert "scenario has changed" in warning_after(tmp_path, source, *change)
