@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import re
 import traceback
 from collections.abc import Iterable
 from contextvars import ContextVar
@@ -121,6 +122,23 @@ class Raised(NamedTuple):
             if owner_of_file(line.file) is Owner.LIBRARY:
                 return line
         return None
+
+    @property
+    def cause(self) -> tuple[str, Line] | None:
+        """The class and the user's line of the innermost exception that this one wraps, if any.
+
+        Of a group, the first member counts.
+        """
+        stacks = self.where.stacks if isinstance(self.where, Place) else ()
+        found = None
+        while stacks and stacks[0].causes:
+            stacks = stacks[0].causes
+            name = re.split(r"[:\s]", stacks[0].ending)[0].rpartition(".")[2]
+            own_lines = [line for line in stacks[0].lines if line.is_own]
+            # A timeout cancels its task wherever that happens to wait.
+            if own_lines and name != "CancelledError":
+                found = name, own_lines[-1]
+        return found
 
     @property
     def reason(self) -> RaisedReason:

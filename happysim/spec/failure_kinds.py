@@ -2,7 +2,7 @@
 
     failure                   its kind
     ------------------------  -------------------------------------------------
-    an exception              its class, and the user's line that led to it
+    an exception              its class, and the user's line that led to it; those of its cause too
     a program's deadlock      its line, and the functions that wait
     a violation               the message without its numbers, names and values
     a missed goal             the same, for the message of the user's goal
@@ -80,6 +80,9 @@ def _kind_of_raised(raised: Raised, names: Collection[str]) -> str:
     if raised.line is None:  # An external node has only its message.
         return f"{kind_of_message(raised.message, None, names)} ({raised.where})"
     name = re.split(r"[:\n]", raised.message)[0]
+    if cause := raised.cause:
+        cause_name, line = cause
+        name += f" from {cause_name} in {line.function}, line {line.number}"
     if inner := raised.library_line:
         return f"{name} ({raised.where}, through {inner.function}, line {inner.number})"
     return f"{name} ({raised.where})"

@@ -24,6 +24,8 @@ _OBJECT = re.compile(r"<[A-Za-z_][^<>]*>|\b[A-Z]\w*\.[A-Za-z_]\w*")
 # The start of a long value that was cut off.
 _CLIPPED = re.compile(r"\w*[(\[{].*?\.\.\.")
 _VALUE = re.compile(r"-?[\w#.~@/-]*\d[\w#~@/-]*(?:\.\d+)*|\b(?:None|True|False)\b")
+# A `timedelta` has these words only if it is long or negative.
+_DAYS = re.compile(r"-?\d+ days?, (?=\d+:\d\d:\d\d)")
 _WORDS = re.compile(r"[\w#.~@/:=-]+(?:(?:, ?| and )[\w#.~@/:=-]+)*")
 _ENUMERATION = re.compile(r"_(?:(?:,| and|, and| or)? ?_)+")
 # "1 vote was" and "2 votes were" are of one kind.
@@ -36,6 +38,8 @@ _COMPARISON = re.compile(r" (?:[<>]=?|[=!]=|is not|not in|is|in) ")
 _BOUND = re.compile(rf"{_COMPARISON.pattern}-?[\d.]+$")
 # The literals of at most so many functions are read for one property.
 _FUNCTIONS_MAX = 30
+# A larger table holds data, and not messages.
+_TABLE_SIZE_MAX = 100
 
 
 def kind_of_message(message: str, function: object, names: Collection[str]) -> str:
@@ -43,11 +47,17 @@ def kind_of_message(message: str, function: object, names: Collection[str]) -> s
     functions = _with_helpers(function)
     if assertion := _ASSERTION.fullmatch(message):
         own = kind_of_message(assertion["message"] or "", function, names)
+        if not own:  # The operand may be a list of problems.
+            own = ", ".join(sorted(set(_phrases_like_values(assertion["test"], functions))))
         return f"{own}: assert {_asserted(assertion, functions)}".removeprefix(": ")
+    message = _DAYS.sub("", message)
     text = _without_values(_without_inserted_words(message, functions))
     text = re.sub(r"\w+", lambda word: "_" if word[0] in names else word[0], text)
     text = _COUNTED_NOUN.sub(r"\1", _ENUMERATION.sub("_", text))
-    labels = set(_labels_in(message, functions)).difference(names)
+    labels = set(_phrases_like_values(message, functions))
+    has_wording = bool(labels) or any(map(str.isalpha, text))
+    labels.update(_labels_in(message, functions, has_wording))
+    labels.difference_update(names)
     return _without_repeats(text) + "".join(f" [{label}]" for label in sorted(labels))
 
 
@@ -92,11 +102,11 @@ def _without_inserted_words(message: str, functions: dict[FunctionType, str]) ->
     parts = [message]
     literals: Collection[str] = ()
     for function in functions:
-        phrases = _phrases_in(function.__code__)
+        phrases = _phrases_in(_literals_of(function))
         split = phrases.split(message) if phrases else []
         if sum(map(len, split[1::2])) > sum(map(len, parts[1::2])):
             parts = split
-            literals = _literals_in(function.__code__)
+            literals = _literals_of(function)
     if len(parts) == 1:
         return message
     for index in range(0, len(parts), 2):
@@ -105,19 +115,33 @@ def _without_inserted_words(message: str, functions: dict[FunctionType, str]) ->
     return "".join(parts)
 
 
-def _labels_in(message: str, functions: dict[FunctionType, str]) -> Iterator[str]:
-    """Yield the parts of `message` that look like values, but are written in the user's code."""
-    words = re.findall(r"\w+", message)
+def _labels_in(
+    message: str, functions: dict[FunctionType, str], has_wording: bool
+) -> Iterator[str]:
+    """Yield the words of `message` that name a check in the user's `functions`.
+
+    Unless it `has_wording`, as `Lost(key=1)` has not, their strings, classes and enums count too.
+    """
+    words = set(re.findall(r"\w+", message))
     for function, name in functions.items():
         if is_installed(function.__code__.co_filename):
             continue
         if name in words:
             yield name
-        for literal in _literals_in(function.__code__):
-            if literal not in message or _without_values(literal) == literal:
-                continue
-            is_phrase = _is_phrase(literal) and repr(literal) not in message
-            if is_phrase or literal == message:
+        if not has_wording:
+            yield from filter(str.isidentifier, words.intersection(_literals_of(function)))
+            yield from (word for word in _names_in(function.__code__) & words if word[0].isupper())
+
+
+def _phrases_like_values(message: str, functions: Iterable[FunctionType]) -> Iterator[str]:
+    """Yield the parts of `message` that look like values, but are written in the user's code."""
+    wording = _without_values(message)
+    for function in functions:
+        if is_installed(function.__code__.co_filename):
+            continue
+        for literal in _literals_of(function):
+            is_lost = literal in message and literal not in wording
+            if is_lost and (_is_phrase(literal) or literal == message):
                 yield literal
 
 
@@ -126,18 +150,49 @@ def _is_phrase(literal: str) -> bool:
 
 
 @lru_cache(256)
-def _phrases_in(code: CodeType) -> re.Pattern[str] | None:
-    """Return a pattern for the constants of `code` that may be parts of an f-string, or None."""
-    phrases = sorted(filter(_is_phrase, _literals_in(code)), key=len, reverse=True)
+def _phrases_in(literals: tuple[str, ...]) -> re.Pattern[str] | None:
+    """Return a pattern for the `literals` that may be parts of an f-string, or None."""
+    phrases = sorted(filter(_is_phrase, literals), key=len, reverse=True)
     return re.compile(f"({'|'.join(map(re.escape, phrases))})") if phrases else None
+
+
+def _literals_of(function: FunctionType) -> tuple[str, ...]:
+    """Return the strings in `function`, and the phrases in the user's constants that it reads."""
+    code = function.__code__
+    if is_installed(code.co_filename):
+        return _literals_in(code)
+    names = sorted(filter(str.isupper, _names_in(code)))
+    return *_literals_in(code), *_phrases_among(map(function.__globals__.get, names))
+
+
+@lru_cache(256)
+def _names_in(code: CodeType) -> frozenset[str]:
+    return frozenset(name for inner in nested_code(code) for name in inner.co_names)
 
 
 @lru_cache(256)
 def _literals_in(code: CodeType) -> tuple[str, ...]:
-    """Return the strings in `code`. One with fields for `format` or `%` is split at those."""
-    constants = (constant for inner in nested_code(code) for constant in inner.co_consts)
-    texts = (constant for constant in constants if isinstance(constant, str))
-    return tuple(part for text in texts for part in re.split(r"\{\w*\}|%[sd]", text) if part)
+    constants = [constant for inner in nested_code(code) for constant in inner.co_consts]
+    return tuple(dict.fromkeys([*_texts_among(constants), *_phrases_among(constants)]))
+
+
+def _phrases_among(constants: Iterable[object]) -> Iterator[str]:
+    """Yield the phrases in `constants` and in their tables. A single word there may be a key."""
+    for constant in constants:
+        members: Collection[object] = [constant]
+        if type(constant) is dict:
+            members = [*constant, *constant.values()]
+        elif type(constant) is list or type(constant) is tuple:
+            members = constant
+        if len(members) <= _TABLE_SIZE_MAX:
+            yield from filter(_is_phrase, _texts_among(members))
+
+
+def _texts_among(values: Iterable[object]) -> Iterator[str]:
+    """Yield the strings in `values`. One with fields for `format` or `%` is split at those."""
+    for value in values:
+        if type(value) is str:
+            yield from filter(None, re.split(r"\{\w*\}|%[sd]", value))
 
 
 def _with_helpers(root: object) -> dict[FunctionType, str]:

@@ -123,6 +123,9 @@ def _follow_and_search(
 def _past_other_failure(other: Replayed, prop: Property, effort: Effort, root: Path) -> Replayed:
     """Look for the saved failure of `prop` again, after the replay `other` has found another."""
     trace = other.trace
+    # The exception of a task or a job ends the run only later, so the saved steps may stop short.
+    if other.prop.sort is Sort.NO_RAISE and other.run.world.tables.has_programs and other.missing:
+        return replace(other, is_hidden=True)
     # No run goes on after an exception or a missed goal.
     if other.prop.sort is Sort.NO_RAISE or prop.is_of_liveness or recoveries_in(prop):
         return other

@@ -70,7 +70,8 @@ def _is_saved_exception(trace: Trace, raised: Raised, prop: Property, as_recorde
         return False
     has_same_number = old["place"] == new["place"]
     if RAISING_LINE not in trace.setup:
-        return has_same_number or has_same_words
+        # One line may wrap the exceptions of many bugs.
+        return has_same_words or (has_same_number and raised.cause is None)
     if trace.setup[RAISING_LINE] == digest_of_raising_line(raised.reason):
         return has_same_number or has_same_words
     # The line was edited, or another one raises.

@@ -9,11 +9,11 @@ from typing import NamedTuple
 from happysim.content.plain_text import count_of
 from happysim.search.schedule import follow
 from happysim.spec.verdict import Broken, Holds
-from happysim.trace.file.format import Trace, TraceError, dumps
+from happysim.trace.file.format import Trace, TraceError, dumps, one_line
 from happysim.trace.file.hosted import TEST
 from happysim.trace.file.record import record, trace_of
 from happysim.trace.file.setup import setup_of
-from happysim.trace.file.storage import accept, overwrite
+from happysim.trace.file.storage import accept, back_up, overwrite
 from happysim.trace.minimize import shrink_and_prove
 from happysim.trace.replayed import Replayed
 
@@ -29,8 +29,19 @@ def _record_again(path: Path, old: Trace, new: Trace) -> Updated:
     """Replace the trace `old` at `path` by `new`, unless they have the same text."""
     if dumps(new) == dumps(old):
         return Updated("it is up to date")
+    note = back_up_if_reworded(path, old, new)
     saved = overwrite(path, old, new)
-    return Updated(f"recorded again as {saved.name}", saved)
+    return Updated("; ".join(filter(None, [f"recorded again as {saved.name}", note])), saved)
+
+
+def back_up_if_reworded(path: Path, old: Trace, new: Trace) -> str:
+    """Keep a copy of the trace `old` at `path` if `new` has another message. Return a note, or "".
+
+    The identity of a failure is a heuristic, so `new` may be the trace of another bug.
+    """
+    if one_line(new.reason) == old.reason:
+        return ""
+    return f"its message has changed, so the old trace is kept as {back_up(path, old)}"
 
 
 def require_saved_failure(replayed: Replayed) -> None:

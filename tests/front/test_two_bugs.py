@@ -148,3 +148,83 @@ def test_two_bugs_of_an_installed_package_below_one_line_are_two_failures(projec
     assert "4 steps before, 4 now" in project.run("shrink", str(path)).flat
     project.edit("till.py", ("return 2", "return 1"))
     assert replayed(project, path).is_gone
+
+
+WRAPPER = """
+from happysim import Node, World, action, always
+
+class Till(Node):
+    count: int = 0
+
+    @action(over=[0, 1], when=lambda self: self.count < 3)
+    def add(self, host, is_refund):
+        self.count += not is_refund
+        try:
+            if False and is_refund:
+                {}["shallow"]
+            if self.count == 3:
+                {}["deep"]
+        except KeyError as error:
+            raise WRAPPED
+
+def till():
+    return World.of(Till("t"))
+
+sane = always(till)(lambda world: True)
+"""
+
+
+@pytest.mark.parametrize("wrapped", ["ValueError from error", "ExceptionGroup('all', [error])"])
+def test_exceptions_with_different_causes_are_two_failures(project, wrapped):
+    path = saved(project, WRAPPER.replace("WRAPPED", wrapped))
+    project.edit("till.py", ("False and", "True and"))
+    assert "3 steps before, 3 now" in project.run("shrink", str(path)).flat
+    project.edit("till.py", ("True and is_refund", "True"))
+    assert replayed(project, path).finds_other_failure
+
+
+@pytest.mark.parametrize("is_folder", [False, True])
+def test_an_update_keeps_a_copy_of_a_trace_whose_message_it_changes(project, is_folder):
+    path = saved(project, WRAPPER.replace("WRAPPED", "ValueError(self.count)"))
+    before = path.read_bytes()
+    project.edit("till.py", ("== 3", "> 1"))
+    said = project.run("shrink", "--update", "traces" if is_folder else str(path))
+    (copy,) = project.root.glob(".happysim/replaced/*")
+    assert copy.read_bytes() == before
+    assert copy.name in said.out
+
+
+POOL = """
+import queue
+from concurrent.futures import ThreadPoolExecutor
+from happysim import World, no_deadlock, program
+
+jobs = queue.Queue()
+spare = queue.Queue()
+
+def borrow():
+    spare.get_nowait()
+
+def work():
+    if False: borrow()
+    if not jobs.empty():
+        jobs.get_nowait()
+
+def main():
+    jobs.put(1)
+    with ThreadPoolExecutor(2) as pool:
+        for future in [pool.submit(work), pool.submit(work)]:
+            future.result()
+
+def till():
+    return World.of(program("p", main))
+
+sane = no_deadlock(till)
+"""
+
+
+@pytest.mark.slow
+def test_a_bug_behind_an_exception_that_a_future_holds_is_not_gone(project):
+    path = saved(project, POOL)
+    project.edit("till.py", ("False", "True"))
+    assert "may be hidden" in project.run("replay", str(path)).flat

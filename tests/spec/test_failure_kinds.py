@@ -1,6 +1,9 @@
 """Two failures are of one kind if their messages differ only in numbers, names and values."""
 
+import enum
 import json
+from collections import namedtuple
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -138,3 +141,54 @@ def test_two_lines_that_make_a_library_raise_are_two_kinds():
         return kind_of_failure(verdict.of, verdict.reason, [])
 
     assert kind_of_exception(True) == kind_of_exception(True) != kind_of_exception(False)
+
+
+Flaw = enum.Enum("Flaw", "LOST TWICE")
+Lost = namedtuple("Lost", "key")
+Twice = namedtuple("Twice", "key")
+LOST = "rule 1 fails for {}"
+TWICE = "rule 2 fails for {}"
+TEXTS = {0: "a record was lost", 1: "a record came twice"}
+# Each gives the message of `bug`, which is 0 or 1, with the value `n`.
+IDIOMS = {
+    "list": lambda bug, n: ["a record was lost" if bug else "a record came twice"] * n,
+    "list of f-strings": lambda bug, n: [f"{n} was lost" if bug else f"{n} came twice"] * n,
+    "list of words": lambda bug, n: ["lost" if bug else "twice"] * n,
+    "list in a text": lambda bug, n: f"{n} problems: {[('is lost', 'came twice')[bug]]}",
+    "join": lambda bug, n: "; ".join([f"{n} was lost" if bug else f"{n} came twice"] * n),
+    "lines": lambda bug, n: "\n".join([f"{n} was lost" if bug else f"{n} came twice"] * n),
+    "dict": lambda bug, n: {"lost": n} if bug else {"twice": n},
+    "json": lambda bug, n: json.dumps({"error": "lost" if bug else "twice", "key": n}),
+    "tuple": lambda bug, n: ("lost" if bug else "twice", n),
+    "enum": lambda bug, n: f"{Flaw.LOST if bug else Flaw.TWICE}: {n}",
+    "record": lambda bug, n: [Lost(n) if bug else Twice(n)],
+    "constant": lambda bug, n: (LOST if bug else TWICE).format(chr(100 + n)),
+    "table": lambda bug, n: [TEXTS[bug], n],
+    "parentheses": lambda bug, n: f"bad key {n} ({'was lost' if bug else 'came twice'})",
+    "timedelta": lambda bug, n: f"{'behind' if bug else 'ahead'} by {timedelta(hours=20 * n)}",
+    "datetime": lambda bug, n: f"{'lost' if bug else 'twice'} at {datetime(2020, n, n)}",
+}
+
+
+@pytest.mark.parametrize("idiom", IDIOMS.values(), ids=IDIOMS)
+def test_common_ways_to_write_a_message_keep_two_bugs_apart(idiom):
+    def kind_of_bug(bug, value):
+        def intact(world):
+            return str(idiom(bug, value))
+
+        prop = always(lambda: World.of(Dial("ann")))(intact)
+        return kind_of_failure(prop, intact(None), [])
+
+    assert kind_of_bug(0, 1) == kind_of_bug(0, 3) != kind_of_bug(1, 3) == kind_of_bug(1, 1)
+
+
+def test_an_asserted_list_of_problems_needs_no_message():
+    def kind_of_bug(bug):
+        def intact(world):
+            problems = [TEXTS[bug]]
+            assert not problems
+
+        verdict = check(always(lambda: World.of(Dial("ann")))(intact))
+        return kind_of_failure(verdict.of, verdict.reason, [])
+
+    assert kind_of_bug(0) != kind_of_bug(1)

@@ -31,7 +31,13 @@ from happysim.trace.pass_doubts import reject_if_hidden_by_hash_seed
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
-from happysim.trace.update import Updated, record_violation, require_saved_failure, update_passing
+from happysim.trace.update import (
+    Updated,
+    back_up_if_reworded,
+    record_violation,
+    require_saved_failure,
+    update_passing,
+)
 
 
 def add_arguments(shrink: argparse.ArgumentParser) -> None:
@@ -163,6 +169,8 @@ def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -
         console.out(f"\nnot saved: interrupted; {path} is unchanged", highlight=False)
         return ResultStatus.UNDECIDED.value
     if options.update:
+        if note := back_up_if_reworded(path, trace, new):
+            console.out(f"\n{note}", highlight=False)
         saved = overwrite(path, trace, new)
     elif options.save:
         saved = save(new, options.save)

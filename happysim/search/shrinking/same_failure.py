@@ -53,6 +53,8 @@ class SameFailure:
             yield verdict()
 
     def _kind_of(self, reason: str) -> str:
+        if raised_in(reason):  # Exceptions with the same text may have different causes.
+            return kind_of_failure(self._prop, reason, self._names)
         if reason not in self._kinds:
             self._kinds[reason] = kind_of_failure(self._prop, reason, self._names)
         return self._kinds[reason]

@@ -24,7 +24,7 @@ from typing import Any
 
 from happysim.content.describe import digest
 from happysim.content.freeze import thaw
-from happysim.model.raised import raised_in
+from happysim.model.raised import Line, raised_in
 from happysim.sandbox.cpython import closure_of
 from happysim.spec.policy import capabilities
 from happysim.spec.scenario import Scenario
@@ -106,11 +106,18 @@ def digest_of_raising_line(reason: str | None) -> str:
     raised = raised_in(reason)
     if raised is None or raised.line is None:
         return ""
-    linecache.checkcache(raised.line.file)
-    code = linecache.getline(raised.line.file, raised.line.number).partition(" #")[0]
+    code = _code_at(raised.line)
+    if code and (cause := raised.cause):
+        name, line = cause
+        code += f" {name} {_code_at(line)}"
     if code and (inner := raised.library_line):
         code += f" {inner.function.partition('.<')[0]}"  # Comprehensions depend on the Python.
     return digest(" ".join(re.findall(r"\w+", code)))[:_DIGITS] if code else ""
+
+
+def _code_at(line: Line) -> str:
+    linecache.checkcache(line.file)
+    return linecache.getline(line.file, line.number).partition(" #")[0]
 
 
 def changed_parts(saved: Mapping[str, str], now: Mapping[str, str]) -> list[str]:

@@ -188,6 +188,12 @@ def overwrite(path: Path, old: Trace, new: Trace) -> Path:
     return target
 
 
+def back_up(path: Path, trace: Trace) -> Path:
+    """Copy `trace` from `path` to the ignored folder, under a name that is not replayed."""
+    copy = Path(_IGNORED, "replaced", f"{Path(trace.name).name}.old")
+    return _write(copy, _text_of(path), may_replace=True)
+
+
 def accept(path: Path, trace: Trace, steps: int) -> None:
     """Set the header `accept` of `trace`, the file at `path`, to `steps`. No other line changes."""
     lines = re.findall(r"[^\r\n]*(?:\r\n?|\n|$)", _decoded(path.read_bytes()))
