@@ -13,6 +13,7 @@ import pytest
 from happysim import check, program, rpc, suites
 from happysim.errors import HappysimError
 from happysim.model.note import NoteKind
+from happysim.spec.judging.errors import PropertyError
 from happysim.suites import Suite
 
 LEASE, PORT = 4, 7000
@@ -359,8 +360,9 @@ def test_a_leader_is_cut_off_from_all_of_several_servers(timeout, is_broken):
 def test_a_misspelled_accessor_ends_the_first_run_early_and_later_scenarios_at_once():
     election = suite(Sessions(), WORKERS, holds="app.laeds")
     for scenario, states in ("simultaneous_start", 100), ("restarts", 2):
-        with pytest.raises(HappysimError, match="did you mean 'leads'"):
+        with pytest.raises(HappysimError, match="did you mean 'leads'") as raised:
             check(election[f"mutual_exclusion[{scenario}]"], max_worlds=states)
+        assert not isinstance(raised.value, PropertyError)  # That would be drawn as a violation.
 
 
 @slow
@@ -371,4 +373,6 @@ def test_a_worker_may_set_its_attribute_only_after_some_leases():
             self.leads = name == "c1"
             await asyncio.Event().wait()
 
-    assert check(members_in("simultaneous_start", suite(Calls(), WORKERS, worker=Late))).unknown
+    verdict = check(suite(Calls(), WORKERS, worker=Late)["mutual_exclusion[simultaneous_start]"])
+    assert verdict.unknown
+    assert not any("vacuous" in note for note in verdict.notes)

@@ -69,12 +69,15 @@ class Rules:
             SOMETIMES.put(scenario.function, [Sometimes("handovers", self._has_held, 2), *counted])
 
         def function(world: World) -> bool | str:
-            if self._bad_accessor:
-                raise ScenarioError(self._bad_accessor)
             return rule.holds(world)
 
         function.__name__, function.__doc__ = rule.name, rule.holds.__doc__
         return make_property(function, scenario, {}, rule.witness, self._past)
+
+    def raise_known_error(self) -> None:
+        """Raise the error of `holds`, if an earlier scenario has shown one."""
+        if self._bad_accessor:
+            raise ScenarioError(self._bad_accessor)
 
     def _is_holder(self, each: Any) -> bool:
         if each.name not in NAMES or not each.is_up:
@@ -156,12 +159,15 @@ class Rules:
 
     def awaits_leader(self, world: World) -> bool:
         """Return whether the timer's first span still lasts, or no worker has held the lock yet."""
-        passed = _count(world[TIMER], "passed")
-        if not passed:
-            return True
-        if self.was_held(world):
+        if _count(world[TIMER], "passed") and self.was_held(world):
             return False
-        self._check_holds(world, is_overdue=passed > 1)
+        return self.can_read_workers(world)
+
+    def can_read_workers(self, world: World) -> bool:
+        """Return True. Raise if the timer's first span has ended, and `holds` reads no worker."""
+        passed = _count(world[TIMER], "passed")
+        if passed and not self.was_held(world):
+            self._check_holds(world, is_overdue=passed > 1)
         return True
 
     def _check_holds(self, world: World, *, is_overdue: bool) -> None:

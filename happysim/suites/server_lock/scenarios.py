@@ -138,7 +138,7 @@ def _planned_rows(rules: Rules, options: Options) -> list[Row]:
         checks = [*safety, rules.elects]
         elect = Opening(until=rules.was_held)
         healthy = replace(
-            healthy, checks=checks, openings=[elect], spans=spans, within=rules.awaits_leader
+            healthy, checks=checks, openings=[elect], spans=spans, within=rules.can_read_workers
         )
     return [
         healthy,

@@ -16,6 +16,7 @@ from happysim.suites.server_lock.rules import TITLE, Rule, Rules
 from happysim.suites.server_lock.scenarios import Options, Row, for_programs, rows
 from happysim.suites.server_lock.tested_lock import LockUnderTest, servers_in
 from happysim.suites.suite import Case, Effort, Suite
+from happysim.worlds.world import World
 
 # The keywords of other suites, and what to do in their place.
 _ADVICE = {
@@ -104,6 +105,10 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     tested = LockUnderTest(servers, acquire, release, worker, expiry, patience, allows)
 
     def case(row: Row) -> Case:
+        def world() -> World:
+            rules.raise_known_error()
+            return tested.world(row)
+
         checked = map(Rule.searched, row.checks) if row.exhaustive else row.checks
         checks = {each.name: partial(rules.stated, each) for each in checked}
         most = environment.runs(row.steps)
@@ -111,7 +116,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         runs = LockRuns(seed, count, row.steps, scenario=row.name, has_pauses=row.faults.pauses > 0)
         by = bfs() if row.exhaustive else replace(runs, openings=row.openings)
         limits: dict[str, Any] = {"within": row.within, "max_worlds": most, "unknown_passes": True}
-        return Case(row.name, lambda: tested.world(row), checks, by, left_out=left_out, **limits)
+        return Case(row.name, world, checks, by, left_out=left_out, **limits)
 
     options = Options(
         is_lock=is_lock,
