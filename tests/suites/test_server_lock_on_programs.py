@@ -362,7 +362,8 @@ def test_a_misspelled_accessor_ends_the_first_run_early_and_later_scenarios_at_o
     for scenario, states in ("simultaneous_start", 100), ("restarts", 2):
         with pytest.raises(HappysimError, match="did you mean 'leads'") as raised:
             check(election[f"mutual_exclusion[{scenario}]"], max_worlds=states)
-        assert not isinstance(raised.value, PropertyError)  # That would be drawn as a violation.
+    # In a later scenario, that would be drawn as a violation in the initial state.
+    assert not isinstance(raised.value, PropertyError)
 
 
 @slow

@@ -64,7 +64,9 @@ def healthy_run(world: World, startup: Startup | None) -> PacedRun:
 def has_overslept(run: PacedRun) -> bool:
     """Return whether a poll in `run` was longer than its program had asked for."""
     programs = run.initial_world.tables.programs
-    return bool(programs) and any(note.detail == LATE_POLLS for note in programs.approximations())
+    return programs is not None and any(
+        note.detail == LATE_POLLS for note in programs.approximations()
+    )
 
 
 @patched()
