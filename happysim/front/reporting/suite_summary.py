@@ -16,6 +16,7 @@ from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.verdict_lines import name_width_of, named_lines, note_lines
 from happysim.model.note import Note, NoteKind, SampledBeyondBound
 from happysim.search.fault_limits import FAULT_LIMIT
+from happysim.spec.evidence import Evidence
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import NO_RAISE
 from happysim.spec.report import Report
@@ -92,6 +93,14 @@ class _Suite:
             rows.append((*(several if more else (first, f"left out; needs {needs}")), "yellow"))
         return rows
 
+    def brief_evidence(self) -> str:
+        """Describe what has happened in the runs of all scenarios, apart from faults."""
+        sampled = (sample for sample in self.samples if sample and sample.fields["runs"])
+        total = sum(merged(sampled, by_scenario=False).values(), Evidence())
+        # A count of 0 says little here, because a run that fails is not inspected.
+        names = [name for name, count in total.counts.items() if count and name not in total.faults]
+        return str(Evidence(total.runs, {name: total.counts[name] for name in names}))
+
     def by_kind(self) -> list[tuple[str, str, _Explored]]:
         """Return a row for each method of search: its name, "N scenarios", and its counts."""
         rows = []
@@ -165,6 +174,8 @@ class SuiteSummary:
                 lines += (
                     e for name, text in evidence for e in screen.wrapped(f"{name}: {text}", 4)
                 )
+            if is_cut and not self.is_brief and (total := suite.brief_evidence()):
+                lines += screen.wrapped(f"evidence: {total}", 2)
             if not is_brief:
                 lines += note_lines(suite.fault_limits, screen, is_verbose=False, indent=2)
                 lines += note_lines(suite.hints, screen, is_verbose=False, indent=2)

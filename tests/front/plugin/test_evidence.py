@@ -63,3 +63,24 @@ def test_an_invariant_is_inconclusive_only_if_all_its_members_were_checked(proje
     one = run("-v", "-k", "per_term and random_faults")
     assert one.ret == 0
     one.stdout.fnmatch_lines(["*warning:*vacuous*", "evidence in*random_faults*elections 0*"])
+
+
+FAILS_ONCE = """
+from happysim import simulated
+from happysim.spec.evidence import Sometimes
+from happysim.suites.suite import Case, Suite
+
+def below(limit):
+    return {"small": lambda scenario: always(scenario)(lambda world: world["a"].n < limit)}
+
+moves = [Sometimes("moves", lambda world: world["a"].n > 0, nodes=0)]
+passes = Case("one", counting, below(4), simulated(runs=3, until=50), sometimes=moves)
+mine = Suite("s", [passes, Case("two", counting, below(2))])
+"""
+
+
+def test_a_failed_suite_has_one_line_of_evidence(project):
+    project.count("p.py", FAILS_ONCE)
+    said = project.run("check", "p.py")
+    assert said.code == 1, said
+    assert "\n  evidence: moves 3 (runs observed: 3)\n" in said.out
