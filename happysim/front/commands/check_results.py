@@ -311,10 +311,20 @@ class CheckResults(Observer):
             ]
             if due and group not in self.groups:
                 key = min(due)[1]
+                if is_slow and waiting[key].verdict.of.sort is Sort.NO_RAISE:
+                    self._announce_violation(group)
                 self.show_failures(self.searches[key[0]], key)
                 self.announced.add(group)
                 if not self.options.exitfirst:
                     log(f"\n{_GOES_ON}")
+
+    def _announce_violation(self, group: Hashable) -> None:
+        """Announce the shortest waiting failure of `group` that is not an exception, if any."""
+        verdicts = (failure.verdict for failure in self.waiting[group].values())
+        violations = [verdict for verdict in verdicts if verdict.of.sort is not Sort.NO_RAISE]
+        if violations:
+            shortest = min(violations, key=lambda verdict: len(verdict.schedule))
+            self.reporter.announce(shortest, "its report comes later")
 
     def show_failures(self, search: ScenarioSearch, only: _Key | None = None) -> None:
         """Shrink, print and save the waiting failures of the suite or scenario of `search`.

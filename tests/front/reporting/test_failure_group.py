@@ -279,3 +279,28 @@ def test_the_deadlock_of_a_program_is_reported_once_and_names_its_task(project, 
     assert "p is blocked: worker awaits a future (take, line 6), and nothing" in said.flat
     (trace,) = project.root.glob("traces/*/*.trace")
     assert trace.name.startswith("ends--")
+
+
+VIOLATES_AND_RAISES = """
+from happysim.suites.suite import Case, Suite
+
+class Fragile(Counter):
+    @action
+    def fall(self, host):
+        raise KeyError("lost")
+
+def fragile():
+    return World.of(Fragile("a"))
+
+checks = {"tiny": lambda scenario: always(scenario)(lambda world: world["a"].n < 3)}
+mine = Suite("s", [Case("one", fragile, checks), Case("two", counting, checks)])
+"""
+
+
+def test_a_slow_suite_announces_a_violation_before_it_draws_an_exception(project, monkeypatch):
+    monkeypatch.setattr(check_results, "_LONG", 0.0)
+    monkeypatch.setattr(check_results.CheckResults, "try_first_steps", lambda _: None)
+    project.count("p.py", VIOLATES_AND_RAISES)
+    said = project.run("check", "p.py", "--by", "bfs")
+    assert said.out.startswith("mine.tiny[one]: violated in 3 steps; its report comes later\n")
+    assert said.out.index("KeyError") < said.out.index("mine.tiny[one]: Broken")
