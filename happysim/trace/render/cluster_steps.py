@@ -15,6 +15,7 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cached_property
+from itertools import groupby
 from math import log2
 from statistics import median
 from typing import Any
@@ -74,6 +75,15 @@ def _is_informative(edit: Edit) -> bool:
     return edit.after != f"another {edit.before}"
 
 
+def _joined(texts: list[str]) -> str:
+    """Join the `texts` of one step, and count those that repeat."""
+    parts = []
+    for text, repeats in groupby(texts):
+        count = len(list(repeats))
+        parts.append(f"{text} ({count} times)" if count > 1 else text)
+    return "; ".join(parts)
+
+
 class Cluster:
     """The steps of `run` that are worth a row, `ranked` with the most important first.
 
@@ -114,7 +124,7 @@ class Cluster:
                         if part.packet and sender in timers and sender in self.texts:
                             sends[sender, part.detail].add(choice.node)
             if texts or self.changes.get(number) or number == len(self.steps):
-                self.texts[number] = "; ".join(texts) or step.detail
+                self.texts[number] = _joined(texts) or step.detail
                 if choice.kind not in (Kind.DROP, Kind.DUPLICATE):
                     self._edges[number].append((_PREVIOUS, latest.get(choice.node, 0)))
                     latest[choice.node] = number

@@ -31,6 +31,7 @@ from happysim import (
 from happysim.faults import Degrade
 from happysim.invariants import single_leader_per_term
 from happysim.search.liveness.lassos import run_of
+from happysim.trace.render import cluster_steps
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import outline_of
 from tests.support.golden import assert_golden
@@ -203,3 +204,7 @@ def test_a_degraded_link_and_the_signals_between_programs_are_named():
     assert "link a -> b degraded" in text
     assert "is back" in text
     assert "b''" not in text
+
+
+def test_equal_arrivals_in_one_step_are_counted() -> None:
+    assert cluster_steps._joined(["is back", "is back", "ping"]) == "is back (2 times); ping"
