@@ -134,6 +134,8 @@ ENDLESS_ACTIONS = "endless actions"
 SET_ASIDE = "exception set aside"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"
+# The `detail` of a note that names the simulated run of a counterexample, before any shrinking.
+FOUND_IN = "found in"
 
 info = partial(Note, NoteKind.INFO)
 hint = partial(Note, NoteKind.HINT)

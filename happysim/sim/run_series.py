@@ -17,7 +17,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.model.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
 from happysim.model.external_control import children_stopped
-from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
+from happysim.model.note import FOUND_IN, Note, NoteKind, as_notes, info, vacuous
 from happysim.model.raised import is_deadlock
 from happysim.model.uncaught import UNCAUGHT, Uncaught
 from happysim.sandbox.hidden_state import HiddenState
@@ -477,7 +477,7 @@ class RunSeries:
         clocks = as_notes([each for each in CLOCKS_ASSUMED if each in assumed], NoteKind.WARNING)
         notes = (
             *self._causes(prop, first),
-            info(f"run {number}, seed {knobs.seed}{drawn}"),
+            info(f"run {number}, seed {knobs.seed}{drawn}", detail=FOUND_IN),
             *clocks,
         )
         notes += (*programs.approximations(),) if programs else ()

@@ -21,7 +21,7 @@ from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.trace_commands import Origin, Saved, saved_trace
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import FOUND_IN, Note, NoteKind
 from happysim.sandbox.signals import deferred_interrupt
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
 from happysim.search.shrinking.deadline import heartbeat
@@ -37,6 +37,8 @@ _INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counter
 # The seconds after Ctrl-C at which shrinking ends, and at which saving and drawing end. The time of
 # each is linear in the length of a run, and a CI server kills a process soon after SIGTERM.
 _SHRINKING_SECONDS, _GRACE_SECONDS = 2.0, 5.0
+# At a terminal, one diagram gets longer, because the user can press Ctrl-C again.
+_TERMINAL_GRACE_SECONDS = 60.0
 _UNSAVED = "not saved: interrupted; check the property again to get its trace"
 # An announcement has at most so many lines and characters of its message. The diagram has all.
 _MESSAGE_LINES_MAX = 6
@@ -81,6 +83,8 @@ class Reporter:
     is_interrupted: bool = False
     has_written: bool = False
     _hurries_since: float | None = None
+    # Whether a diagram has had `_TERMINAL_GRACE_SECONDS`.
+    _has_waited: bool = False
     # By `_key_of`: each counterexample whose trace is saved as it was found, and that trace.
     _kept: dict[Hashable, tuple[tuple[Choice, ...], Saved]] = field(default_factory=dict)
     # The failures that have been announced, and those whose message has been printed too.
@@ -257,17 +261,35 @@ class Reporter:
         draw = partial(drawing, verdict, is_whole=self.is_full, fold=fold, **screen.look | options)
         if verdict.holds:
             lines = [draw()]
-        elif drawn := self.attempt(draw):
+        elif drawn := self._drawn(draw):
             lines = [drawn]
         else:
             lines = [*screen.wrapped(f"{verdict.of.name}: {verdict}", 0, "red")]
-            lines += screen.wrapped("not drawn: interrupted")
+            remedy = "; `happysim show TRACE` draws it" if path else ""
+            lines += screen.wrapped(f"not drawn: interrupted{remedy}")
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
-            lines += screen.wrapped(f"note: {note}") if note.kind is not NoteKind.IGNORED else ()
+            if note.detail == FOUND_IN:
+                lines += screen.wrapped(f"note: found in {note}")
+            elif note.kind is not NoteKind.IGNORED:
+                lines += screen.wrapped(f"note: {note}")
         lines += [screen.styled(f"property: {place}")] if place else []
         # Not wrapped, so that the command can be copied.
         lines += [screen.styled(saved)] if saved else []
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
+
+    def _drawn(self, draw: Callable[[], str]) -> str | None:
+        """Like `attempt`, but a terminal waits longer for the first diagram after Ctrl-C."""
+        if self._has_waited or not self.screen.is_terminal:
+            return self.attempt(draw)
+        if self.is_hurried:
+            self._has_waited = True
+            self.write(self.screen.wrapped("drawing the run; press Ctrl-C again to skip that"))
+        try:
+            with self._limited(_TERMINAL_GRACE_SECONDS):
+                return draw()
+        except KeyboardInterrupt:
+            self.interrupt()
+        return None if self._has_waited else self._drawn(draw)
 
     def line(self, verdict: Broken, text: str, origin: Origin | None) -> Shown:
         """Save the trace of `verdict`, for which `text` stands instead of a diagram."""
@@ -315,6 +337,9 @@ def warned(rows: Iterable[Row]) -> str:
     passes = Outcome.PASSED, Outcome.SAMPLED, Outcome.ALLOWED
     passed = [row for row in rows if row.outcome in passes]
     count = sum(bool(e.has_warning or (e.sample and e.sample.fields["exceptions"])) for e in passed)
+    notes = (note for row in passed for note in (*row.own, *row.shared))
+    if count and any(note.kind is NoteKind.APPROXIMATION for note in notes):
+        return f"{count} with a warning or an approximation"
     return f"{count} with a warning" if count else ""
 
 

@@ -35,6 +35,7 @@ class Screen:
     width: int | None = None
     is_ascii: bool = False
     has_color: bool = False
+    is_terminal: bool = False
 
     @classmethod
     def of(cls, console: Console) -> Screen:
@@ -52,6 +53,7 @@ class Screen:
             console.width if console.is_terminal else width,
             not is_unicode(console.encoding),
             console.is_terminal and not console.no_color,
+            console.is_terminal,
         )
 
     @property

@@ -4,6 +4,7 @@ import json
 import threading
 
 import pytest
+from rich.console import Console
 
 from happysim import explore
 from happysim.front.commands import check_summary, shrink
@@ -130,3 +131,19 @@ def test_after_ctrl_c_shrink_does_not_wait_for_a_slow_recording(lock, monkeypatc
     monkeypatch.setattr(shrink, "trace_of", slow)
     said = lock.run("shrink", str(path), "--update")
     assert (said.code, "not saved: interrupted" in said.out) == (3, True)
+
+
+@pytest.mark.parametrize("is_pressed_again", [False, True])
+def test_a_terminal_waits_for_a_diagram_until_a_second_ctrl_c(
+    project, monkeypatch, is_pressed_again
+):
+    monkeypatch.setattr(Console, "is_terminal", True)
+    monkeypatch.setattr(reporter, "shrink_and_prove", interrupted)
+    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.0)
+    if is_pressed_again:
+        monkeypatch.setattr(reporter, "drawing", interrupted)
+    project.count("p.py", SUITE)
+    said = project.run(*ONE)
+    assert "Ctrl-C again" in said.out
+    assert ("not drawn" in said.out) == is_pressed_again
+    assert said.code == 1

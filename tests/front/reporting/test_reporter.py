@@ -2,12 +2,16 @@
 
 import pickle
 import time
+from dataclasses import replace
 
 import pytest
 
 from happysim import Node, World, action, always, check, explore, shrink
 from happysim.front.reporting import progress, search_listener
-from happysim.model.note import vacuous
+from happysim.front.reporting.reporter import warned
+from happysim.front.reporting.rows import Row
+from happysim.front.reporting.totals import Outcome
+from happysim.model.note import approximation, vacuous
 from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
 from happysim.search.shrinking import delta_debugger, shortest
 from happysim.search.shrinking.deadline import Deadline
@@ -177,3 +181,15 @@ def listed(world):
     out = project.run("check", "p.py::listed").out
     assert ": these are wrong\n" in out.partition("replay:")[2]
     assert "these are wrong: a" in next(project.root.rglob("*.trace")).read_text()
+
+
+def test_the_totals_say_that_they_count_approximations():
+    row = Row("p.py", "p", Outcome.PASSED, "Holds", own=(vacuous("no drops"),))
+    inexact = replace(row, own=(approximation("no TCP keepalive"),))
+    assert warned([row]) == "1 with a warning"
+    assert warned([row, inexact]) == "2 with a warning or an approximation"
+
+
+def test_the_description_of_a_run_is_not_claimed_for_its_shrunk_form(project):
+    project.count("p.py", BREAKS)
+    assert "note: found in run " in project.run("check", "p.py", "--by", "swarm").out
