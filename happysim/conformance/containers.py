@@ -8,14 +8,16 @@
   `kubectl logs --prefix` puts `[pod/POD/CONTAINER] `. With `--timestamps` the time is there too.
 - `stern` puts `POD CONTAINER ` before the time.
 - `grep` puts `FILE:` before a whole record, and with `-n` or `-b` a number and a colon.
+  Lines of context have hyphens instead of the colons.
 - `tail` and `kubectl cluster-info dump` put a heading above the lines of each file or container.
+- Any other prefix before a runtime's time names no container, because it may be a level or a count.
 """
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -43,6 +45,8 @@ _GREP = re.compile(rf"(?P<file>[\w./-]*/[\w.-]+\.log|[\w.-]+\.log(?=:{_TIME})):"
 _GREP_OF_RECORD = re.compile(
     rf"(?:(?!\d+:|{_NOT_A_NAME.rstrip()}:)(?P<file>(?:[A-Z]:)?[\w.~@+=/\\-]+):)?(?:\d+:){{0,2}}"
 )
+_CONTEXT_NUMBERS = re.compile(r"(?:(?!\d{4}-\d\d-\d\d[T ])\d+-){0,2}")
+_RECORD_START = re.compile(rf"{_TIME} |\{{")
 _HEADING = re.compile(r"==> (.+) <==|==== START logs for (container .+) ====")
 _RECORD_KEYS = frozenset({"log", "stream", "time", "attrs"})
 # `docker logs --timestamps` repeats the time before each piece of a long line.
@@ -81,10 +85,13 @@ class _Record(NamedTuple):
     is_partial: bool = False
 
 
-def written_lines(texts: Iterable[str], unwraps: bool = True) -> list[Line]:
+def written_lines(
+    texts: Iterable[str], unwraps: bool = True, grepped: Sequence[str] = ()
+) -> list[Line]:
     """Return the lines that the processes wrote, given the `texts` of the lines of a file.
 
-    If `unwraps` is false, the records of the json-file driver stay as they are.
+    If `unwraps` is false, the records of the json-file driver stay as they are. `grepped` is the
+    result of `grepped_files`.
     """
     lines: list[Line] = []
     # The index in `lines` of each writer's unfinished line.
@@ -95,9 +102,9 @@ def written_lines(texts: Iterable[str], unwraps: bool = True) -> list[Line]:
         text = marked.replace("\ufeff", "")
         if found := _HEADING.fullmatch(text):
             heading = found[1] or found[2]
-        file, text = _split_grep_prefix(text)
+        file, text = _split_grep_prefix(_context_as_match(text, grepped))
         source = file or heading
-        line, content, is_partial = _record(number, text, unwraps)
+        line, content, is_partial = _record_behind_any_prefix(number, text, unwraps)
         if source and not line.writer.container:
             line = line._replace(writer=Writer(source, line.writer.stream))
         index = unfinished.pop(line.writer, None)
@@ -109,6 +116,32 @@ def written_lines(texts: Iterable[str], unwraps: bool = True) -> list[Line]:
         if is_partial:
             unfinished[line.writer] = index
     return lines
+
+
+def grepped_files(texts: Iterable[str]) -> list[str]:
+    """Return the files that `grep` names in `texts`, longest first; "" if it gives only numbers."""
+    files: set[str] = set()
+    for text in texts:
+        file, rest = _split_grep_prefix(text)
+        if rest != text:
+            files.add(file)
+    return sorted(files, key=lambda file: (-len(file), file))
+
+
+def _context_as_match(text: str, files: Sequence[str]) -> str:
+    """Return `text` with `FILE:12:` for the `FILE-12-` of a line of context in one of `files`."""
+    for file in files:
+        match_prefix = file and f"{file}:"
+        context_prefix = file and f"{file}-"
+        if file and text.startswith(match_prefix):
+            break
+        if not text.startswith(context_prefix):
+            continue
+        if numbers := _CONTEXT_NUMBERS.match(text, len(context_prefix)):
+            as_match = match_prefix + numbers[0].replace("-", ":") + text[numbers.end() :]
+            if _split_grep_prefix(as_match)[1] != as_match:
+                return as_match
+    return text
 
 
 def _split_grep_prefix(text: str) -> tuple[str, str]:
@@ -129,7 +162,7 @@ def reads_records(function: Callable[[Any], Any], texts: Iterable[str], text_key
 
     It does if it reads the key `log` of a record, and no key that records lack but `text_key`.
     """
-    lines = (_split_grep_prefix(text)[1] for text in texts)
+    lines = (text[text.index("{") :] for text in texts if "{" in text)
     for record in filter(None, map(_json_record, lines)):
         watched = _WatchedRecord({**record, text_key: ""})
         with suppress(Exception):  # It is raised again, with its place, when the line is mapped.
@@ -155,6 +188,22 @@ class _WatchedRecord(dict[str, Any]):
     def get(self, key: str, default: Any = None) -> Any:
         self.read.add(key)
         return super().get(key, default)
+
+
+def _record_behind_any_prefix(number: int, text: str, unwraps: bool) -> _Record:
+    """Read `text` in a known format, or else from the first runtime's time before any brace."""
+    whole = _record(number, text, unwraps)
+    if whole.line.time is not None or whole.line.writer.container:
+        return whole
+    for found in _RECORD_START.finditer(text):
+        record = _record(number, text[found.start() :], unwraps)
+        if found[0] == "{":
+            return whole if record.line.time is None else record
+        if record.line.time is not None:
+            # A mapping may read the prefix, through its `text_key`.
+            line = record.line._replace(text=text[: found.start()] + record.line.text)
+            return record._replace(line=line)
+    return whole
 
 
 def _record(number: int, text: str, unwraps: bool) -> _Record:

@@ -8,7 +8,7 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal, get_args
 
-from happysim.conformance.containers import Writer, reads_records, written_lines
+from happysim.conformance.containers import Writer, grepped_files, reads_records, written_lines
 from happysim.conformance.lines import Layout, Part, parts_of
 from happysim.errors import HappysimError
 from happysim.histories.formats.encoding import lines_of, text_of
@@ -258,7 +258,8 @@ class Log:
             self._cut = text.count("\n") + 1
             texts = limits.each(lines_of(text))
             unwraps = not reads_records(mapping.function, texts, mapping.text_key or "")
-            lines = written_lines(limits.each(lines_of(text)), unwraps)
+            grepped = grepped_files(limits.each(lines_of(text)))
+            lines = written_lines(limits.each(lines_of(text)), unwraps, grepped)
             return [*parts_of(limits.each(lines))]
         parts = [Part(number, each) for number, each in enumerate(limits.each(source), 1)]
         for self._line, value, *_ in parts:

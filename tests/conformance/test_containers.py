@@ -89,6 +89,9 @@ NAMED = {
     "grep, kubectl": lambda node, second, text: f"all:7:[pod/{node}/app] {stamp(second)} {text}\n",
 }
 UNNAMED = {
+    "any prefix": lambda node, second, text: f"[{node}] {stamp(second)} {text}\n",
+    "any prefix, CRI": lambda node, second, text: f"pod-{node}: {stamp(second)} stdout F {text}\n",
+    "any prefix, json-file": lambda node, second, text: "> " + docker_record(text + "\n", second),
     "grep -n, one file": lambda node, second, text: f"{second}:{stamp(second)} {text}\n",
     "kubectl without prefix": lambda node, second, text: f"{stamp(second)} {text}\n",
     "CRI": lambda node, second, text: f"{stamp(second)} stdout F {text}\n",
@@ -216,6 +219,21 @@ def test_a_heading_names_the_container_of_the_lines_below(heading, check):
         return f"{heading.format(node)}\n{text}\n\n"
 
     assert check(kitchen, written(form, "cook Order 0, waiter order 0")).holds
+
+
+@pytest.mark.parametrize("prefix", ["{}/0.log:", "{}-1:12:", "{}.log:12:3456:", "12:"])
+@pytest.mark.parametrize("record", ["CRI", "json-file", "kubectl", "kubectl without prefix"])
+def test_the_context_that_grep_prints_belongs_to_the_file_of_its_match(prefix, record, check):
+    def form(node, second, text):
+        line = TIMED[record](node, second, text)
+        if "leave" in text:
+            return f"{prefix.format(node)}{line}--\n"
+        return prefix.format(node).replace(":", "-") + line
+
+    events = "east enter 1, east leave 2, east enter 5, west enter 3, west leave 4"
+    verdict = check(bridge, written(form, events))
+    assert (verdict.kind, verdict.events, verdict.warnings) == ("holds", 5, [])
+    assert check(bridge, written(form, "east leave 1, east enter 2")).broken
 
 
 def test_a_bad_order_is_an_error(check):
