@@ -76,6 +76,14 @@ def _skip(error: BaseException) -> str:
     return ""
 
 
+def pytest_skips() -> tuple[type[BaseException], ...]:
+    """Return the classes that `pytest.skip` and `pytest.xfail` raise, without importing pytest."""
+    pytest = sys.modules.get("pytest")
+    if pytest is None:
+        return ()
+    return pytest.skip.Exception, pytest.xfail.Exception
+
+
 def is_success(code: object) -> bool:
     """Return whether the parent of a process that exits with `code` sees 0."""
     return isinstance(code, int) and code % 256 == 0

@@ -14,6 +14,7 @@ from happysim.front.commands.check_markdown import page_on_error
 from happysim.front.commands.check_results import CheckResults
 from happysim.front.commands.check_summary import CheckSummary
 from happysim.front.commands.scenario_search import ScenarioSearch
+from happysim.front.discovery.marks import Expectation
 from happysim.front.discovery.property_files import (
     collect_properties,
     expectations,
@@ -41,6 +42,7 @@ from happysim.front.reporting.json_output import add_json
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
 from happysim.runner.worker_searches import Search
+from happysim.spec.determinism.scenario_sandbox import skips_as_errors
 
 
 def add_arguments(check: argparse.ArgumentParser) -> None:
@@ -142,6 +144,7 @@ def _check(options: argparse.Namespace, console: Console) -> int:
         return _check_targets(options, console)
 
 
+@skips_as_errors()
 def _check_targets(options: argparse.Namespace, console: Console) -> int:
     long = None
     if options.duration or options.job:
@@ -153,11 +156,16 @@ def _check_targets(options: argparse.Namespace, console: Console) -> int:
         options.seed, long.goes_on = long.seed, not options.exitfirst
     limits = {**limits_of(options), "coverage": options.coverage}
     errors: list[str] = []
+    skipped_files: dict[Path, Expectation] = {}
     found = collect_properties(
         [parse_target(text) for text in options.targets],
         Path.cwd(),
         on_error=lambda error: errors.append(error_as_text(error)),
+        skipped=skipped_files,
     )
+    if skipped_files and not found:
+        reasons = "; ".join(f"{file} is {mark}" for file, mark in skipped_files.items())
+        raise UsageError("\n".join([f"nothing was checked: {reasons}", *errors]))
     expected = expectations(found, Path.cwd())
     skipped = [prop for prop, each in expected.items() if each.is_skipped]
     wanted = [prop for _, prop in found if prop not in skipped]
@@ -199,4 +207,4 @@ def _check_targets(options: argparse.Namespace, console: Console) -> int:
     if options.exitfirst and not runner.is_interrupted:
         for each in results.searches:
             each.skip()
-    return CheckSummary(results).conclude(skipped)
+    return CheckSummary(results).conclude(skipped, skipped_files)

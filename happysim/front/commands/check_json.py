@@ -74,12 +74,26 @@ def add_unchecked(
     document.add(prop.name, status, text, file=file, verdict=verdict, details=_details(prop, mark))
 
 
+def add_skipped_file(document: Document, file: Path, mark: Expectation) -> None:
+    """Add `file`, which skips itself when it is imported, to the JSON `document`."""
+    details: Fields = {"scenario": "", "property_kind": "", "must_break": False, "left_out": {}}
+    document.add(
+        file.name, "skipped", str(mark), file=file, details={**details, **_unsearched(mark)}
+    )
+
+
 def _details(prop: Property, mark: Expectation | None) -> Fields:
     return {
         "scenario": str(prop.scenario),
         "property_kind": prop.sort.value,
         "must_break": prop.must_break,
         "left_out": dict(left_out_of(prop.scenario)),
+        **_unsearched(mark),
+    }
+
+
+def _unsearched(mark: Expectation | None) -> Fields:
+    return {
         "mark": None if mark is None else str(mark),
         "stopped": None,
         "violated": None,

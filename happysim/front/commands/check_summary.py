@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from pathlib import Path
 
 from happysim.content.plain_text import count_of, plain
-from happysim.front.commands.check_json import NoSearch, add_result, add_unchecked
+from happysim.front.commands.check_json import NoSearch, add_result, add_skipped_file, add_unchecked
 from happysim.front.commands.check_markdown import append_page
 from happysim.front.commands.check_results import CheckResults, log
 from happysim.front.commands.scenario_search import ScenarioSearch
+from happysim.front.discovery.marks import Expectation
 from happysim.front.long_checks import add_jobs
 from happysim.front.options import BAD_INPUT
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
@@ -44,7 +46,9 @@ class CheckSummary:
         self.results = results
         self.options, self.reporter = results.options, results.reporter
 
-    def conclude(self, skipped: Sequence[Property]) -> int:
+    def conclude(
+        self, skipped: Sequence[Property], skipped_files: Mapping[Path, Expectation]
+    ) -> int:
         """Report the verdicts, findings, errors and totals. Return the exit code."""
         summary = Summary(self.options.summary, self.reporter.is_verbose)
         searches, codes, reports = self.results.searches, set[int](), []
@@ -71,6 +75,9 @@ class CheckSummary:
             mark, home = self.results.expected[prop], self.results.homes[prop]
             summary.add_skipped(Row(str(home), prop.name, Outcome.SKIPPED, str(mark)))
             add_unchecked(self.options.document, prop, home, "skipped", mark)
+        for home, mark in skipped_files.items():
+            summary.add_skipped(Row(str(home), home.name, Outcome.SKIPPED, str(mark)))
+            add_skipped_file(self.options.document, home, mark)
         summary.show(self.reporter)
         self.reporter.write(self._skipped_lines())
         if self.results.findings is not None:

@@ -21,6 +21,7 @@ from happysim.front.discovery.source_files import DECORATORS, FOLDER, files_of
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.sandbox import exits
 from happysim.sandbox.intercept import log_clocks
+from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.declarations.discovery import Unnamed, unnamed_in
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
@@ -83,7 +84,7 @@ def import_file(path: Path, root: Path) -> ModuleType:
         raise
     except HappysimError as error:
         raise CollectError(f"{short_path(path)}: {error}") from error
-    except (Exception, SystemExit) as error:
+    except (exception_or_panic(), SystemExit) as error:
         missing = isinstance(error, ModuleNotFoundError)
         hint = "; install it, or add its folder to PYTHONPATH" if missing else ""
         raise CollectError(
@@ -220,12 +221,15 @@ def is_imported(prop: Property, module: ModuleType) -> bool:
 
 
 def collect_properties(
-    targets: list[Target], root: Path, on_error: Callable[[CollectError], None] | None = None
+    targets: list[Target],
+    root: Path,
+    on_error: Callable[[CollectError], None] | None = None,
+    skipped: dict[Path, Expectation] | None = None,
 ) -> list[tuple[Path, Property]]:
     """Return each property in `targets` once, with its file. Raises `CollectError` if none.
 
     With `on_error`, a file that cannot be read is passed to it, and does not hide the others. So is
-    a property that needs a fixture.
+    a property that needs a fixture. With `skipped`, a file that skips itself is added to it.
     """
     found: dict[int, tuple[Path, Property]] = {}
     cases_once = cache(cases_in)
@@ -240,6 +244,12 @@ def collect_properties(
                 if on_error is None:
                     raise
                 on_error(error)
+                matched = True
+                continue
+            except exits.pytest_skips() as skip:
+                if skipped is None:
+                    raise
+                skipped[path] = Expectation(is_skipped=True, reason=str(skip))
                 matched = True
                 continue
             for prop in properties:

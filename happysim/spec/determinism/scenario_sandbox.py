@@ -3,17 +3,31 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
-from contextlib import ExitStack
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from contextvars import ContextVar
 from typing import Any
 
+from happysim.errors import ScenarioError
 from happysim.sandbox import exits
 from happysim.sandbox.intercept import LISTENERS, InterceptedCall, Sandbox, sandboxed
+from happysim.sandbox.panics import is_panic
 
 # The packages of the drivers that `redis_server` and `postgres_server` support.
 DRIVERS = frozenset(
     {"redis", "valkey", "aioredis", "coredis", "asyncpg", "pg8000", "psycopg", "psycopg2"}
 )
+_MAY_SKIP: ContextVar[bool] = ContextVar("scenario_may_skip", default=True)
+
+
+@contextmanager
+def skips_as_errors() -> Iterator[None]:
+    """Turn `pytest.skip` in a scenario into a `ScenarioError`, if there is no test to skip."""
+    token = _MAY_SKIP.set(False)
+    try:
+        yield
+    finally:
+        _MAY_SKIP.reset(token)
 
 
 class ScenarioSandbox(Sandbox):
@@ -28,10 +42,19 @@ class ScenarioSandbox(Sandbox):
 
     def run(self, arguments: dict[str, Any]) -> Any:
         """Call the function. Raises `ServerError` if a driver has tried to reach a real server."""
-        with self._stack, exits.guarding(may_skip=True):
-            if sys.modules.keys() & DRIVERS:
-                self.guard_drivers()
-            return sandboxed(self, lambda: self._function(**arguments))
+        try:
+            with self._stack, exits.guarding(may_skip=True):
+                if sys.modules.keys() & DRIVERS:
+                    self.guard_drivers()
+                return sandboxed(self, lambda: self._function(**arguments))
+        except BaseException as error:
+            # These would end the searches of all other scenarios too.
+            if isinstance(error, exits.pytest_skips()) and not _MAY_SKIP.get():
+                advice = "run it with pytest, or skip its file or its properties"
+                raise ScenarioError(f"the scenario skips itself ({error}); {advice}") from error
+            if isinstance(error, SystemExit) or is_panic(error):
+                raise ScenarioError(f"the scenario raised {error!r}") from error
+            raise
 
     def guard_drivers(self) -> None:
         """Block database drivers from connecting to real servers until the scenario returns."""
