@@ -339,11 +339,11 @@ def test_the_options_select_the_scenarios() -> None:
         "permanent_cuts",
         *usual[-4:],
     ]
-    timed = ["random_faults", "permanent_crashes", "leader_changes", *usual[-3:]]
+    timed = ["openings", "random_faults", "permanent_crashes", "leader_changes", *usual[-3:]]
     assert scenarios(raft_log(timed=True)) == timed
     assert "never_stuck" in raft_log(timed=True).invariants
     of_four = ["4_nodes_first_elections", "4_nodes", "4_nodes_crashes", "leader_changes"]
-    assert scenarios(election(nodes=4))[:4] == of_four
+    assert scenarios(election(nodes=4))[:6] == ["openings", "failovers", *of_four]
 
 
 def test_requests_are_duplicated_only_for_a_store_that_detects_duplicates() -> None:

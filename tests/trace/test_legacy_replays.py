@@ -14,7 +14,8 @@ FINE = always(chain)(lambda world: True)
 
 
 def replayed(missing=0, exact=False, broken=False):
-    return SimpleNamespace(missing=("step",) * missing, exact=exact, broken=broken, run=None)
+    run = SimpleNamespace(worlds=[FINE.scenario.worlds[""]])
+    return SimpleNamespace(missing=("step",) * missing, exact=exact, broken=broken, run=run)
 
 
 @pytest.mark.parametrize(

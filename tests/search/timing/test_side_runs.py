@@ -67,7 +67,7 @@ def test_the_runs_of_jobs_add_up_and_new_properties_start_new_jobs():
     ],
 )
 def test_a_shrunk_run_must_be_stuck_in_the_same_way(cycle, is_quick, evidence, is_accepted):
-    lasso = Lasso((), "", 0)
+    lasso = Lasso((), "unmet", 0)
     stalls = SimpleNamespace(
         follower=Follower(FINE.scenario.worlds[""], FINE),
         dead=SimpleNamespace(steps_taken=4, steps=SimpleNamespace(calls=4)),

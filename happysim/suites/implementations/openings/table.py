@@ -97,7 +97,9 @@ _USE_ALL = Wait(), Read(ALL), AwaitLeader(ALL), Write(ALL), Read(ALL)
 OPENINGS = (
     Opening(
         "a read at the old leader follows a write at the new one",
-        [*_DEPOSE, Read(OLD), Read(FOLLOWERS), _HEAL, *_USE_ALL],
+        # The first read raises an error if the write only seemed to succeed, for lack of
+        # `no_effect=`.
+        [*_DEPOSE, Read(NEW, MOMENT), Read(OLD), Read(FOLLOWERS), _HEAL, *_USE_ALL],
         _reads,
     ),
     Opening(
