@@ -16,6 +16,7 @@ from types import CodeType, FunctionType
 from happysim.sandbox.cpython import closure_of, nested_code
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.ownership import is_installed
+from happysim.spec.assertions.helper_calls import BEFORE_CALL
 
 _TEXT = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")""")
 _INNERMOST_GROUP = re.compile(r"\w*(?:\([^()\[\]{}]*\)|\[[^()\[\]{}]*\]|\{[^()\[\]{}]*\})")
@@ -34,6 +35,8 @@ _COUNTED_NOUN = re.compile(
 )
 # A failed assertion, as `explain` writes it.
 _ASSERTION = re.compile(r"(?:(?P<message>.*?): )?assert (?P<test>.*?), where (?P<operands>.*)")
+# A code formatter may change these in a call.
+_FORMATTING = re.compile(r"""[\s,'"]""")
 _COMPARISON = re.compile(r" (?:[<>]=?|[=!]=|is not|not in|is|in) ")
 _BOUND = re.compile(rf"{_COMPARISON.pattern}-?[\d.]+$")
 # The literals of at most so many functions are read for one property.
@@ -44,6 +47,8 @@ _TABLE_SIZE_MAX = 100
 
 def kind_of_message(message: str, function: object, names: Collection[str]) -> str:
     """Return the wording of the one-line `message` of `function`. `names` are those of nodes."""
+    if calls := calls_in(message):
+        return " in ".join([kind_of_message(without_calls(message), function, names), *calls])
     functions = _with_helpers(function)
     if assertion := _ASSERTION.fullmatch(message):
         own = kind_of_message(assertion["message"] or "", function, names)
@@ -59,6 +64,18 @@ def kind_of_message(message: str, function: object, names: Collection[str]) -> s
     labels.update(_labels_in(message, functions, has_wording))
     labels.difference_update(names)
     return _without_repeats(text) + "".join(f" [{label}]" for label in sorted(labels))
+
+
+def without_calls(message: str) -> str:
+    """Return `message` without the calls that `explain_with_calls` has added."""
+    assertion = message.partition(BEFORE_CALL)[0]
+    return assertion if "assert " in assertion else message
+
+
+def calls_in(message: str) -> list[str]:
+    """Return the calls that `explain_with_calls` has added to `message`, without formatting."""
+    calls = message.removeprefix(without_calls(message)).split(BEFORE_CALL)[1:]
+    return [_FORMATTING.sub("", call) for call in calls]
 
 
 def _without_repeats(wording: str) -> str:

@@ -34,7 +34,7 @@ from typing import Any, Final, NoReturn
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertions.detection import checks_by_asserting, only_asserts
-from happysim.spec.assertions.explanation import explain
+from happysim.spec.assertions.helper_calls import explain_with_calls
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import Declaration, declare_property
 from happysim.spec.declared_bounds import stacked, under
@@ -175,7 +175,7 @@ class Property(Traits):
         """For the engine: interpret `error`, which `function` has raised."""
         raise_unless_failed_assertion(self, error, function)
         if self.sort is not _REACHABLE:
-            return unless_skipped(self, explain(error))
+            return unless_skipped(self, explain_with_calls(error))
         # A goal is written either with `assert` or with `return`. In one that has both, a failed
         # assertion could mean "not reached yet" or "a bug", so the user has to choose.
         if not only_asserts(self.function):

@@ -10,6 +10,7 @@ from happysim.model.choice import Choice
 from happysim.search.schedule import Run
 from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.message_kinds import without_calls
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearchResult
@@ -124,7 +125,8 @@ class Replayed:
         # has only the goal's message after its steps.
         is_same_run = self.as_recorded and not self.trace.is_stuck
         if is_same_run and self.searched.missed_goal:
-            is_same_run = one_line(self.prop.judge(self.run.world) or "") == self.trace.reason
+            message = one_line(self.prop.judge(self.run.world) or "")
+            is_same_run = self.trace.reason in (message, without_calls(message))
         return not is_saved_failure(self.trace, self.prop, wrong, is_same_run)
 
     @property

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from happysim.model.raised import Raised, raised_in, stacks_of
 from happysim.spec.failure_kinds import kind_of_failure, waiting_functions
-from happysim.spec.message_kinds import kind_of_message
+from happysim.spec.message_kinds import calls_in, kind_of_message, without_calls
 from happysim.spec.property import Property
 from happysim.trace.file.format import Trace, one_line
 from happysim.trace.file.setup import RAISING_LINE, digest_of_raising_line
@@ -45,8 +45,12 @@ def is_saved_failure(trace: Trace, prop: Property, reason: str, as_recorded: boo
     if as_recorded:  # The system does what it did, so only the message was reworded.
         return True
     first_line, _, rest = reason.partition("\n")
-    kind = kind_of_failure(prop, one_line(first_line), names)
     saved = [trace.reason]
+    # Earlier releases did not name the call of a helper, and an only call is never named.
+    if len(calls_in(first_line)) != len(calls_in(trace.reason)):
+        first_line = without_calls(first_line)
+        saved = [without_calls(trace.reason)]
+    kind = kind_of_failure(prop, one_line(first_line), names)
     if rest:  # The trace does not show where its first line ended.
         words = trace.reason.split()[:_WORDS_MAX]
         saved += (" ".join(words[:count]) for count in range(1, len(words)))

@@ -83,12 +83,20 @@ def explain(error: BaseException) -> str:
     *_, entry = entries_of(error)
     frame = entry.tb_frame
     asserts = _asserts_at(frame.f_code, frame.f_code.co_filename, entry.tb_lineno)
-    if asserts and type(error) is AssertionError:
+    if is_from_assert(error):
         explained = (each.explained(frame) for each in asserts)
         text = next(filter(None, explained), None) or asserts[0].as_written()
     else:
         text = str(error) or f"an assertion failed in {frame.f_code.co_name}"
     return _ADDRESS.sub("", " ".join(each.strip() for each in text.splitlines()))
+
+
+def is_from_assert(error: BaseException) -> bool:
+    """Return whether an `assert` statement, whose source can be read, has raised `error`."""
+    *_, entry = entries_of(error)
+    code = entry.tb_frame.f_code
+    asserts = _asserts_at(code, code.co_filename, entry.tb_lineno)
+    return bool(asserts) and type(error) is AssertionError
 
 
 @lru_cache(maxsize=256)
