@@ -18,6 +18,8 @@ from happysim.sandbox.ownership import is_installed
 _UNKNOWN = object()
 # Values are read to this depth, because a table may contain itself.
 _DEPTH_MAX = 4
+# The arguments of these functions and methods are messages.
+_REPORTING = frozenset({"print", "debug", "info", "warn", "warning", "error", "skip", "fail"})
 
 
 def settings_in(nodes: Iterable[ast.AST], outer: Mapping[str, object]) -> Iterator[object]:
@@ -30,6 +32,10 @@ def settings_in(nodes: Iterable[ast.AST], outer: Mapping[str, object]) -> Iterat
             skipped.update((node.value, node.slice))
         elif isinstance(node, ast.JoinedStr | ast.Expr):  # a part of a name, or a docstring
             skipped.update(ast.iter_child_nodes(node))
+        elif isinstance(node, ast.Assert) and node.msg:
+            skipped.update(ast.walk(node.msg))
+        elif isinstance(node, ast.Raise) or _is_reporting(node):
+            skipped.update(ast.walk(node))
         if node in skipped or isinstance(getattr(node, "ctx", None), ast.Store):
             continue
         if isinstance(node, ast.Constant):
@@ -41,6 +47,10 @@ def settings_in(nodes: Iterable[ast.AST], outer: Mapping[str, object]) -> Iterat
             is_mutable = isinstance(value, list | set | dict) and not ast.unparse(node).isupper()
             if not (is_variable and (is_mutable or isinstance(value, int | float | Fraction))):
                 yield value
+
+
+def _is_reporting(node: ast.AST) -> bool:
+    return isinstance(node, ast.Call) and ast.unparse(node.func).rpartition(".")[2] in _REPORTING
 
 
 def _value_of(node: ast.AST, outer: Mapping[str, object]) -> object:
@@ -70,11 +80,13 @@ def _attribute(owner: object, name: str) -> object:
     return value
 
 
-def words_of(setting: object, names: Sequence[str], depth: int = _DEPTH_MAX) -> Iterator[str]:
+def words_of(
+    setting: object, names: Sequence[str], source: str, depth: int = _DEPTH_MAX
+) -> Iterator[str]:
     """Yield the numbers and the words in `setting`.
 
-    A node counts by its position in `names`, so it can be renamed. Longer texts are left out,
-    because they may be paths.
+    A node counts by its position in `names`, so it can be renamed. A longer text counts only if
+    it is a literal in `source`, and not a path or a URL, because others may depend on the machine.
     """
     if isinstance(setting, enum.Enum):
         yield setting.name
@@ -85,8 +97,14 @@ def words_of(setting: object, names: Sequence[str], depth: int = _DEPTH_MAX) -> 
             yield f"node {names.index(setting)}"
         elif all(letter in names for letter in setting):  # as in `for name in "abc"`
             yield from (f"node {names.index(letter)}" for letter in setting)
-        elif setting.isidentifier():
+        elif setting.isidentifier() or _is_portable(setting, source):
             yield setting
     elif isinstance(setting, tuple | list | set | frozenset | dict) and depth:
         for member in setting.items() if isinstance(setting, dict) else setting:
-            yield from words_of(member, names, depth - 1)
+            yield from words_of(member, names, source, depth - 1)
+
+
+def _is_portable(text: str, source: str) -> bool:
+    if "/" in text or "\\" in text:
+        return False
+    return f'"{text}"' in source or f"'{text}'" in source

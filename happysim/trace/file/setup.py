@@ -98,7 +98,9 @@ def settings_of(scenario: Scenario, world: World) -> list[str]:
         with suppress(_NoSource):
             for function in _with_helpers(root, seen):
                 settings += settings_in(_nodes_of(function), _outer_values(function))
-    return sorted(word for setting in settings for word in words_of(setting, tables.names))
+    files = sorted({function.__code__.co_filename for function in seen})
+    source = "".join(line for file in files for line in linecache.getlines(file))
+    return sorted(word for setting in settings for word in words_of(setting, tables.names, source))
 
 
 def digest_of_raising_line(reason: str | None) -> str:
