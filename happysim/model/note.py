@@ -132,6 +132,8 @@ CAPPED_RUNS = "capped runs"
 ENDLESS_ACTIONS = "endless actions"
 # The `detail` of a note on an exception of the user's code that is not a violation.
 SET_ASIDE = "exception set aside"
+# In its place, if the note is not a warning although the exception looks like an accident.
+LIKELY_BUG = "likely bug set aside"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"
 # The `detail` of a note that names the simulated run of a counterexample, before any shrinking.

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import enum
 from dataclasses import dataclass, field
+from types import ModuleType
 from typing import Any
 from weakref import WeakValueDictionary
 
-from happysim.model.note import SET_ASIDE, Note, NoteKind
+from happysim.model.note import LIKELY_BUG, SET_ASIDE, Note, NoteKind
+from happysim.sandbox.internal_errors import entries_of, instruction_at
+from happysim.sandbox.ownership import is_installed
 
 # No code raises these on purpose, or because of a fault. A subclass may be deliberate.
 _TYPOS = (NameError, UnboundLocalError)
@@ -30,8 +33,20 @@ def set_aside(text: str, error: BaseException | None = None, *, is_suspect: bool
 
     It is a warning if it `is_suspect`, or if `error` can only be a bug.
     """
-    kind = NoteKind.UNHANDLED if is_suspect or type(error) in _TYPOS else NoteKind.INFO
-    return Note(kind, text, detail=SET_ASIDE)
+    is_of_module = type(error) is AttributeError and isinstance(error.obj, ModuleType)
+    if is_suspect or is_of_module or type(error) in _TYPOS:
+        return Note(NoteKind.UNHANDLED, text, detail=SET_ASIDE)
+    if error is not None and type(error) in LIKELY_BUGS and not _is_deliberate(error):
+        return Note(NoteKind.INFO, text, detail=LIKELY_BUG)
+    return Note(NoteKind.INFO, text, detail=SET_ASIDE)
+
+
+def _is_deliberate(error: BaseException) -> bool:
+    """Return whether `error` comes from a `raise` statement in the user's code."""
+    entries = list(entries_of(error))
+    if not entries or is_installed(entries[-1].tb_frame.f_code.co_filename):
+        return False
+    return instruction_at(entries[-1]) == "RAISE_VARARGS"
 
 
 class Fate(enum.Enum):

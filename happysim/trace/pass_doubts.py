@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from happysim.model.note import NoteKind
+from happysim.model.note import LIKELY_BUG, NoteKind
 from happysim.search.programs.horizon_verdicts import doubt_at_horizon
 from happysim.search.strategies.guided import guided
 from happysim.search.vacuity.witnesses import is_tested_along
@@ -56,6 +56,8 @@ def _with_evidence_checked(replayed: Replayed) -> Replayed:
         return replayed
     searched = replayed.searched.scenario
     died = [note.text for note in searched.warnings if note.kind is NoteKind.UNHANDLED]
+    if replayed.followed < steps:
+        died += [note.text for note in searched.warnings if note.detail == LIKELY_BUG]
     if died and not replayed.exact:
         return replace(replayed, untested=died[0])
     if not (searched.is_complete or searched.is_of_check):

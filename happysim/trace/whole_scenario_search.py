@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import LIKELY_BUG, Note, NoteKind
 from happysim.model.program_form import ON_LINKS
 from happysim.model.uncaught import Uncaught
 from happysim.search.explore import explore
@@ -251,6 +251,8 @@ def _warnings_in(report: Report, prop: Property) -> Iterator[Note]:
             yield Note(note.kind, note.text)
         elif note.kind is NoteKind.UNHANDLED and not is_raised(note):
             yield Note(note.kind, note.brief)
+        elif note.detail == LIKELY_BUG:
+            yield note
     for exception in uncaught:
         # An injected fault causes these with or without the bug.
         if not issubclass(getattr(builtins, exception.name, object), OSError | EOFError):

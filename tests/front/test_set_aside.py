@@ -59,3 +59,19 @@ def test_an_error_that_the_suite_for_locks_tolerates_is_a_note():
     verdict = check(no_deadlock(lambda: World.of(program("p", until_error(worker)))))
     (note,) = (note for note in verdict.notes if note.detail == SET_ASIDE)
     assert note.startswith("ConnectionResetError")
+
+
+@pytest.mark.parametrize("is_of_module", [True, False])
+def test_a_missing_attribute_is_a_warning_only_for_a_module(is_of_module):
+    async def fail():
+        (asyncio if is_of_module else None).slep(1)
+
+    async def main():
+        await asyncio.gather(fail(), return_exceptions=True)
+
+    prop = no_deadlock(lambda: World.of(program("p", main)))
+    report = explore(prop.scenario, prop)
+    (note,) = (note for note in report.notes if note.startswith("AttributeError"))
+    assert note.fails_strict == is_of_module
+    row = row_of("file", result_of(prop, report), report)
+    assert is_of_module or "AttributeError" in " ".join(omission_lines([row], Screen(print, None)))

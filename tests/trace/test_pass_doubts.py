@@ -161,3 +161,64 @@ def test_other_arguments_of_a_program_are_not_a_fix(tmp_path, change):
         "sell()) for _ in range(2)", "sell(amount * (x == 'tea'))) for x in items"
     )
     assert "scenario has changed" in warning_after(tmp_path, source, *change)
+
+
+PAYMENTS = """
+import asyncio
+from happysim import World, always, program
+
+EVENTS = ["order 1 paid", "order 1 paid"]
+charged = []
+
+async def charge(event):
+    if event not in charged:
+        await asyncio.sleep(1)
+        charged.append(event)
+
+async def main(events):
+    await asyncio.gather(*map(charge, events), return_exceptions=True)
+
+def shop():
+    return World.of(program("shop", main, EVENTS))
+
+@always(shop)
+def safe(world):
+    return world["shop"].read(lambda: len(charged) == len(set(charged)))
+"""
+
+
+@pytest.mark.parametrize(
+    ("typo", "name"), [("slep(1)", "AttributeError"), ("sleep()", "TypeError")]
+)
+def test_a_likely_bug_that_gather_returns_is_not_a_fix(tmp_path, typo, name):
+    assert name in warning_after(tmp_path, PAYMENTS, "sleep(1)", typo)
+
+
+def test_a_fix_that_raises_on_purpose_is_quiet(tmp_path):
+    racy = "if event not in charged:\n        await asyncio.sleep(1)\n    "
+    fixed = "if event in charged:\n        raise KeyError(event)\n"
+    assert not warning_after(tmp_path, PAYMENTS, racy, fixed)
+
+
+def test_a_workload_of_several_words_is_a_setting(tmp_path):
+    assert "its settings" in warning_after(tmp_path, PAYMENTS, '1 paid"]', '2 paid"]')
+
+
+def test_paths_messages_and_computed_texts_are_not_settings(tmp_path):
+    lines = """
+HOST = "old".upper() + ".local"
+
+def stores():
+    places = "/old/data", "http://old", HOST
+    assert places, "an old message"
+    if not places:
+        print("an old message")
+        raise ValueError("an old message")
+"""
+    setups = []
+    for word in "old", "new":
+        project = Project(tmp_path)
+        project.write(STORE.replace("def stores():\n", lines.replace("old", word)))
+        with project.imported() as module:
+            setups.append(trace_of(check(module.safe)).setup)
+    assert setups[0] == setups[1]

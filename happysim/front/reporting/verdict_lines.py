@@ -10,7 +10,14 @@ from happysim.content.plain_text import plain
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
-from happysim.model.note import ENDLESS_ACTIONS, EXCLUDED_HANDLERS, SET_ASIDE, Note, NoteKind
+from happysim.model.note import (
+    ENDLESS_ACTIONS,
+    EXCLUDED_HANDLERS,
+    LIKELY_BUG,
+    SET_ASIDE,
+    Note,
+    NoteKind,
+)
 
 COLUMNS = 80
 # The most lines that the assumptions of a verdict take without -v.
@@ -67,7 +74,7 @@ def omission_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
 def _is_omission(note: Note) -> bool:
     if note.kind is NoteKind.IGNORED:
         return True
-    return note.detail in (SET_ASIDE, EXCLUDED_HANDLERS) and not is_warning(note)
+    return note.detail in (SET_ASIDE, LIKELY_BUG, EXCLUDED_HANDLERS) and not is_warning(note)
 
 
 def unfinished_lines(rows: Sequence[Row], screen: Screen, option: str) -> list[str]:

@@ -11,7 +11,7 @@ from typing import Any, cast
 from happysim.content.garbage_collection import no_collection
 from happysim.content.overriding import overriding
 from happysim.model.choice import Choice
-from happysim.model.note import LATE_POLLS, SET_ASIDE, SHARED_DRAW, Note, NoteKind
+from happysim.model.note import LATE_POLLS, LIKELY_BUG, SET_ASIDE, SHARED_DRAW, Note, NoteKind
 from happysim.model.program_control import ProgramControl, ProgramEffort, ValuesRead
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
@@ -115,7 +115,7 @@ class Control(ProgramControl):
             e
             for e in notes
             if e.kind is NoteKind.APPROXIMATION
-            or e.detail in (CAUGHT_ASSERTION, SET_ASIDE, SHARED_DRAW, LATE_POLLS)
+            or e.detail in (CAUGHT_ASSERTION, SET_ASIDE, LIKELY_BUG, SHARED_DRAW, LATE_POLLS)
         ]
 
     def learned(self) -> object:
