@@ -12,7 +12,8 @@ from contextlib import suppress
 from types import ModuleType
 from typing import Any
 
-from happysim.sandbox import windows_handles
+if sys.platform == "win32":
+    from happysim.sandbox import windows_handles
 
 # The functions of the system, without our shims or a test's mocks.
 _SYSTEM: Any = importlib.import_module(os.name)
