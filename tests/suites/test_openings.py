@@ -44,6 +44,8 @@ CANARIES = {
     "split the vote": (ELECTION, servers.CampaignsOnce),
 }
 OPTIONS = {"pauses": {"faults": Faults(pauses=1)}, "lease ends": {"lease": 1.2}}
+# These canaries need a partition to lose a heartbeat. Between programs, it only delays packets.
+NEED_LOSS = "before anyone hears", "missed two elections"
 STYLES = ["nodes", *(pytest.param(name, marks=pytest.mark.slow) for name in ("tick", "asyncio"))]
 
 
@@ -68,7 +70,8 @@ def test_every_opening_has_one_canary():
 def test_an_opening_catches_its_canary_and_passes_the_twin(words, style):
     name, kind = CANARIES[words]
     options = OPTIONS.get(words, {})
-    assert any(broken for _, broken in runs_of(suite(name, kind, style, **options), words, 20))
+    if style != "asyncio" or words not in NEED_LOSS:
+        assert any(broken for _, broken in runs_of(suite(name, kind, style, **options), words, 20))
     twin = suite(name, TWINS[name], style, **options)
     assert not any(broken for _, broken in runs_of(twin, words))
 
