@@ -141,15 +141,20 @@ def test_other_sizes_and_networks_pass(name, kind, options):
 )
 def test_a_trace_fails_until_its_bug_is_fixed(words, style, member, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    name, kind = CANARIES[words]
-    module = words.replace(" ", "_")
-    (tmp_path / f"{module}.py").write_text(
-        f"from {__name__} import CANARIES, OPTIONS, suite\n"
-        f"mine = suite(*CANARIES[{words!r}], {style!r}, **OPTIONS.get({words!r}, {{}}))\n"
-    )
-    assert main(["check", f"{module}.py::mine.{member}", "--save", "saved"]) == 1
+    path = tmp_path / f"{words.replace(' ', '_')}.py"
+
+    def write(server):
+        path.write_text(
+            f"from {__name__} import CANARIES, TWINS, suite\n"
+            f"name, kind = CANARIES[{words!r}]\n"
+            f"mine = suite(name, {server}, {style!r})\n"
+        )
+
+    write("kind")
+    assert main(["check", f"{path.name}::mine.{member}", "--save", "saved"]) == 1
     (trace,) = (tmp_path / "saved").rglob("*.trace")
     assert main(["replay", str(trace)]) == 1
-    fixed = type(kind.__name__, (TWINS[name],), {})
-    sys.modules[module].mine = suite(name, fixed, style, **OPTIONS.get(words, {}))
+    # In the file too, because new processes try other hash seeds.
+    write("type(kind.__name__, (TWINS[name],), {})")
+    exec(path.read_text(), vars(sys.modules[path.stem]))
     assert main(["replay", str(trace)]) == 0
