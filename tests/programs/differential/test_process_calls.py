@@ -300,4 +300,5 @@ def test_programs_have_their_own_zones_and_masks(elsewhere):
 def test_each_exact_call_has_a_probe():
     words = {word for probe in (*PROBES, is_consistent) for word in names_in(probe.__code__)}
     exact = {name for table in TABLES.values() for name in table.by_name(Status.EXACT)}
-    assert not exact - words - set(CALLS.names)
+    # A probe of `abort` would end pytest, so shims/test_exits.py compares it in a child process.
+    assert exact - words - set(CALLS.names) == {"abort"}
