@@ -144,13 +144,13 @@ bench-%: $(READY)
 # CORPUS holds arguments for the script, such as the name of one package. RELEASES is a folder
 # of scenarios for buggy and fixed releases.
 corpus: $(BUILT) ## Check published packages: their own tests, and their protocols under the suites
-	@$(RUN) benchmarks/corpus.py $(CORPUS) $(if $(RELEASES),--releases $(RELEASES))
+	@$(RUN) -m benchmarks.implementations.corpus $(CORPUS) $(if $(RELEASES),--releases $(RELEASES))
 
 verify: $(READY) ## Show the states explored and the verdicts for each scenario
-	@PYTHONPATH=. $(RUN) benchmarks/verification.py
+	@$(RUN) -m benchmarks.proofs.verification
 
 mutate: $(READY) ## Run mutation testing on the protocols and list the surviving mutants
-	@PYTHONPATH=. $(RUN) benchmarks/mutation.py
+	@$(RUN) -m benchmarks.quality.mutation
 
 clean: ## Remove the virtual environment, build products and caches
 	@test ! -f $(VENV)/pyvenv.cfg || rm -rf $(VENV)

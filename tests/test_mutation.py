@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import mutation
-from benchmarks.harness.listed_bugs import ListedBug, listed_bugs
-from benchmarks.harness.mutant_runner import Candidate, MutantRunner, alone
-from benchmarks.harness.state import State, Trial, digest, marks_of
-from benchmarks.harness.trial import functions_of, load, swap
+from benchmarks.quality import mutation
+from benchmarks.quality.mutants.listed_bugs import ListedBug, listed_bugs
+from benchmarks.quality.mutants.mutant_runner import Candidate, MutantRunner, alone
+from benchmarks.quality.mutants.state import State, Trial, digest, marks_of
+from benchmarks.quality.mutants.trial import functions_of, load, swap
 from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, run_forked
 from happysim.front.commands.mutate.mutants import Mutant, mutants, sample
 
@@ -293,7 +293,9 @@ def test_a_survivor_is_reported_until_it_has_a_reason(
 def test_every_reason_is_about_an_existing_mutant_and_admits_no_harm() -> None:
     for file, explained in mutation.reasons().items():
         there = {each.name for each in mutants((ROOT / file).read_text(), assignments=True)}
-        assert not explained.keys() - there, f"{file}: take these out of benchmarks/survivors.toml"
+        assert not explained.keys() - there, (
+            f"{file}: take these out of benchmarks/quality/mutants/survivors.toml"
+        )
         for why in explained.values():
             assert why.startswith(("Equivalent: ", "Harmless: ")), "write a property for it"
 

@@ -27,7 +27,7 @@ The runs of a seed have changed in the case {name}:
 
 This is right only if you meant to change a heuristic, or the model or wording that the diff shows.
 Then run `make record` and commit the files. After a change to a heuristic, also run
-benchmarks/find.py, to see that bugs are found as often as before.
+benchmarks/bugs/find.py, to see that bugs are found as often as before.
 Otherwise it is a bug: a seed gives the same runs on every Python, hash seed, kernel and machine.
 """
 

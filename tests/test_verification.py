@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import verification
+from benchmarks.proofs import verification
 from tests.support import slow_properties
 from tests.support.tables import slow_cases
 

@@ -1,4 +1,6 @@
-"""How fast and how sharp are the CRDT suites? python benchmarks/crdts.py WHAT [NAME]...
+"""How fast and how sharp are the CRDT suites?
+
+    python -m benchmarks.bugs.crdts WHAT [NAME]...
 
 WHAT is one of:
 
@@ -9,7 +11,7 @@ WHAT is one of:
 - `bugs`: for each bug and seed, the runs and the CPU seconds until it is found, and its steps. The
   exit code is 1 if one is missed.
 
-A NAME is one of benchmarks/crdt_models, or FILE::VARIABLE for another suite.
+A NAME is one of benchmarks/bugs/crdt_models, or FILE::VARIABLE for another suite.
 """
 
 from __future__ import annotations
@@ -20,11 +22,8 @@ import runpy
 import sys
 import time
 from dataclasses import replace
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from benchmarks.crdt_models import BUGGY, CORRECT
+from benchmarks.bugs.crdt_models import BUGGY, CORRECT
 from benchmarks.harness.table import table
 from happysim import explore
 from happysim.suites.crdts.laws import Law

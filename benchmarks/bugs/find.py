@@ -1,14 +1,16 @@
-"""Which strategy finds deep bugs from the initial state? python benchmarks/find.py [NAME]...
+"""Which strategy finds deep bugs from the initial state?
+
+    python -m benchmarks.bugs.find [NAME]...
 
 There are five sets of bugs:
 
 - `prefixed`: the broken variants of the repository whose scenarios begin after a scripted
   prefix. Here they begin in the initial state, with the same nodes, clients and faults, and without
   `within`, `max_depth` or a strategy of their own.
-- `other`: the protocols of benchmarks/deep_bugs, which happysim does not ship.
-- `stuck`: the public availability bugs of benchmarks/stuck_bugs, which violate liveness properties.
-- `public`: the public safety bugs of benchmarks/public_bugs, in three styles of model.
-- `timed`: the public bugs of benchmarks/timed_bugs, whose fixes are safe only under their `Timing`.
+- `other`: the protocols of benchmarks/planted/deep_bugs, which happysim does not ship.
+- `stuck`: the public availability bugs of benchmarks/planted/stuck_bugs, which violate liveness properties.
+- `public`: the public safety bugs of benchmarks/planted/public_bugs, in three styles of model.
+- `timed`: the public bugs of benchmarks/planted/timed_bugs, whose fixes are safe only under their `Timing`.
 
 About a third of each set, chosen by a hash of the name, is never used for tuning, and is reported
 apart. held_out.txt lists those of all sets but `other`, so that a rename or a new bug does not
@@ -40,11 +42,9 @@ from multiprocessing.connection import wait
 from pathlib import Path
 from statistics import median
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from benchmarks import deep_bugs, public_bugs, stuck_bugs, timed_bugs
-from benchmarks.harness.prefixed_bugs import control, digest, from_the_start, prefixed
 from benchmarks.harness.table import table
+from benchmarks.planted import deep_bugs, public_bugs, stuck_bugs, timed_bugs
+from benchmarks.planted.prefixed_bugs import control, digest, from_the_start, prefixed
 from happysim import (
     Broken,
     Policy,

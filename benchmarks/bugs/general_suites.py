@@ -1,4 +1,6 @@
-"""Which bugs do the general suites catch? python benchmarks/general_suites.py [NAME]
+"""Which bugs do the general suites catch?
+
+    python -m benchmarks.bugs.general_suites [NAME]
 
 Each file in the folder `general_suites` has an implementation that was written from the manual
 alone. It has the quick suite of the correct code (`CORRECT`), those of two bugs that follow public
@@ -15,7 +17,7 @@ from pathlib import Path
 
 from happysim import check
 
-FOLDER = Path(__file__).with_suffix("")
+FOLDER = Path(__file__).with_name("general_models")
 
 
 def is_violated(title, make, **options):

@@ -1,6 +1,6 @@
 """How often `runs()` finds a bug with Hypothesis's default settings, and how far it shrinks.
 
-    python benchmarks/hypothesis_runs.py [--seeds 10] [--shrink] [MODEL ...]
+    python -m benchmarks.bugs.hypothesis_runs [--seeds 10] [--shrink] [MODEL ...]
 
 For each model it prints the number of seeds with which the test fails. With `--shrink`, it also
 prints the lengths of the reported runs, and how many of those have a step that can be removed.
@@ -16,9 +16,9 @@ from contextlib import suppress
 import hypothesis
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
+from benchmarks.models.votes import has_two_leaders, voters
 from happysim import DrawnRun, Property, ScheduleError, World, runs
 from properties.raft.bugs.safety import same_term_double_vote, vote_lost_in_a_crash
-from tests.models.votes import has_two_leaders, voters
 
 # The health check measures wall-clock time, and the machine may be busy.
 DEFAULTS = settings(database=None, max_examples=100, suppress_health_check=[HealthCheck.too_slow])

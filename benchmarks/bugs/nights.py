@@ -1,9 +1,9 @@
 """How well does `--for` use its time, and how many findings does one bug give?
 
-    python benchmarks/nights.py time [--for 2m] [MODEL...]    first job, and the work repeated
-    python benchmarks/nights.py findings [--for 30s] [NAME...]   findings for each property
+    python -m benchmarks.bugs.nights time [--for 2m] [MODEL...]    first job, and the work repeated
+    python -m benchmarks.bugs.nights findings [--for 30s] [NAME...]   findings for each property
 
-`time` checks models of benchmarks/correct_models together in strict mode, so that their searches go
+`time` checks models of benchmarks/models/correct together in strict mode, so that their searches go
 on. Repeated work is the time of the turns after which a search has started over, as a part of the
 CPU time of the check. `findings` checks each suite of night_variants.py.
 """
@@ -17,12 +17,10 @@ import tempfile
 import time
 from collections import Counter
 from contextlib import closing
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from benchmarks import night_variants
-from benchmarks.correct_models import STYLES
+from benchmarks.harness import ROOT
+from benchmarks.models.correct import STYLES
+from benchmarks.planted import night_variants
 from happysim.runner.long_check import LongCheck, seconds_of
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
@@ -31,7 +29,6 @@ from happysim.runner.worker_searches import Search
 from happysim.spec.budget import SECONDS
 from happysim.suites import Suite
 
-ROOT = Path(__file__).resolve().parents[1]
 MODELS = {f"{style}/{name}": prop for style, some in STYLES.items() for name, prop in some.items()}
 USUAL_MODELS = "nodes/raft", "liveness/leases", "cluster/election"
 
@@ -81,7 +78,13 @@ def findings(names, seconds):
     suites = [name for name, each in vars(night_variants).items() if isinstance(each, Suite)]
     for name in names or suites:
         with tempfile.TemporaryDirectory() as folder:
-            words = ["-m", "happysim", "check", f"benchmarks/night_variants.py::{name}", "--json"]
+            words = [
+                "-m",
+                "happysim",
+                "check",
+                f"benchmarks/planted/night_variants.py::{name}",
+                "--json",
+            ]
             words += ["--for", f"{seconds}s", "--seed", "1", "--save", folder]
             done = subprocess.run(
                 [sys.executable, *words], cwd=ROOT, capture_output=True, check=False

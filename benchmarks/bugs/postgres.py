@@ -1,7 +1,7 @@
 """happysim beside frontrun, on races between two workers in PostgreSQL.
 
     pip install 'frontrun[sql]' psycopg2-binary
-    python benchmarks/postgres.py
+    python -m benchmarks.bugs.postgres
 
 Each case has a bug to find and a fix to check completely. Each tool runs in a process of its own,
 with a private server. The CPU time includes the server's. It excludes the server's start, and a
@@ -24,8 +24,8 @@ from typing import Any, NamedTuple
 
 import psycopg2
 from psycopg2.errors import SerializationFailure
-from servers import cpu_seconds
 
+from benchmarks.bugs.servers import cpu_seconds
 from happysim import World, check, postgres_server, program, quiescent
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.cluster import find_postgres
@@ -191,8 +191,8 @@ def main() -> None:
         if why := unsupported() or missing(Postgres) or needs:
             print(f"skipped: {why}")
             return
-        ours = rows_of(sys.executable, __file__, "happysim")
-        theirs = rows_of(launcher, sys.executable, __file__, "frontrun")
+        ours = rows_of(sys.executable, "-m", __spec__.name, "happysim")
+        theirs = rows_of(launcher, sys.executable, "-m", __spec__.name, "frontrun")
         print(f"{'seconds: CPU (wall-clock)':26}{'happysim':>16}{'frontrun':>16}")
         for pair in zip(ours, theirs, strict=True):
             cells = (f"{cpu:.2f} ({wall:.2f}){'' if ok else ' wrong'}" for _, cpu, wall, ok in pair)

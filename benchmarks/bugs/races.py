@@ -1,4 +1,6 @@
-"""How soon is a planted race found? python benchmarks/races.py [--seconds S] [--fixed] [NAME]...
+"""How soon is a planted race found?
+
+    python -m benchmarks.bugs.races [--seconds S] [--fixed] [NAME]...
 
 For each program of benchmarks/planted, it prints the CPU seconds of one run of its fix on stock
 Python, and those until the first failure: for the default strategy (the median of three seeds), for
@@ -20,10 +22,10 @@ import subprocess
 import sys
 import time
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import happysim
+from benchmarks.harness import ROOT
 from benchmarks.planted import tasks, threads
 
 PROGRAMS: dict[str, Any] = {
@@ -70,13 +72,11 @@ def measure(method: str, name: str, fixed: bool, seconds: float) -> float:
 
 def in_child(method: str, name: str, given: argparse.Namespace) -> float:
     """Return `measure` from a new process, or infinity if its time was not enough."""
-    command = [sys.executable, "-m", "benchmarks.races", name, "--seconds", str(given.seconds)]
+    command = [sys.executable, "-m", "benchmarks.bugs.races", name, "--seconds", str(given.seconds)]
     command += ["--child", method, *["--fixed"] * given.fixed]
     if method == "frontrun":
         command.insert(0, "frontrun")
-    done = subprocess.run(
-        command, cwd=Path(__file__).parents[1], capture_output=True, text=True, check=False
-    )
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if done.returncode in (-24, 256 - 24, 128 + 24):  # SIGXCPU, also as a launcher passes it on
         return math.inf
     if done.returncode:

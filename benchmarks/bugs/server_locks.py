@@ -1,6 +1,6 @@
 """CPU seconds of `suites.server_lock` until it finds each planted bug, or passes each correct lock.
 
-    python benchmarks/server_locks.py [NAME ...] [--seeds 1 2 3]
+    python -m benchmarks.bugs.server_locks [NAME ...] [--seeds 1 2 3]
 
 The inputs are in `locks_on_servers`. The time includes the server's.
 """
@@ -10,8 +10,7 @@ import importlib
 import sys
 from itertools import groupby, product
 
-from servers import cpu_seconds
-
+from benchmarks.bugs.servers import cpu_seconds
 from happysim import check
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres

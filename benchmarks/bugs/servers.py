@@ -1,6 +1,6 @@
 """CPU seconds to find the bug of each program in a folder, and to check its fix exhaustively.
 
-    python benchmarks/servers.py FOLDER [NAME ...]
+    python -m benchmarks.bugs.servers FOLDER [NAME ...]
 
 A program is a module with `main(fixed)`. One that uses a server also has `setup()`, `WORKERS`,
 `worker(name, fixed)` and `check(results)`, and is checked as separate workers too. Its docstring

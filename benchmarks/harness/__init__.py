@@ -1,1 +1,5 @@
-"""Code that the benchmarks, `make verify` and `make mutate` share."""
+"""Code that the scripts share."""
+
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]

@@ -14,10 +14,10 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+from benchmarks.harness import ROOT
+
 with suppress(ModuleNotFoundError):  # Windows has none, and its tests import this module.
     import resource
-
-ROOT = Path(__file__).resolve().parents[2]
 
 
 class Ended(NamedTuple):

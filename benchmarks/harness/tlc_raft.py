@@ -1,4 +1,4 @@
-"""Runs TLC on `benchmarks/peers/raft.tla`, and reads its output."""
+"""Runs TLC on `benchmarks/proofs/raft.tla`, and reads its output."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def _run(jar: Path, module: str, lines: Iterable[str], limit: int | None = None)
     """Run TLC on `module`, with all invariants and `lines` in its configuration."""
     every = ["INIT Init", "NEXT Next", f"INVARIANTS {' '.join(_INVARIANTS)}", *lines]
     with tempfile.TemporaryDirectory() as folder:
-        for source in (ROOT / "benchmarks/peers").glob("raft*.tla"):
+        for source in (ROOT / "benchmarks/proofs").glob("raft*.tla"):
             shutil.copy(source, folder)
         Path(folder, f"{module}.cfg").write_text("\n".join(every) + "\n", encoding="utf-8")
         return tlc(jar, Path(folder, f"{module}.tla"), limit=limit)

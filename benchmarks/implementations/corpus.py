@@ -21,7 +21,16 @@ from collections import Counter
 from pathlib import Path
 from typing import Any
 
-from corpus_packages import ASYNCIO, CPYTHON, PACKAGES, TOOLS, UNSEEN, UNSEEN_TOOLS, Package
+from benchmarks.harness import ROOT
+from benchmarks.implementations.corpus_packages import (
+    ASYNCIO,
+    CPYTHON,
+    PACKAGES,
+    TOOLS,
+    UNSEEN,
+    UNSEEN_TOOLS,
+    Package,
+)
 
 HERE = Path(__file__).resolve().parent
 PASSED = ("one schedule", "exhaustive", "sampled")
@@ -89,7 +98,7 @@ class Scratch:
         if ASYNCIO in package.plugins:  # Its warning about this setting is an error in some suites.
             command += ["-W", "ignore::pytest.PytestDeprecationWarning"]
         environment = os.environ | {
-            "PYTHONPATH": f"{HERE.parent}{os.pathsep}{HERE}",
+            "PYTHONPATH": f"{ROOT}{os.pathsep}{HERE}",
             "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1",
         }
         environment.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -216,7 +225,7 @@ def main() -> None:
     if options.releases:
         print(flush=True)
         command = [scratch.python, HERE / "corpus_releases.py", options.releases, "--scratch"]
-        environment = os.environ | {"PYTHONPATH": str(HERE.parent)}
+        environment = os.environ | {"PYTHONPATH": str(ROOT)}
         code |= subprocess.call([*command, scratch.folder / "releases"], env=environment)
     sys.exit(code)
 

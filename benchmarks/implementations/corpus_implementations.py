@@ -14,6 +14,8 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
+from benchmarks.harness import ROOT
+
 HERE = Path(__file__).resolve().parent
 BROKEN, CLEAN = "broken", "no violation"
 ELECTIONS = "suite.single_leader_per_term[3_nodes_elections]"
@@ -68,15 +70,15 @@ def installed(scratch: Path, check: Check) -> Path:
 
 def result_of(check: Check, scratch: Path) -> str:
     """Run `check`, and keep its output and traces next to the release."""
-    packages, glue = installed(scratch, check), HERE / "implementations"
+    packages, glue = installed(scratch, check), HERE
     file = glue / f"check_{check.package.replace('-', '_')}.py"
     command = [sys.executable, "-m", "happysim", "check", f"{file}::{check.member}"]
     command += ["--workers", "1", "--save", str(packages.parent), *check.options.split()]
-    path = os.pathsep.join(map(str, (packages, glue, HERE.parent)))
+    path = os.pathsep.join(map(str, (packages, glue, ROOT)))
     with (packages.parent / "check.log").open("w") as log:
         code = subprocess.call(
             command,
-            cwd=HERE.parent,
+            cwd=ROOT,
             env=os.environ | {"PYTHONPATH": path},
             stdout=log,
             stderr=log,

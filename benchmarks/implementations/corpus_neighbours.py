@@ -15,8 +15,9 @@ from collections import Counter
 from pathlib import Path
 
 import pytest
-from corpus import Scratch
-from corpus_packages import TOOLS, Package
+
+from benchmarks.implementations.corpus import Scratch
+from benchmarks.implementations.corpus_packages import TOOLS, Package
 
 PACKAGES = (
     Package("cachetools", "8.0.5", ()),

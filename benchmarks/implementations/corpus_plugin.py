@@ -15,7 +15,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from corpus_packages import LEFT_OUT_MARKS, LEFT_OUT_PARAMETERS
+
+from benchmarks.implementations.corpus_packages import LEFT_OUT_MARKS, LEFT_OUT_PARAMETERS
 
 TESTS_PER_PACKAGE = 40
 # A test that takes longer ends the process, and counts as a crash.

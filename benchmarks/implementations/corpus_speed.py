@@ -7,7 +7,7 @@ In brackets is that time if an adversary's late messages count as a fault too.
 Each glue file names its published code. Install that, and pass its PYTHONPATH:
 
     pip install --target k8s/site-packages kubernetes==37.0.3
-    python benchmarks/corpus_speed.py old/bin/python election_of_kubernetes=k8s/site-packages
+    python -m benchmarks.implementations.corpus_speed old/bin/python election_of_kubernetes=k8s/site-packages
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ import sys
 import tempfile
 from pathlib import Path
 from typing import NamedTuple
+
+from benchmarks.harness import ROOT
 
 HERE = Path(__file__).resolve().parent
 GLUE = ("election_of_kubernetes", "raft_on_actors", "raft_on_xmlrpc")
@@ -76,7 +78,7 @@ def main() -> None:
     for glue, folders in options.subjects:
         for measure in [options.only] if options.only else MEASURES:
             old, old_text = measured(baseline, measure, glue, folders)
-            new, new_text = measured(sys.executable, measure, glue, [HERE.parent, *folders])
+            new, new_text = measured(sys.executable, measure, glue, [ROOT, *folders])
             print(f"{glue:<24}{measure:<7}{old_text:<24}{new_text:<24}{old / new:.1f}", flush=True)
 
 

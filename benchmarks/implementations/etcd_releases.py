@@ -1,6 +1,6 @@
 """Checks releases of etcd's Raft that have a known bug, and later ones without it. It needs Go.
 
-    python benchmarks/etcd_releases.py [BUG ...] [--seeds 3] [--only buggy] [--reproduce]
+    python -m benchmarks.implementations.etcd_releases [BUG ...] [--seeds 3] [--only buggy] [--reproduce]
 
 It builds the example's driver against each release, in `build/etcd`, and checks the example's
 suite up to its first violation. CPU time includes the driver's processes. The exit code is 1 if
@@ -19,10 +19,11 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+from benchmarks.harness import ROOT
 from happysim import check
 
 HERE = Path(__file__).resolve().parent
-EXAMPLES = HERE.parent / "examples" / "external"
+EXAMPLES = ROOT / "examples" / "external"
 DRIVER = EXAMPLES / "etcd_raft"
 
 
@@ -64,7 +65,7 @@ OLD_SPELLINGS = {
 @cache
 def build(release: str, name: str, *sources: Path) -> Path:
     """Build the program `name` from `sources` against `release`, and return its path."""
-    folder = HERE.parent / "build" / "etcd" / release / name
+    folder = ROOT / "build" / "etcd" / release / name
     folder.mkdir(parents=True, exist_ok=True)
     texts = {source.name: source.read_text() for source in sources}
     modules = [f"go.etcd.io/raft/v3 {release}"]
@@ -73,7 +74,7 @@ def build(release: str, name: str, *sources: Path) -> Path:
         for new, old in OLD_SPELLINGS.items():
             texts = {file: text.replace(new, old) for file, text in texts.items()}
     elif release == "v3.7.0":
-        texts["library.go"] = (HERE / "etcd_releases" / "library.go").read_text()
+        texts["library.go"] = (HERE / "etcd_library.go").read_text()
     for file, text in texts.items():
         (folder / file).write_text(text)
     required = "".join(f"require {module}\n" for module in modules)

@@ -1,6 +1,6 @@
 """Checks published job queues with the manual's recipe "every job is done, also after a crash".
 
-    python benchmarks/job_queues.py [NAME ...] [--runs 20] [--states N]
+    python -m benchmarks.implementations.job_queues [NAME ...] [--runs 20] [--states N]
 
 For each queue it prints the verdict of the default strategy, and then counts that strategy's random
 runs until `--runs` are complete, and a tenth as many have crashed during a job. The CPU time covers
@@ -17,8 +17,8 @@ import sys
 import tempfile
 from pathlib import Path
 
-from servers import cpu_seconds
-
+from benchmarks.bugs.servers import cpu_seconds
+from benchmarks.harness import ROOT
 from happysim import always, check, portfolio, reachable
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.redis.engine import Redis
@@ -28,7 +28,7 @@ from happysim.spec.scenario import Bounds
 
 PINS = "huey==3.5.6", "rq==3.1.0", "dramatiq==2.2.1", "celery==5.7.0", "redis==8.2.1"
 QUEUES = "huey", "rq", "dramatiq", "celery"
-MANUAL = Path(__file__).parents[1] / "docs" / "servers.md"
+MANUAL = ROOT / "docs" / "servers.md"
 RECIPE = re.compile(r"<!-- file: no_lost_job.py -->\n```python\n(.*?)```", re.DOTALL)
 SECONDS_MAX, STATES = 120, 100
 
@@ -96,7 +96,9 @@ def measure(name: str, runs: int, states: int) -> bool:
         f"{counted.raising} with a lost job\n  {verdict}"
     )
     if verdict.broken or counted.raising:
-        print(f"  PYTHONPATH={installed()} python benchmarks/queues_on_redis/confirm.py {name}")
+        print(
+            f"  PYTHONPATH={installed()} python benchmarks/implementations/queues_on_redis/confirm.py {name}"
+        )
     return counted.has(runs) and spent <= SECONDS_MAX
 
 
@@ -113,7 +115,10 @@ def main() -> None:
         sys.exit(not measure(options.names[0], options.runs, options.states))
     else:  # Each queue gets a process in which no other has been imported.
         limits = f"--runs={options.runs}", f"--states={options.states}"
-        codes = [subprocess.call([sys.executable, __file__, e, *limits]) for e in options.names]
+        codes = [
+            subprocess.call([sys.executable, "-m", __spec__.name, e, *limits])
+            for e in options.names
+        ]
         sys.exit(any(codes))
 
 

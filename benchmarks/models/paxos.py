@@ -7,8 +7,8 @@ answers reads and nothing else.
 
 from __future__ import annotations
 
+from benchmarks.models.register import Get, GetOk, Put, PutOk, with_clients
 from happysim import Host, Node, Register, World, linearizable, message, on
-from tests.oracles.models.register import Get, GetOk, Put, PutOk, with_clients
 
 Ballot = tuple[int, int]  # round, id of the server
 Proposal = tuple[int, str, str]  # request, client, value

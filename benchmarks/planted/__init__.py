@@ -1,1 +1,1 @@
-"""Programs with planted race conditions, for benchmarks/races.py."""
+"""Models and programs with known bugs, each beside its correct variant."""

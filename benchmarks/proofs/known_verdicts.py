@@ -1,4 +1,6 @@
-"""Tests `state_sets()` on known verdicts: python benchmarks/known_verdicts.py [FILE]...
+"""Tests `state_sets()` on known verdicts.
+
+    python -m benchmarks.proofs.known_verdicts [FILE]...
 
 Checks each safety property of the repository, or of the given files, by `state_sets()` alone. A
 search keeps the `within` and `assuming` of its scenario, and drops its other bounds. Prints how
@@ -20,8 +22,6 @@ from dataclasses import replace
 from functools import partial, wraps
 from pathlib import Path
 from typing import Any, NamedTuple
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from benchmarks.harness.table import table
 from happysim import Property, Scenario, bounded, explore

@@ -1,7 +1,7 @@
 """Proofs of Raft's safety from a cold start: the default strategy beside TLC, on one core each.
 
-Usage: PYTHONPATH=. python benchmarks/proofs.py [--jar tla2tools.jar] [--seconds 60] [SIZE ...]
-       PYTHONPATH=. python benchmarks/proofs.py --jar tla2tools.jar --same [SIZE ...]
+Usage: python -m benchmarks.proofs.raft_safety [--jar tla2tools.jar] [--seconds 60] [SIZE ...]
+       python -m benchmarks.proofs.raft_safety --jar tla2tools.jar --same [SIZE ...]
 
 A size is SERVERS,TERMS,WRITES,CRASHES, such as 3,2,3,1. Any server may start an election, and
 messages may be lost, reordered and duplicated. Both tools check the same five invariants. happysim
@@ -21,38 +21,23 @@ import json
 import os
 import shutil
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 from benchmarks.harness import tlc_raft
 from benchmarks.harness.tlc_process import ROOT, timed
 from benchmarks.harness.tlc_raft import Size
+from benchmarks.proofs import BUGS, raft
 from happysim import (
-    Faults,
-    Property,
     World,
-    Write,
     always,
     bfs,
-    duplicating,
     explore,
     portfolio,
-    together,
 )
 from happysim.protocols.raft import RaftNode
-from happysim.suites.protocols.raft import max_term
-from properties.raft import safety
-from properties.raft.bugs.safety import ConfirmsItsWholeLog, ForgetsItsVote
-from properties.support.log_clients import client
 
-INVARIANTS = (
-    safety.single_leader_per_term,
-    safety.log_matching,
-    safety.leader_completeness,
-    safety.state_machine_safety,
-    safety.committed_entries_are_on_a_majority,
-)
 TIMED_SIZES = Size(3, 2, 0, 1), Size(3, 2, 1, 0), Size(3, 2, 3, 1), Size(5, 2, 0, 0)
 SAME_SIZES = (
     Size(1, 2, 1, 1),
@@ -61,42 +46,6 @@ SAME_SIZES = (
     Size(2, 3, 1, 0),
     Size(3, 2, 0, 0),
 )
-
-
-class Bug(NamedTuple):
-    """A planted bug: our class, the same change to TLC's model, and a size that has a violation."""
-
-    kind: type[RaftNode]
-    replacement: str
-    size: Size
-
-
-BUGS = (
-    Bug(ForgetsItsVote, "Following <- FollowingWithoutVote", Size(3, 1, 0, 0)),
-    Bug(ConfirmsItsWholeLog, "Matched <- WholeLog", Size(3, 2, 2, 0)),
-)
-
-
-def raft(
-    servers: int, terms: int, writes: int = 0, crashes: int = 0, kind: type[RaftNode] = RaftNode
-) -> tuple[Property, Callable[[World], bool]]:
-    """Return the safety of a Raft cluster as one property, and the state constraint for it.
-
-    Each of the first `writes` servers has a client that sends it one command.
-    """
-
-    def cold_start() -> World:
-        clients = [client(f"c{n}", (f"n{n}", Write(n))) for n in range(1, writes + 1)]
-        return safety.cluster(
-            servers,
-            *clients,
-            kind=kind,
-            heartbeats=True,
-            faults=Faults(crashes=crashes),
-            network=duplicating(),
-        )
-
-    return together(cold_start, *INVARIANTS, name="safety"), max_term(terms)
 
 
 # -- times ----------------------------------------------------------------------------------------
@@ -113,7 +62,7 @@ def prove_here(size: Size) -> None:
 
 def prove_in_child(size: Size, limit: int) -> tuple[int | None, float]:
     """Return the states of our proof, or None if it has not ended, and the CPU seconds."""
-    ended = timed([sys.executable, str(Path(__file__).resolve()), "--one", str(size)], ROOT, limit)
+    ended = timed([sys.executable, "-m", __spec__.name, "--one", str(size)], ROOT, limit)
     if ended.reached_limit:
         return None, ended.seconds
     if ended.status:

@@ -1,7 +1,7 @@
 """Measures the savings of dead-message elimination and of symmetry reduction.
 
-    python benchmarks/reductions.py            both tables: some minutes
-    python benchmarks/reductions.py --quick    the smaller models
+    python -m benchmarks.proofs.reductions            both tables: some minutes
+    python -m benchmarks.proofs.reductions --quick    the smaller models
 
 The first table is for `bfs(reduce=True)`: states, steps and CPU seconds without and with it. The
 seconds include all its passes, and are the least of three runs. The second table is for
@@ -14,26 +14,21 @@ from __future__ import annotations
 import argparse
 import gc
 import os
-import sys
 import time
-from pathlib import Path
 from typing import Any, NamedTuple
 from unittest import mock
 
-ROOT = Path(__file__).resolve().parents[1]
-sys.path[:0] = [str(ROOT)]
-
-from happysim import Faults, Report, Scenario, World, always, bfs, explore  # noqa: E402 - see above
-from happysim.kernel.switch import VARIABLE, kernel  # noqa: E402
-from happysim.spec.scenario import scenario_of  # noqa: E402
-from properties.election import safety as election  # noqa: E402
-from properties.lock import single_server as lock  # noqa: E402
-from properties.multi_paxos import safety as multi_paxos  # noqa: E402
-from properties.paxos import safety as paxos  # noqa: E402
-from properties.primary_backup import safety as primary_backup  # noqa: E402
-from properties.raft import safety as raft  # noqa: E402
-from tests.oracles.models import paxos as by_the_book  # noqa: E402
-from tests.oracles.models import register, two_phase  # noqa: E402
+from benchmarks.models import paxos as by_the_book
+from benchmarks.models import register, two_phase
+from happysim import Faults, Report, Scenario, World, always, bfs, explore
+from happysim.kernel.switch import VARIABLE, kernel
+from happysim.spec.scenario import scenario_of
+from properties.election import safety as election
+from properties.lock import single_server as lock
+from properties.multi_paxos import safety as multi_paxos
+from properties.paxos import safety as paxos
+from properties.primary_backup import safety as primary_backup
+from properties.raft import safety as raft
 
 RUNS = 3
 # If the native kernel is available, the reference kernel runs only models up to this size.

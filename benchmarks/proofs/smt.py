@@ -1,11 +1,13 @@
-"""Compares smt() with an exhaustive search: python benchmarks/smt.py [seconds] [word]
+"""Compares smt() with an exhaustive search.
+
+    python -m benchmarks.proofs.smt [seconds] [word]
 
 `seconds` limits each search, and `word` selects the models whose names contain it. Each model is
 checked by the default smt(), then by the solver alone with each clock encoding, and then by a
 breadth-first search up to the limit. Times are CPU times. Sizes are local states per process,
 before and after reduction. An inductive invariant and a few margins follow.
 
-    python benchmarks/smt.py 10 refutations [file ...]
+    python -m benchmarks.proofs.smt 10 refutations [file ...]
 
 finds a counterexample to every broken variant, or to those in the given files, by the solver and by
 a search. "searched" means that the search inside smt() found the run, and not z3.
@@ -19,8 +21,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
+from benchmarks.harness import ROOT
+from benchmarks.models.synod import PAXOS, Acceptor, IgnoresVotes, agreement, synod, two_ballots
 from happysim import Broken, Faults, Property, Unknown, Verdict, World, bfs, explore, smt
 from happysim.front.discovery.property_files import import_file, properties_in
 from happysim.model.timing import Timing
@@ -35,8 +37,6 @@ from properties.lock.bugs.single_server import TrustsStaleWriters
 from properties.paxos import safety as paxos
 from properties.raft import safety as raft
 from properties.support.files import bug_files
-from tests.smt.models import Acceptor, IgnoresVotes, agreement, synod
-from tests.smt.test_induction import PAXOS, two_ballots
 
 
 class VotesInMemory(RaftNode):
@@ -69,7 +69,6 @@ def tokens(highest: int) -> Callable[[World], bool]:
     return lambda world: world["lock"].token <= highest
 
 
-ROOT = Path(__file__).resolve().parents[1]
 CRASH = Faults(crashes=1)
 # The solver's resource limit for one counterexample, in its own units: about 60 seconds.
 EFFORT = 600_000_000

@@ -1,4 +1,6 @@
-"""Reports the size and verdicts of each search: python benchmarks/verification.py [FILE]...
+"""Reports the size and verdicts of each search.
+
+    python -m benchmarks.proofs.verification [FILE]...
 
 Searches every scenario in the repository, or in the given files, with its declared bounds and
 strategy. Prints a table for each file. Under `state_sets()`, its states are sets of states.
@@ -21,8 +23,7 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
+from benchmarks.harness import ROOT
 from benchmarks.harness.table import table
 from happysim import Property, Scenario, explore
 from happysim.front.discovery.property_files import import_file, properties_in
@@ -30,7 +31,6 @@ from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.search.check import group_by_scenario
 from properties.support.files import all_files
 
-ROOT = Path(__file__).resolve().parents[1]
 HEAD = ("scenario", "faults, network", "bounds", "states", "depth", "seconds", "verdicts")
 Row = tuple[str, ...]
 

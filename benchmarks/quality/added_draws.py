@@ -1,4 +1,6 @@
-"""Does a trace still fail after a random draw is added? python benchmarks/added_draws.py [BUG]...
+"""Does a trace still fail after a random draw is added?
+
+    python -m benchmarks.quality.added_draws [BUG]...
 
 It finds and shrinks each bug of `drawing_bugs/programs.py`, edits a copy of that file in each of
 several ways, and replays the trace. Each edit also shifts the line numbers. A trace counts only if
@@ -15,8 +17,7 @@ import tempfile
 from pathlib import Path
 from types import ModuleType
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
+from benchmarks.harness import ROOT
 from benchmarks.harness.table import table
 from happysim import check, simulated
 from happysim.trace.file.format import dumps
@@ -25,7 +26,7 @@ from happysim.trace.file.record import trace_of
 from happysim.trace.minimize import shrink_and_prove
 from happysim.trace.replay import replay
 
-SOURCE = (Path(__file__).parent / "drawing_bugs" / "programs.py").read_text()
+SOURCE = (ROOT / "benchmarks/planted/drawing_bugs/programs.py").read_text()
 MODULE = "drawing_programs"
 DRAWS = {
     "random": "_ = random.random(), random.getrandbits(32), random.choice('ab'), jitter()",

@@ -1,4 +1,6 @@
-"""Which faults in the core does `make test` catch? python benchmarks/core_faults.py COMMAND
+"""Which faults in the core does `make test` catch?
+
+    python -m benchmarks.quality.core_faults COMMAND
 
 The core is `model`, `step`, `worlds`, `spec`, `search`, `trace` and `runner`. All work is done in
 a copy of the checkout, and its results are kept in `build/core_faults`.
@@ -26,15 +28,19 @@ import sys
 import tomllib
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+from benchmarks.harness import ROOT
+from benchmarks.quality.faulty_core import gaps
+from benchmarks.quality.faulty_core.copies import Copy
+from benchmarks.quality.faulty_core.faults import (
+    Fault,
+    batches,
+    first_catch,
+    planted,
+    shuffled_faults,
+)
+from benchmarks.quality.faulty_core.reach import Reach, Test, record
 
-from benchmarks.faulty_core import gaps
-from benchmarks.faulty_core.copies import Copy
-from benchmarks.faulty_core.faults import Fault, batches, first_catch, planted, shuffled_faults
-from benchmarks.faulty_core.reach import Reach, Test, record
-
-ROOT = Path(__file__).resolve().parent.parent
-EQUIVALENT = ROOT / "benchmarks" / "faulty_core" / "equivalent.toml"
+EQUIVALENT = ROOT / "benchmarks/quality/faulty_core/equivalent.toml"
 
 
 class Sample:

@@ -1,4 +1,6 @@
-"""Does a saved trace still fail after an incomplete fix? python benchmarks/half_fixes.py [NAME]...
+"""Does a saved trace still fail after an incomplete fix?
+
+    python -m benchmarks.quality.half_fixes [NAME]...
 
 Each entry replaces the faulty method of a class in `properties/` by one that fixes only a part of
 its bug, and replays that bug's trace from `traces/`. The output says which stage of the replay
@@ -12,16 +14,13 @@ are those of that violation. This measures the constants of `happysim/trace/dive
 from __future__ import annotations
 
 import argparse
-import sys
 import time
 from collections import Counter
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
-from pathlib import Path
 from typing import Any, NamedTuple
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
+from benchmarks.harness import ROOT
 from benchmarks.harness.table import table
 from happysim import check
 from happysim.protocols.paxos import PaxosNode
@@ -32,8 +31,6 @@ from happysim.trace.file.resolve import resolve
 from happysim.trace.replay import replay
 from properties.paxos.bugs import safety as paxos
 from properties.raft.bugs import safety as raft
-
-ROOT = Path(__file__).resolve().parents[1]
 
 
 class HalfFix(NamedTuple):

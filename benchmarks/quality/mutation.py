@@ -1,13 +1,15 @@
-"""Do the properties notice a change of the protocols? python benchmarks/mutation.py [FILE]...
+"""Do the properties notice a change of the protocols?
+
+    python -m benchmarks.quality.mutation [FILE]...
 
 Changes one operator, constant or statement of a protocol's source at a time, and runs scenarios and
 tests until one fails. A mutant that none of them catches has survived: either the change makes no
 difference, or a property is missing. `--sample` and `--seed` draw a sample from each file. The bugs
-listed in benchmarks/listed_bugs.toml are always included.
+listed in benchmarks/quality/mutants/listed_bugs.toml are always included.
 
 Each finished trial is saved in `--state`, and the next run resumes from there. A caught mutant is
 not retried until its source changes, and a survivor not until a check changes. Exits with 1 if a
-survivor has no reason in benchmarks/survivors.toml. docs/verification.md has the results, and
+survivor has no reason in benchmarks/quality/mutants/survivors.toml. docs/verification.md has the results, and
 harness/mutant_runner.py describes a trial.
 """
 
@@ -21,19 +23,17 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from benchmarks.harness.listed_bugs import listed_bugs
-from benchmarks.harness.mutant_runner import Candidate, MutantRunner
-from benchmarks.harness.state import State, Trial, digest
+from benchmarks.harness import ROOT
 from benchmarks.harness.table import table
+from benchmarks.quality.mutants.listed_bugs import listed_bugs
+from benchmarks.quality.mutants.mutant_runner import Candidate, MutantRunner
+from benchmarks.quality.mutants.state import State, Trial, digest
 from happysim.front.commands.mutate.mutants import mutants, sample
 from properties.support.files import correct_files
 
-ROOT = Path(__file__).resolve().parents[1]
 PROTOCOLS = ROOT / "happysim" / "protocols"
-REASONS = ROOT / "benchmarks" / "survivors.toml"
-LISTED_BUGS = ROOT / "benchmarks" / "listed_bugs.toml"
+REASONS = ROOT / "benchmarks/quality/mutants/survivors.toml"
+LISTED_BUGS = ROOT / "benchmarks/quality/mutants/listed_bugs.toml"
 TESTS = ("tests/protocols/**/test_*.py", "tests/sim/test_timeout_check.py")
 # The time limit for a mutant that has a listed reason to survive.
 EXPLAINED_SECONDS = 0.25
@@ -142,7 +142,9 @@ def main() -> int:
     counted, wanting = report(candidates, state)
     print(counted, f"{len(left):,} of them were tried in this run.", *wanting, sep="\n\n")
     if wanting:
-        print("\nWrite a property or a test for each, or a reason in benchmarks/survivors.toml.")
+        print(
+            "\nWrite a property or a test for each, or a reason in benchmarks/quality/mutants/survivors.toml."
+        )
     return int(bool(wanting))
 
 

@@ -1,4 +1,6 @@
-"""Do the checkers of counterexamples notice a faulty search? python benchmarks/planted_faults.py
+"""Do the checkers of counterexamples notice a faulty search?
+
+    python -m benchmarks.quality.planted_faults
 
 Each fault is one edit in a copy of a function of a search or a shrinker. The copy replaces the
 original for one small model. `is_bad` says, from the model alone, which of its runs are impossible
@@ -14,12 +16,9 @@ import textwrap
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from pkgutil import resolve_name
 from typing import Any
 from unittest import mock
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from benchmarks.harness.table import table
 from happysim import (

@@ -1,6 +1,6 @@
 """Run each probe in a fresh process and folder, and print the tally.
 
-python benchmarks/probes/run.py [--plain] [NAME ...]
+python -m benchmarks.quality.probes [--plain] [NAME ...]
 
 `--plain` runs the probes without happysim, to confirm their expected results.
 """
@@ -70,7 +70,7 @@ def child(mode, module, name):
 def spawn(mode, module, name):
     """Return a child's outcome, and the hashes of its files after its exit."""
     with tempfile.TemporaryDirectory() as folder:
-        command = ["timeout", "-k2", "30", sys.executable, str(Path(__file__).resolve())]
+        command = ["timeout", "-k2", "30", sys.executable, "-m", __spec__.name]
         done = subprocess.run(
             [*command, "--child", mode, module, name],
             cwd=folder,

@@ -1,6 +1,6 @@
 """Checks the orders of events on real loopback sockets against `tcp()`. It needs Linux.
 
-    PYTHONPATH=. python benchmarks/real_tcp.py [--runs 1000] [--style "one dials"]
+    python -m benchmarks.quality.real_tcp [--runs 1000] [--style "one dials"]
 
 Two processes send, read, reply, close, reset and reconnect, and die by SIGKILL. Each closes
 a socket at its first error. For each way of using sockets, this prints how many distinct orders
@@ -16,7 +16,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from tests.oracles.real_sockets import (
+from benchmarks.quality.sockets.real_sockets import (
     STYLES,
     Ends,
     Match,
@@ -24,7 +24,7 @@ from tests.oracles.real_sockets import (
     has_message_of_the_dead,
     has_overtaken_message,
 )
-from tests.oracles.recorded_events import Event, ordered_allows
+from benchmarks.quality.sockets.recorded_events import Event, ordered_allows
 
 
 def measure(style: str, runs: int) -> int:

@@ -1,4 +1,6 @@
-"""How long after a find does its report come? python benchmarks/report_delay.py FOLDER [TARGET...]
+"""How long after a find does its report come?
+
+    python -m benchmarks.quality.report_delay FOLDER [TARGET...]
 
 Runs `happysim check TARGET` in a copy of FOLDER, by default for each of its Python files. A target
 is `FILE` or `FILE::PROPERTY`. Prints the steps of the first counterexample as it was found and as
@@ -23,8 +25,6 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 from unittest import mock
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from benchmarks.harness.table import table
 from happysim.front import cli

@@ -1,4 +1,6 @@
-"""How far do a suite's counterexamples shrink? python benchmarks/shrunk_servers.py MEMBER...
+"""How far do a suite's counterexamples shrink?
+
+    python -m benchmarks.quality.shrunk_servers MEMBER...
 
 A member is named as in `my_raft:raft.logs_agree[3_nodes]`, and its module must be importable. For
 each seed, it is checked until its first violation, which is then shrunk as `happysim check` does.
@@ -12,9 +14,6 @@ import statistics
 import sys
 import time
 from dataclasses import replace
-from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
 from happysim import check
 from happysim.spec.property import Property

@@ -1,4 +1,6 @@
-"""Are correct protocols that recover slowly accused? python benchmarks/slow_recovery.py [NAME]
+"""Are correct protocols that recover slowly accused?
+
+    python -m benchmarks.quality.slow_recovery [NAME]
 
 Each file in the folder `slow_recovery` has a correct protocol, and lists its liveness properties in
 `PROPERTIES`. A `Broken` verdict is therefore a false alarm, and makes the exit status 1. NAME
@@ -13,7 +15,7 @@ from pathlib import Path
 
 from happysim import check, portfolio
 
-FOLDER = Path(__file__).with_suffix("")
+FOLDER = Path(__file__).with_name("slow_models")
 
 
 def main():

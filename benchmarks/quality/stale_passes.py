@@ -1,6 +1,6 @@
 """Counts the changes after which pytest would wrongly report a cached pass.
 
-    python benchmarks/stale_passes.py [FOLDER] [--mutants 200] [--changes 30]
+    python -m benchmarks.quality.stale_passes [FOLDER] [--mutants 200] [--changes 30]
 
 The mutants are in lines that a short search has run, in the shipped protocols and in the designs
 of FOLDER. Each one's key is compared with that of the original, in another process.
@@ -25,6 +25,7 @@ from string import Template
 from types import FrameType
 from typing import Any, NamedTuple
 
+from benchmarks.harness import ROOT
 from happysim import Property, explore, uniform
 from happysim.front.commands.mutate.forking import Job, run_forked
 from happysim.front.commands.mutate.loading import substitute
@@ -32,7 +33,6 @@ from happysim.front.commands.mutate.mutants import Mutant, mutants, shuffled
 from happysim.search.search_key import CannotKey, key_of
 from happysim.spec.declarations.discovery import stated_in
 
-ROOT = Path(__file__).resolve().parents[1]
 # A mutant may never return from its scenario.
 CHILD_SECONDS = 20
 

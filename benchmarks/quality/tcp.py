@@ -1,10 +1,10 @@
 """Compares `tcp()` with an independent model, and its cost with that of `ordered()`.
 
-    python benchmarks/tcp.py                 both, with 1,000 protocols: some minutes
-    python benchmarks/tcp.py --protocols 0   only the cost
+    python -m benchmarks.quality.tcp                 both, with 1,000 protocols: some minutes
+    python -m benchmarks.quality.tcp --protocols 0   only the cost
 
 Each seeded random protocol must reach the same states of its nodes, and the same quiescent ones, as
-in the sockets of tests/oracles/tcp_sockets.py. The cost is that of `bfs()` without faults, in CPU
+in the sockets of benchmarks/quality/sockets/tcp_sockets.py. The cost is that of `bfs()` without faults, in CPU
 seconds, as the median of interleaved searches that each start with empty tables.
 """
 
@@ -16,21 +16,17 @@ import sys
 import time
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path
 from statistics import median
 from unittest import mock
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
 from benchmarks.harness.table import table
+from benchmarks.models import register, two_phase
+from benchmarks.quality.sockets.tcp_protocols import all_worlds, logs_of, random_world
+from benchmarks.quality.sockets.tcp_sockets import reached
 from happysim import World, bfs, explore
 from happysim.model.network import Delivery, ordered, tcp
 from properties.paxos import safety as paxos
 from properties.raft import safety as raft
-from tests.oracles.models import register, two_phase
-from tests.oracles.tcp_sockets import reached
-from tests.oracles.test_tcp_agrees import all_worlds
-from tests.support.tcp_protocols import logs_of, random_world
 
 MODELS: dict[str, Callable[[], World]] = {
     "Raft, elections": raft.elections,

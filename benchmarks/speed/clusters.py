@@ -1,6 +1,6 @@
 """Messages a CPU second of a cluster of programs, beside a bare event loop in virtual time.
 
-    python benchmarks/clusters.py [--runs 200] [--beside FOLDER]
+    python -m benchmarks.speed.clusters [--runs 200] [--beside FOLDER]
 
 The cluster is three servers of aioraft-ng (`pip install --no-deps aioraft-ng==0.1.5 grpcio
 protobuf typing_extensions`). Each run lasts two virtual seconds, and both sides check that no term
@@ -127,7 +127,7 @@ def bare_run(world, seed):
 def ratio_of(folder, runs):
     """Return the ratio that this benchmark prints for the `happysim` in `folder`."""
     path = os.pathsep.join(filter(None, (folder, os.environ.get("PYTHONPATH"))))
-    command = [sys.executable, __file__, "--runs", str(runs)]
+    command = [sys.executable, "-m", __spec__.name, "--runs", str(runs)]
     return float(
         subprocess.check_output(command, env=os.environ | {"PYTHONPATH": path}).split()[-1]
     )

@@ -1,6 +1,6 @@
 """Measures the CPU time to check weaker consistency models on long, non-linearizable histories.
 
-Usage: PYTHONPATH=. python benchmarks/consistency.py [CALLS]
+Usage: python -m benchmarks.speed.consistency [CALLS]
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 import sys
 import time
 
+from benchmarks.models.histories import lagging_reads
 from happysim import Get, History, KeyValue, consistency
-from tests.support.histories import lagging_reads
 
 
 def main(count: int) -> None:

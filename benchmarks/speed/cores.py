@@ -1,8 +1,8 @@
 """What a check gains from all cores, and from more time. Run it on an idle machine with Linux.
 
-    python benchmarks/cores.py jobs [--for 45s] [KIND...]   steps a second of the jobs of --for
-    python benchmarks/cores.py suites [NAME...]             wall-clock time of ordinary checks
-    python benchmarks/cores.py night [--for 15m] [KIND]     memory and speed over time
+    python -m benchmarks.speed.cores jobs [--for 45s] [KIND...]   steps a second of the jobs of --for
+    python -m benchmarks.speed.cores suites [NAME...]             wall-clock time of ordinary checks
+    python -m benchmarks.speed.cores night [--for 15m] [KIND]     memory and speed over time
 
 The first two compare the default with `--workers 1`, in one run. The checks are in `sampled.py`.
 """
@@ -18,9 +18,8 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from benchmarks import sampled
+from benchmarks.harness import ROOT
+from benchmarks.models import sampled
 from happysim.runner.long_check import LongCheck, seconds_of
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.series import Series
@@ -28,7 +27,6 @@ from happysim.runner.worker_searches import Search
 from happysim.search.check import group_by_scenario
 from happysim.suites import Suite
 
-ROOT = Path(__file__).resolve().parents[1]
 KINDS = "nodes", "connected_suite", "timed", "stuck", "program_suite"
 SUITES = "raft", "election"
 
@@ -64,7 +62,7 @@ def jobs(kinds, seconds):
 
 def command(name, *options):
     with tempfile.TemporaryDirectory() as folder:
-        target = f"benchmarks/sampled.py::{name}"
+        target = f"benchmarks/models/sampled.py::{name}"
         words = [sys.executable, "-m", "happysim", "check", target, "--json", "--save", folder]
         began = time.perf_counter()
         done = subprocess.run([*words, *options], cwd=ROOT, capture_output=True, check=False)

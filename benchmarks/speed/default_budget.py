@@ -1,6 +1,8 @@
-"""Does the default budget take its nominal time? python benchmarks/default_budget.py [NAME]...
+"""Does the default budget take its nominal time?
 
-Each model of benchmarks/correct_models gets one budget, in a process of its own with one worker.
+    python -m benchmarks.speed.default_budget [NAME]...
+
+Each model of benchmarks/models/correct gets one budget, in a process of its own with one worker.
 The ratio is its CPU time to the nominal time, which is twice `--budget` for timed models and
 clusters. The exit code is 1 unless nine of ten ratios lie between 0.5 and 2. A model that is proved
 before its budget ends has no ratio.
@@ -23,11 +25,8 @@ import statistics
 import subprocess
 import sys
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
-from benchmarks.correct_models import HELD_OUT, STYLES
+from benchmarks.models.correct import HELD_OUT, STYLES
 from happysim import Property, explore, portfolio
 from happysim.spec import budget as budgets
 
@@ -56,7 +55,7 @@ def measure(model: Property | list[Property], seconds: float, workers: int) -> d
 
 def in_process(name: str, seconds: float, workers: int = 1, kernel: str = "native") -> dict:
     """Return `measure` for the model `name`, from a new interpreter."""
-    command = [sys.executable, __file__, name, f"--budget={seconds}", f"--one={workers}"]
+    command = [sys.executable, "-m", __spec__.name, name, f"--budget={seconds}", f"--one={workers}"]
     environment = {**os.environ, "HAPPYSIM_KERNEL": kernel}
     return json.loads(subprocess.check_output(command, env=environment))
 

@@ -1,6 +1,6 @@
 """Measures the check of etcd's Raft as three external nodes. It needs Go.
 
-    python benchmarks/external.py
+    python -m benchmarks.speed.external
 
 CPU time is that of the checker plus its child processes, and includes the audit of the state keys.
 The exit code is 1 if a verdict is wrong, or if finding the planted bug takes over 2 s.
@@ -13,11 +13,11 @@ import runpy
 import shutil
 import subprocess
 import sys
-from pathlib import Path
 
+from benchmarks.harness import ROOT
 from happysim import Property, Verdict, bfs, explore
 
-EXAMPLES = Path(__file__).parents[1] / "examples" / "external"
+EXAMPLES = ROOT / "examples" / "external"
 BUG_SECONDS_MAX = 2.0
 
 

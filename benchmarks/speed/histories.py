@@ -1,7 +1,7 @@
 """Compares the CPU time of linearizability checks with Porcupine's, for groups of histories.
 
-Usage: PYTHONPATH=. python benchmarks/histories.py [--recorded FOLDER] [--seconds LIMIT] [TEXT ...]
-       PYTHONPATH=. python benchmarks/histories.py --files [--calls N] [--baseline CHECKOUT]
+Usage: python -m benchmarks.speed.histories [--recorded FOLDER] [--seconds LIMIT] [TEXT ...]
+       python -m benchmarks.speed.histories --files [--calls N] [--baseline CHECKOUT]
 
 With TEXT, only the groups whose names contain it are checked. Repeat it to get several rows.
 
@@ -36,15 +36,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from benchmarks.harness import ROOT
+from benchmarks.models import written
+from benchmarks.models.histories import RECORDED, Timed
 from happysim import Append, Cas, CasRegister, Get, History, KeyValue, Put, Read, Register, Write
 from happysim.content.prng import Random
 from happysim.histories.check.models import model_of
 from happysim.histories.files import read_history
 from happysim.spec.linearizability import linearize
-from tests.histories import written
-from tests.support.histories import RECORDED, Timed
 
-ROOT = Path(__file__).resolve().parents[1]
 PEER, PEER_VERSION = "github.com/anishathalye/porcupine", "v1.3.1"
 RUNS = 3
 
@@ -180,7 +180,7 @@ def build_peer(folder: Path) -> tuple[str, str]:
     go = shutil.which("go")
     if go is None:
         return "", "absent: it needs go"
-    shutil.copy(ROOT / "benchmarks/peers/porcupine.go", folder / "main.go")
+    shutil.copy(ROOT / "benchmarks/speed/peer_models/porcupine.go", folder / "main.go")
     for command in (
         ["mod", "init", "peer"],
         ["get", f"{PEER}@{PEER_VERSION}"],
@@ -287,7 +287,7 @@ def compare_files(count: int, baseline: Path | None) -> None:
     print(f"{f'{count:,} calls':<14}{titles}{more}")
     with tempfile.TemporaryDirectory() as place:
         # A child's peak memory starts at that of its parent, so another process writes the files.
-        script = [sys.executable, str(Path(__file__).resolve())]
+        script = [sys.executable, "-m", __spec__.name]
         subprocess.run([*script, "--write", place, "--calls", str(count)], check=True)
         for name in FILES:
             runs = [[cost_of(each, Path(place, name)) for each in versions] for _ in range(2)]
@@ -306,7 +306,7 @@ def main(folder: Path | None, seconds: float, texts: list[str]) -> None:
     with tempfile.TemporaryDirectory() as place:
         peer, why_not = build_peer(Path(place))
         for group in groups:
-            command = [sys.executable, str(Path(__file__).resolve()), "--one", group]
+            command = [sys.executable, "-m", __spec__.name, "--one", group]
             if folder:
                 command += ["--recorded", str(folder)]
             done = subprocess.run(command, capture_output=True, text=True, check=True)

@@ -1,6 +1,6 @@
 """Compares the two kernels, and Stateright's own examples if cargo can fetch and build them.
 
-Usage: PYTHONPATH=. python benchmarks/kernels.py [--quick | --full] [part of a case's name ...]
+Usage: python -m benchmarks.speed.kernels [--quick | --full] [part of a case's name ...]
 
 Each search runs several times in its own process, pinned to 1 or 2 CPUs, and the fastest run
 counts. Both tools check the same property: that managers agree, or that a register is linearizable.
@@ -26,14 +26,14 @@ import time
 from pathlib import Path
 from typing import Any, get_args
 
+from benchmarks.harness import ROOT
+from benchmarks.models import paxos, register, two_phase
 from happysim import Property, Register, bfs, explore, linearizable
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.exhaustive import Memory
 from happysim.spec.policy import Policy
 from happysim.spec.report import Report
-from tests.oracles.models import paxos, register, two_phase
 
-ROOT = Path(__file__).resolve().parents[1]
 PEER = "stateright"
 PEER_VERSION = "0.31.0"
 RUNS = 3
@@ -189,7 +189,7 @@ def measured(prop: Property, by: Policy, worlds_max: int | None = None) -> tuple
 
 def rows_of(case: str, peers: dict[str, str]) -> list[tuple[str, int, float, float]]:
     """Measure `case`, and return rows of (name, CPUs, CPU seconds, wall-clock seconds)."""
-    me = [sys.executable, str(Path(__file__).resolve()), "--one", case]
+    me = [sys.executable, "-m", __spec__.name, "--one", case]
     environment = {"PYTHONPATH": str(ROOT)}
     example, count, servers, _ = CASES[case]
     runs = 1 if case in FULL + BEYOND else RUNS

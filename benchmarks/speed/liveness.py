@@ -1,6 +1,6 @@
 """Measures the cost of a liveness check, compared with a plain search of the same states.
 
-    python benchmarks/liveness.py [--dials 10]
+    python -m benchmarks.speed.liveness [--dials 10]
 
 Ten dials of four positions have 1,048,576 states with ten steps each. If the property holds, they
 form three hot components that are not fair. If it is violated, all states form one fair component.
@@ -74,7 +74,9 @@ def main() -> None:
         return
     print(f"{kernel().name} kernel", flush=True)
     for row in ROWS:
-        subprocess.run([sys.executable, __file__, *sys.argv[1:], "--row", row], check=True)
+        subprocess.run(
+            [sys.executable, "-m", __spec__.name, *sys.argv[1:], "--row", row], check=True
+        )
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Trace validation: the verdicts and CPU seconds of `check_log`.
 
-    PYTHONPATH=. python benchmarks/logs.py [FOLDER] [--quick] [--only PART] [--reports FOLDER]
+    python -m benchmarks.speed.logs [FOLDER] [--quick] [--only PART] [--reports FOLDER]
 
 FOLDER has `etcd_raft.ndjson.gz` (`tla/example.ndjson` of etcd-io/raft at cdfbeed) and
 `ewd998.ndjson.gz` (`specifications/ewd998/EWD998ChanTrace.ndjson` of tlaplus/Examples at 32a32c7).
@@ -20,9 +20,9 @@ from contextlib import chdir
 from pathlib import Path
 from typing import Any
 
-from benchmarks.log_models import raft
-from benchmarks.log_models.etcd import etcd_log
-from benchmarks.log_models.ewd998 import ewd998_log
+from benchmarks.speed.log_models import raft
+from benchmarks.speed.log_models.etcd import etcd_log
+from benchmarks.speed.log_models.ewd998 import ewd998_log
 from happysim import RaftNode
 from happysim.content.prng import Random
 from happysim.logs import LogError, check_log

@@ -1,6 +1,6 @@
 """Measures the cost of a search on Dask, compared with the same search in one process.
 
-    python benchmarks/on_dask.py [MANAGERS [WORKERS]]
+    python -m benchmarks.speed.on_dask [MANAGERS [WORKERS]]
 
 It searches two-phase commit on a cluster on this machine. Times are CPU times, so they show the
 total cost and the part that more workers cannot share, but not the elapsed time.
@@ -13,12 +13,10 @@ import tempfile
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
+from benchmarks.harness.dask_cluster import loopback_cluster
+from benchmarks.models.two_phase import managers_agree, messages
 from happysim import bfs, explore
 from happysim.cluster import tasks
-from tests.oracles.models.two_phase import managers_agree, messages
-from tests.support.dask_cluster import loopback_cluster
 
 
 def held_bytes() -> int:

@@ -1,10 +1,10 @@
 """Runs the same models on happysim and on other checkers: states, seconds, states per second.
 
-Usage: PYTHONPATH=. python benchmarks/peers.py [managers] [--python PATH] [--tlc PATH]
+Usage: python -m benchmarks.speed.peers [managers] [--python PATH] [--tlc PATH]
                                                [--quick | --full]
-       PYTHONPATH=. python benchmarks/peers.py scaling [most worlds [memory ...]]
-       PYTHONPATH=. python benchmarks/peers.py threads
-       PYTHONPATH=. python benchmarks/peers.py one-node [managers]
+       python -m benchmarks.speed.peers scaling [most worlds [memory ...]]
+       python -m benchmarks.speed.peers threads
+       python -m benchmarks.speed.peers one-node [managers]
 
 It first checks one invariant of two-phase commit (7 managers by default) in every tool. Then it
 runs every model that Stateright publishes, in Stateright and in happysim (`--full` adds the large
@@ -38,15 +38,12 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, cast, get_args
 
-sys.path.insert(0, str(Path(__file__).resolve().parent))
-
-from kernels import QUICK, ROOT, best, build_peer, cases_of, compared, measured
-
 from benchmarks.harness.tlc_process import timed
+from benchmarks.models import two_phase
+from benchmarks.speed.kernels import QUICK, ROOT, best, build_peer, cases_of, compared, measured
 from happysim import Host, Node, Property, World, action, always, bfs
 from happysim.kernel.switch import VARIABLE
 from happysim.search.exhaustive import Memory
-from tests.oracles.models import two_phase
 
 # Managers -> unique states; see tests/oracles/test_published_counts.py.
 STATES = {
@@ -122,7 +119,7 @@ def taken(result: dict[str, Any], cpus: int) -> float:
 
 
 def happysim(managers: int) -> Iterator[Row]:
-    me = [sys.executable, str(Path(__file__).resolve()), "--one", str(managers)]
+    me = [sys.executable, "-m", __spec__.name, "--one", str(managers)]
     for name in ("native", "reference"):
         for cpus in (1, 2) if name == "native" else (1,):
             if name == "reference" and managers > 7:
@@ -203,7 +200,7 @@ def tlc(managers: int, jar: Path | None) -> Iterator[Row]:
         yield "TLC", 1, None, "Java, and tla2tools.jar; see --tlc"
         return
     with tempfile.TemporaryDirectory() as folder:
-        shutil.copy(Path(__file__).resolve().parent / "peers/two_phase.tla", folder)
+        shutil.copy(Path(__file__).resolve().parent / "peer_models/two_phase.tla", folder)
         config = Path(folder) / "two_phase.cfg"
         config.write_text(
             f"CONSTANT managers = {managers}\nINIT Init\nNEXT Next\nINVARIANT Agree\n"
@@ -225,7 +222,7 @@ def in_python(name: str, python: str, managers: int) -> Iterator[Row]:
     if subprocess.run(has, capture_output=True, check=False).returncode:
         yield name, 1, None, f"pip install {name}, on a Python that it supports; see --python"
         return
-    script = Path(__file__).resolve().parent / "peers/two_phase.py"
+    script = Path(__file__).resolve().parent / "peer_models/two_phase.py"
     for how in (name, f"{name}_packed"):
         done = subprocess.run(
             [python, str(script), how, str(managers)], capture_output=True, text=True, check=True
@@ -259,7 +256,10 @@ def beside_peers(managers: int, python: str, jar: Path | None, cases: list[str])
 
 def in_one_node(managers: int, built: dict[str, str]) -> None:
     """Print the times of the models in one node, and of Stateright's searches `built`."""
-    script = [sys.executable, str(Path(__file__).resolve().parent / "peers/two_phase_one_node.py")]
+    script = [
+        sys.executable,
+        str(Path(__file__).resolve().parent / "peer_models/two_phase_one_node.py"),
+    ]
     commands = {f"happysim, {each}": [*script, each] for each in ("lists", "messages")}
     commands |= {f"Stateright, {n[4:]}": [built[n], "check"] for n in built if n.startswith("2pc")}
     seconds: dict[str, float] = {}
@@ -279,7 +279,7 @@ def second_thread() -> None:
     print(f"{'search':<12}{'states':>12}{'1 thread':>10}{'2 threads':>11}{'gain':>6}")
     for number in (9, 10, -7):
         name, states, _ = model(number)
-        me = [sys.executable, str(Path(__file__).resolve()), "--one", str(number)]
+        me = [sys.executable, "-m", __spec__.name, "--one", str(number)]
         one, two = (best(me, cpus, 3, PYTHONPATH=str(ROOT))["seconds"] for cpus in (1, 2))
         print(f"{name:<12}{states:>12,}{one:>10.2f}{two:>11.2f}{one / two:>6.2f}", flush=True)
 
@@ -296,7 +296,7 @@ def scaling(most: int, memories: Sequence[str]) -> None:
             continue
         for memory in memories:
             for cpus in (1, 2):
-                me = [sys.executable, str(Path(__file__).resolve()), "--one", str(number), memory]
+                me = [sys.executable, "-m", __spec__.name, "--one", str(number), memory]
                 result = best(me, cpus, 1, PYTHONPATH=str(ROOT))
                 seconds, speed = result["seconds"], states / result["seconds"]
                 print(

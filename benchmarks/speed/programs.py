@@ -1,9 +1,9 @@
 """Compares asyncio programs under happysim, plain asyncio, simloop, simloom and detangle.
 
-    python benchmarks/programs.py speed           round trips over streams, and tiny runs a second
-    python benchmarks/programs.py find FOLDER     runs until each case is found, words that explain
-    python benchmarks/programs.py hold FOLDER     the verdict on each repaired case
-    python benchmarks/programs.py saved FOLDER    saved failures, after tasks were added, and fixed
+    python -m benchmarks.speed.programs speed           round trips over streams, and tiny runs a second
+    python -m benchmarks.speed.programs find FOLDER     runs until each case is found, words that explain
+    python -m benchmarks.speed.programs hold FOLDER     the verdict on each repaired case
+    python -m benchmarks.speed.programs saved FOLDER    saved failures, after tasks were added, and fixed
 
 Times are CPU times. A case is a file with `async def main(fixed=False)`; those in
 `FOLDER/must_hold` have no bug. Peers that are not installed are skipped. To get them, run

@@ -1,6 +1,6 @@
 """Simulation side by side with simpy and with a bare heap, on the same ping-pong and the same Raft.
 
-Usage: PYTHONPATH=. python benchmarks/simulate.py [--quick]
+Usage: python -m benchmarks.speed.simulate [--quick]
 
 Every engine runs the same handlers. Each runs three times, interleaved, and the fastest counts.
 Times are CPU times, because the machine may have other load. simpy is run in two styles:
@@ -16,7 +16,7 @@ import sys
 import time
 from collections.abc import Callable
 
-from benchmarks.simulation_peers import models, plain
+from benchmarks.speed.simulation_peers import models, plain
 from happysim import Simulation
 from happysim.spec.property import Property
 from properties.raft import safety as raft
@@ -24,7 +24,7 @@ from properties.raft import under_load as raft_under_load
 
 HAS_SIMPY = importlib.util.find_spec("simpy") is not None
 if HAS_SIMPY:
-    from benchmarks.simulation_peers import simpy_models
+    from benchmarks.speed.simulation_peers import simpy_models
 
 Run = Callable[[], tuple[int, int]]  # handler calls, and messages handled
 SAFETY: tuple[Property, ...] = (

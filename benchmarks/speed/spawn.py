@@ -1,8 +1,8 @@
 """Measures `spawn` with three Raft servers on loopback, with default settings.
 
-    python benchmarks/spawn.py writes [--writes 3000] [--baseline CHECKOUT]
-    python benchmarks/spawn.py kills [--kills 100]
-    python benchmarks/spawn.py damage [--trials 200]
+    python -m benchmarks.speed.spawn writes [--writes 3000] [--baseline CHECKOUT]
+    python -m benchmarks.speed.spawn kills [--kills 100]
+    python -m benchmarks.speed.spawn damage [--trials 200]
 
 `writes` compares the cost of a write at 100 and at 20,000 keys, in turns, so that both see the same
 load on the machine. The keys are there from the start, in a snapshot. CPU time is the sum of three
@@ -112,7 +112,7 @@ class Processes:
         self._running: dict[str, asyncio.subprocess.Process] = {}
 
     async def start(self, name: str) -> None:
-        command = [sys.executable, __file__, "serve", name, *self._arguments]
+        command = [sys.executable, "-m", __spec__.name, "serve", name, *self._arguments]
         self._running[name] = await asyncio.create_subprocess_exec(
             *command, stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )
@@ -283,7 +283,16 @@ def compare_writes(folder: Path, options: argparse.Namespace) -> bool:
     ratios = [after / before for before, after in zip(small, large, strict=True)]
     print(f"ratio: {ratios[0]:.2f} in CPU time, {ratios[1]:.2f} in wall-clock time")
     if options.baseline:
-        command = [sys.executable, __file__, "writes", "--writes", "100", "--keys", "2000"]
+        command = [
+            sys.executable,
+            "-m",
+            __spec__.name,
+            "writes",
+            "--writes",
+            "100",
+            "--keys",
+            "2000",
+        ]
         for title, paths in (("this", {}), ("baseline", {"PYTHONPATH": options.baseline})):
             print(f"{title} checkout:", flush=True)
             subprocess.run(command, env={**os.environ, **paths}, check=True)

@@ -1,6 +1,6 @@
 """Measures the start-up cost of happysim, of its pytest plugin and of the README's commands.
 
-    python benchmarks/startup.py [RUNS [PYTHON]]
+    python -m benchmarks.speed.startup [RUNS [PYTHON]]
 
 Figures are milliseconds of CPU time in a new process, and are medians of ten runs. On an idle
 machine they equal wall-clock time. The time of Python or pytest without the library is measured
@@ -21,9 +21,10 @@ import tempfile
 from pathlib import Path
 from statistics import median
 
+from benchmarks.harness import ROOT
+
 RUNS = int(sys.argv[1]) if len(sys.argv) > 1 else 10
 OTHER = sys.argv[2] if len(sys.argv) > 2 else ""
-ROOT = Path(__file__).resolve().parents[1]
 
 README = "from happysim import Faults, Host, Node, World, always, durable, message, on"
 IMPORTS = {

@@ -1,4 +1,6 @@
-"""How long does each protocol's suite take? python benchmarks/suites.py [--effort thorough] [NAME]
+"""How long does each protocol's suite take?
+
+    python -m benchmarks.speed.suites [--effort thorough] [NAME]
 
 Runs `check(suite)` on the shipped classes, and exits with 1 if one is violated. Times are CPU
 seconds, with those of worker processes. With `--stuck 60`, it runs only the searches for dead

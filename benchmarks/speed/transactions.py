@@ -1,6 +1,6 @@
 """Measures the cost of checking transactions, by isolation level and by the type of their keys.
 
-    python benchmarks/transactions.py [TRANSACTIONS]
+    python -m benchmarks.speed.transactions [TRANSACTIONS]
 
 It prints CPU seconds, and the process's peak memory so far. The history comes from a store that
 executes transactions serially, for ten clients whose calls overlap.
@@ -11,12 +11,9 @@ from __future__ import annotations
 import resource
 import sys
 import time
-from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
+from benchmarks.models.transactions import served
 from happysim import isolation
-from tests.spec.transactions.histories import served
 
 COUNT = int(sys.argv[1]) if len(sys.argv) > 1 else 100_000
 KINDS = {"lists": "append", "registers": "w"}

@@ -8,7 +8,7 @@ import os
 import signal
 import sys
 
-from tests.support.dask_cluster import loopback_cluster
+from benchmarks.harness.dask_cluster import loopback_cluster
 
 
 def replace_workers(client, count):

@@ -10,11 +10,11 @@ import signal
 import sys
 import threading
 
+from benchmarks.harness.dask_cluster import loopback_cluster
+from benchmarks.models.two_phase import managers_agree, messages
 from happysim import RaftNode, World, bfs, explore, reachable, swarm
 from happysim.cluster import search
 from properties.raft.safety import single_leader_per_term
-from tests.oracles.models.two_phase import managers_agree, messages
-from tests.support.dask_cluster import loopback_cluster
 
 
 def three_servers():

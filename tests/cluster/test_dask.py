@@ -39,7 +39,7 @@ GUIDED = """
 from happysim import always, check, guided
 from happysim.search.guided import guided_search
 from tests.search.guided.protocols import dials
-from tests.support.dask_cluster import loopback_cluster
+from benchmarks.harness.dask_cluster import loopback_cluster
 
 guided_search._WORK_ALONE = 10_000
 prop = always(dials)(lambda world: world["d0"].at < 2000)
@@ -63,7 +63,7 @@ import os
 from distributed import WorkerPlugin
 from happysim.cluster import executors
 from happysim.cluster.errors import ClusterError
-from tests.support.dask_cluster import loopback_cluster
+from benchmarks.harness.dask_cluster import loopback_cluster
 
 def grow_old():
     from happysim.cluster import versions

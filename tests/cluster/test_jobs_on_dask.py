@@ -29,7 +29,7 @@ if "distributed.worker" in sys.modules and os.getcwd() != {folder!r}:
 """
 DRIVER = """
 import subprocess, sys
-from tests.support.dask_cluster import loopback_cluster
+from benchmarks.harness.dask_cluster import loopback_cluster
 
 if __name__ == "__main__":
     with loopback_cluster(3) as client:

@@ -10,13 +10,13 @@ from functools import partial
 
 import pytest
 
+from benchmarks.models.two_phase import managers_agree
 from happysim import World, always, bfs, check, explore, guided, reachable, simulated, suites
 from happysim.cluster import executor_workers, forked_workers, job_pool
 from happysim.cluster.executor_workers import Problem
 from happysim.cluster.job_pool import DIED, JobPool
 from happysim.model.note import NoteKind
 from happysim.search.guided import guided_search
-from tests.oracles.models.two_phase import managers_agree
 from tests.search.guided.protocols import dials
 from tests.support.dice import Die
 from tests.support.kernels import needs_native

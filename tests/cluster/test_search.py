@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.models.two_phase import managers_agree, messages
 from happysim import ClusterError, ScenarioError, bfs, check, explore, reachable
 from happysim.cluster import search, tasks
 from happysim.kernel.switch import VARIABLE
 from properties.support.sizes import sized
 from tests.kernel.test_kernels_agree import drawn, on, some_options
-from tests.oracles.models.two_phase import managers_agree, messages
 from tests.oracles.test_naive_agrees import cases
 from tests.support.kernels import needs_native
 

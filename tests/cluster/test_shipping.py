@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from benchmarks import sampled
+from benchmarks.models import sampled
 from happysim import Timing, World, always, explore, redis_server, suites
 from happysim.cluster.shipping import Shipment, packed
 from happysim.invariants import Past

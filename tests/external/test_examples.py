@@ -102,7 +102,7 @@ def test_the_store_on_etcd_is_linearizable_under_random_faults() -> None:
 @pytest.mark.usefixtures("etcd")
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_one_opening_shows_the_stale_read_after_a_repeated_read_index(seed: int) -> None:
-    """`benchmarks/reproductions/etcd_raft.go` shows this bug of the library by plain calls."""
+    """`reproductions/etcd_raft.go` shows this bug of the library by plain calls."""
     example = runpy.run_path(str(EXAMPLES / "check_etcd_store.py"))
     example["COMMAND"].append("-repeat-reads")
     prop = next(each for each in example["store"] if each.name.endswith("[openings]"))

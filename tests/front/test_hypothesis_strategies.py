@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 from hypothesis.database import InMemoryExampleDatabase
 from hypothesis.vendor.pretty import pretty
 
-from benchmarks.hypothesis_runs import failing_run, has_idle_step
+from benchmarks.bugs.hypothesis_runs import failing_run, has_idle_step
+from benchmarks.models.votes import has_two_leaders, voters
 from happysim import (
     HandlerRaised,
     Host,
@@ -32,7 +33,6 @@ from happysim.clients import Calls
 from happysim.faults import Crash, Faults, Partition, at, unlimited
 from happysim.strategies import fault_budgets, fault_schedules, save_itf, workloads
 from tests.models.leases import clock_lease
-from tests.models.votes import has_two_leaders, voters
 
 settings.register_profile("drawn", deadline=None, database=None, derandomize=True)
 DRAWN = settings.get_profile("drawn")

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.models.histories import RECORDED
 from happysim.front.cli import main
 from happysim.histories.files import read_history
-from tests.support.histories import RECORDED
 
 pytestmark = pytest.mark.skipif(RECORDED is None, reason="no folder shared beside this project")
 

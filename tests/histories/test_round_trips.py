@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models import written
+from benchmarks.models.written import Op
 from happysim import Cas, CasRegister, History, Read, Write, linearize
 from happysim.content.freeze import freeze
 from happysim.histories.fields.edn_types import (
@@ -25,8 +27,6 @@ from happysim.histories.formats.entry_reader import EntryReader
 from happysim.histories.recording import FileError, Reading
 from happysim.spec.linearizability.limits import Limits
 from properties.support.sizes import sized
-from tests.histories import written
-from tests.histories.written import Op
 
 # Values that a careless reader confuses with each other, or with an outcome.
 CELLS = [0, 4, -4, 2.5, "a", "failed", "ok", "timeout", "x,y", (4, 5), ()]

@@ -15,6 +15,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from benchmarks.models import two_phase
 from happysim import Broken, Host, Node, Report, World, action, always, bfs, explore, quiescent
 from happysim.content.prng import Random
 from happysim.errors import CheckpointError, HappysimError
@@ -35,7 +36,6 @@ from tests.kernel.test_kernels_agree import (
     some_options,
     starts_of,
 )
-from tests.oracles.models import two_phase
 from tests.oracles.test_naive_agrees import Case, cases
 from tests.support.kernels import needs_native
 

@@ -10,13 +10,13 @@ from typing import Any, get_args
 
 import pytest
 
+from benchmarks.models import two_phase
 from happysim import Host, Node, ScenarioError, World, action, always, bfs, check, explore
 from happysim.kernel.switch import VARIABLE
 from happysim.search.exhaustive import Memory
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
 from tests.kernel.test_native import ROOT, dials
-from tests.oracles.models import two_phase
 from tests.support.kernels import needs_native
 
 FEW_MIB = 0.02  # a few hundred states

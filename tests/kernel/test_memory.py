@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models import paxos, two_phase
 from happysim import ScenarioError, World, always, bfs, check, dfs, explore, reachable
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.search.exhaustive import Memory
@@ -13,7 +14,6 @@ from happysim.search.property_checker import PropertyChecker
 from happysim.spec.policy import Policy
 from properties.support.sizes import sized
 from tests.kernel.test_kernels_agree import Plan, kernel_named
-from tests.oracles.models import paxos, two_phase
 from tests.support.kernels import needs_native
 
 FINGERPRINTS: list[Memory] = ["fingerprint", "fingerprint without traces"]

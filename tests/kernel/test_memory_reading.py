@@ -7,9 +7,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from benchmarks.models import two_phase
 from happysim import bfs, explore
 from happysim.kernel import memory
-from tests.oracles.models import two_phase
 
 
 def pretend_macos(monkeypatch: pytest.MonkeyPatch, used_mib: int) -> None:

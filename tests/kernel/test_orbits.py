@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from benchmarks.models import two_phase
 from happysim import (
     Broken,
     PropertyError,
@@ -32,7 +33,6 @@ from happysim.search.schedule import follow
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from properties.support.sizes import sized
-from tests.oracles.models import two_phase
 from tests.oracles.models.members import Member, renamings, some_world, told
 
 WORLDS_MAX = 25

@@ -1,7 +1,7 @@
 """The engine agrees with a naive search without caches on randomly generated protocols.
 
 Each protocol is a table that maps a local state and an event to a node's reaction. The naive search
-runs the same node classes and shares no code with the engine; see benchmarks/naive.
+runs the same node classes and shares no code with the engine; see tests/oracles/naive.
 """
 
 from __future__ import annotations
@@ -14,7 +14,6 @@ import pytest
 from hypothesis import HealthCheck, Phase, event, example, given, settings
 from hypothesis import strategies as st
 
-from benchmarks import naive
 from happysim import (
     Faults,
     Node,
@@ -36,6 +35,7 @@ from happysim import (
 )
 from happysim.kernel.switch import VARIABLE
 from properties.support.sizes import sized
+from tests.oracles import naive
 from tests.oracles.models.tabled import Blue, Grant, Red, Rule, Tabled, asks
 from tests.support.kernels import NATIVE_IS_BUILT, one_kernel
 

@@ -21,6 +21,7 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models import paxos, register, two_phase
 from happysim import (
     Property,
     Register,
@@ -37,18 +38,7 @@ from happysim import (
 )
 from happysim.spec.policy import Policy
 from properties.support.sizes import sized
-from tests.oracles.models import (
-    allocator,
-    counters,
-    links,
-    mc_paxos,
-    paxos,
-    puzzles,
-    register,
-    rings,
-    small,
-    two_phase,
-)
+from tests.oracles.models import allocator, counters, links, mc_paxos, puzzles, rings, small
 from tests.support.kernels import NATIVE_IS_BUILT, needs_native
 
 

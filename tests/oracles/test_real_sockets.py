@@ -1,12 +1,12 @@
-"""`tcp()` against plain sockets on loopback. `benchmarks/real_tcp.py` has a larger sample."""
+"""`tcp()` against plain sockets on loopback. The benchmark `real_tcp.py` has a larger sample."""
 
 import sys
 
 import pytest
 
+from benchmarks.quality.sockets.real_sockets import Ends, Match, compare, has_overtaken_message
+from benchmarks.quality.sockets.recorded_events import ordered_allows
 from properties.support.sizes import sized
-from tests.oracles.real_sockets import Ends, Match, compare, has_overtaken_message
-from tests.oracles.recorded_events import ordered_allows
 from tests.support.kernels import one_kernel
 
 pytestmark = [one_kernel, pytest.mark.skipif(sys.platform != "linux", reason="binds a port twice")]

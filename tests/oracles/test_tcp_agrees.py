@@ -1,22 +1,18 @@
 """`tcp()` against an independent model of sockets, and its engines against each other."""
 
+from benchmarks.quality.sockets.tcp_protocols import (
+    Plain,
+    all_worlds,
+    class_of,
+    logs_of,
+    random_world,
+)
+from benchmarks.quality.sockets.tcp_sockets import reached
 from happysim import Faults, bfs, explore, ordered
 from properties.support.sizes import sized
-from tests.oracles.tcp_sockets import reached
 from tests.support.kernels import one_kernel
-from tests.support.tcp_protocols import Plain, class_of, logs_of, random_world
 
 SEEDS = range(sized(12, 60))
-
-
-def all_worlds(first):
-    found = {first.numbers: first}
-    waiting = [first]
-    while waiting:
-        for _, after in waiting.pop().steps():
-            if found.setdefault(after.numbers, after) is after:
-                waiting.append(after)
-    return list(found.values())
 
 
 def count_states(world):

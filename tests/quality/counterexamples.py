@@ -1,4 +1,6 @@
-"""How long are the suites' counterexamples and reports? python benchmarks/counterexamples.py [NAME]
+"""How long are the suites' counterexamples and reports?
+
+    python -m tests.quality.counterexamples [NAME]
 
 Runs `happysim check` on each planted bug of `tests/suites`, and prints the steps of the first
 counterexample, the lines on stdout, and the CPU seconds of search and of shrinking, beside the
@@ -29,19 +31,17 @@ from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple, get_type_hints
 from unittest import mock
 
-ROOT = Path(__file__).resolve().parent.parent
-sys.path.insert(0, str(ROOT))
+from benchmarks.harness import ROOT
+from benchmarks.harness.table import table
+from happysim.front import cli
+from happysim.front.reporting.reporter import Reporter
+from happysim.spec.policy import capabilities
+from tests.quality.suite_bugs import BUGS, scenarios_named_for
 
-from benchmarks.harness.suite_bugs import BUGS, scenarios_named_for  # noqa: E402
-from benchmarks.harness.table import table  # noqa: E402
-from happysim.front import cli  # noqa: E402
-from happysim.front.reporting.reporter import Reporter  # noqa: E402
-from happysim.spec.policy import capabilities  # noqa: E402
-
-KNOWN = ROOT / "benchmarks" / "shortest_known.tsv"
+KNOWN = ROOT / "tests/quality/shortest_known.tsv"
 LINES_MAX, MEDIAN_STEPS_MAX = 100, 30
 PROVED = "proved shortest in this scenario, by bfs or z3"
-MODEL = "from benchmarks.harness.suite_bugs import BUGS\n\nmine = BUGS[{!r}]()\n"
+MODEL = "from tests.quality.suite_bugs import BUGS\n\nmine = BUGS[{!r}]()\n"
 
 
 class Known(NamedTuple):

@@ -1,4 +1,4 @@
-"""A counterexample for each bug of benchmarks/deep_bugs.
+"""A counterexample for each bug of benchmarks/planted/deep_bugs.
 
 Steps are separated by semicolons or line breaks. A step is a prefix of a choice's text, in which
 `*` matches anything and `a>b` is short for `deliver a -> b`.

@@ -1,6 +1,6 @@
 """A catalogue of known bugs in these protocols, and the properties that catch each.
 
-happysim list --hazards benchmarks/hazards.py properties tests/models
+happysim list --hazards tests/quality/hazards.py properties tests/models
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A counterexample for each bug of benchmarks/public_bugs that is written as plain nodes.
+"""A counterexample for each bug of benchmarks/planted/public_bugs that is written as plain nodes.
 
 The notation is that of deep_bug_witnesses.py.
 """

@@ -1,4 +1,4 @@
-"""A counterexample for each bug of the adopted and one-node models in benchmarks/public_bugs.
+"""A counterexample for each bug of the adopted and one-node models in `public_bugs`.
 
 The notation is that of deep_bug_witnesses.py. A library's message is printed inside `Foreign(...)`,
 so its pattern starts with `*`.

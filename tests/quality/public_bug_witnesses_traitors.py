@@ -1,4 +1,4 @@
-"""A counterexample for each bug of benchmarks/public_bugs that needs a traitor.
+"""A counterexample for each bug of benchmarks/planted/public_bugs that needs a traitor.
 
 The notation is that of deep_bug_witnesses.py.
 """

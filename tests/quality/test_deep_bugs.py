@@ -1,4 +1,4 @@
-"""Each bug of benchmarks/deep_bugs has a counterexample, which its correct variant survives."""
+"""Each bug of `deep_bugs` has a counterexample, which its correct variant survives."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from benchmarks import deep_bugs
+from benchmarks.planted import deep_bugs
 from happysim import Property, check, replay
 from properties.support.sizes import sized
 from tests.quality.deep_bug_witnesses import WITNESSES

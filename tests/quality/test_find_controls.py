@@ -1,11 +1,11 @@
-"""benchmarks/find.py counts a bug only if the correct class passes the same check."""
+"""benchmarks/bugs/find.py counts a bug only if the correct class passes the same check."""
 
 from __future__ import annotations
 
 import pytest
 
-from benchmarks.find import measure, search
-from benchmarks.harness.prefixed_bugs import control, from_the_start
+from benchmarks.bugs.find import measure, search
+from benchmarks.planted.prefixed_bugs import control, from_the_start
 from happysim import MultiPaxosNode, Node, RaftNode, World, action, always, bfs, check
 from properties.flexible_paxos import bugs as flexible_paxos
 from properties.lock.bugs import safety as lock

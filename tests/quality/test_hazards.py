@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from benchmarks import hazards
 from happysim import Hazard, Property, PropertyError
 from happysim.front.commands.hazards import hazards_in, show_hazards
 from happysim.front.discovery.property_files import Target, collect_properties
@@ -16,6 +15,7 @@ from happysim.trace.file.record import home_of
 from happysim.trace.file.storage import saved
 from properties.raft.safety import single_leader_per_term
 from properties.support.sizes import sized
+from tests.quality import hazards
 
 ROOT = Path(__file__).resolve().parents[2]
 

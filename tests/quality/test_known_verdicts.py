@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.known_verdicts import CONFIRMED, WRONG, outcomes
+from benchmarks.proofs.known_verdicts import CONFIRMED, WRONG, outcomes
 from properties.support.files import bug_files
 
 FAULTY = """

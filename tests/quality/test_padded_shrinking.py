@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from benchmarks import deep_bugs
+from benchmarks.planted import deep_bugs
 from happysim import Broken, ScheduleError, shrink
 from happysim.search.schedule import follow, initial_world
 from tests.quality.deep_bug_witnesses import WITNESSES

@@ -1,4 +1,4 @@
-"""benchmarks/proofs.py compares like with like, and reports a search that did not end as such."""
+"""The benchmark compares like with like, and reports a search that did not end as such."""
 
 import os
 from argparse import ArgumentTypeError
@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import proofs
 from benchmarks.harness import tlc_raft
 from benchmarks.harness.tlc_process import Ended
 from benchmarks.harness.tlc_raft import Size
+from benchmarks.proofs import raft_safety as proofs
 
 JAR = os.environ.get("TLA2TOOLS")
 PROGRESS = (

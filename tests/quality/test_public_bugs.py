@@ -1,12 +1,12 @@
-"""Each bug of benchmarks/public_bugs has a counterexample, which its correct variant survives."""
+"""Each bug of `public_bugs` has a counterexample, which its correct variant survives."""
 
 from __future__ import annotations
 
 import pytest
 
-from benchmarks.find import is_held_out
-from benchmarks.harness.prefixed_bugs import digest
-from benchmarks.public_bugs import BUGS, CORRECT
+from benchmarks.bugs.find import is_held_out
+from benchmarks.planted.prefixed_bugs import digest
+from benchmarks.planted.public_bugs import BUGS, CORRECT
 from happysim import check, replay
 from properties.support.sizes import sized
 from tests.quality import (

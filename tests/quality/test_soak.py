@@ -99,7 +99,7 @@ def test_many_runs_break_nothing(protocol: str) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", SHIPPED)
 def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
-    """`python benchmarks/suites.py --effort thorough` runs all of it."""
+    """`python -m benchmarks.speed.suites --effort thorough` runs all of it."""
     quick, thorough = (getattr(suites, name)(effort=each) for each in ("quick", "thorough"))
     assert {each.name for each in quick} <= {each.name for each in thorough}
     for scenario, group in group_by_scenario([*thorough]):

@@ -1,4 +1,4 @@
-"""Each bug of benchmarks/stuck_bugs has a schedule after which only the correct class recovers."""
+"""Each bug of `stuck_bugs` has a schedule after which only the correct class recovers."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import re
 
 import pytest
 
-from benchmarks.find import is_held_out
-from benchmarks.harness.prefixed_bugs import digest
-from benchmarks.stuck_bugs import BUGS, CORRECT
+from benchmarks.bugs.find import is_held_out
+from benchmarks.planted.prefixed_bugs import digest
+from benchmarks.planted.stuck_bugs import BUGS, CORRECT
 from happysim import Property, Simulation, World
 from happysim.faults import Partition
 from properties.support.sizes import sized

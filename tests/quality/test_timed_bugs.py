@@ -1,4 +1,4 @@
-"""Each bug of benchmarks/timed_bugs has a run that its `Timing` allows, and its fix survives it."""
+"""Each bug of `timed_bugs` has a run that its `Timing` allows, and its fix survives it."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from functools import cache
 
 import pytest
 
-from benchmarks.find import is_held_out, is_timed_counterexample
-from benchmarks.harness.prefixed_bugs import digest
-from benchmarks.timed_bugs import BUGS, CORRECT, STYLES, WITNESSES
+from benchmarks.bugs.find import is_held_out, is_timed_counterexample
+from benchmarks.planted.prefixed_bugs import digest
+from benchmarks.planted.timed_bugs import BUGS, CORRECT, STYLES, WITNESSES
 from happysim import Broken, Choice, Simulation
 from happysim.model.choice import Kind
 from happysim.model.clock import clock_start

@@ -1,4 +1,4 @@
-"""benchmarks/tlc.py counts only a violation of an entry's invariant as a bug found."""
+"""benchmarks/speed/tlc.py counts only a violation of an entry's invariant as a bug found."""
 
 from math import inf
 from pathlib import Path

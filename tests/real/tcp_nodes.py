@@ -8,11 +8,11 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from zlib import crc32
 
+from benchmarks.quality.sockets.recorded_events import Command, Data, Event, carry_out
+from benchmarks.quality.sockets.socket_end import new_socket
 from happysim import Node, World, durable, message, on, spawn
 from happysim.model.tcp.notices import PeerClosed
 from happysim.networks import Disconnected, tcp
-from tests.oracles.recorded_events import Command, Data, Event, carry_out
-from tests.oracles.socket_end import new_socket
 
 
 @message

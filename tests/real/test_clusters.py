@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from benchmarks import spawn as benchmark
+from benchmarks.speed import spawn as benchmark
 from happysim import (
     Append,
     ClusterClient,

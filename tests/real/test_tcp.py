@@ -7,6 +7,7 @@ from random import Random
 
 import pytest
 
+from benchmarks.quality.sockets.recorded_events import Command, Data, matched_on_tcp
 from happysim import (
     Node,
     ProtocolError,
@@ -23,7 +24,6 @@ from happysim import (
 from happysim.networks import Disconnected, tcp
 from happysim.real import tcp_peers
 from properties.support.sizes import sized
-from tests.oracles.recorded_events import Command, Data, matched_on_tcp
 from tests.real.tcp_nodes import Do, Recorder, killed_afterwards, recorders, reserved_addresses
 from tests.real.test_spawn import really
 from tests.real.test_storage import format_1

@@ -6,9 +6,9 @@ less than two CPU seconds.
 
 from __future__ import annotations
 
-from benchmarks import deep_bugs, public_bugs, stuck_bugs, timed_bugs
-from benchmarks.correct_models import heartbeats, programs, window
-from benchmarks.drawing_bugs import programs as drawing_programs
+from benchmarks.models.correct import heartbeats, programs, window
+from benchmarks.planted import deep_bugs, public_bugs, stuck_bugs, timed_bugs
+from benchmarks.planted.drawing_bugs import programs as drawing_programs
 from happysim import (
     Faults,
     bfs,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from benchmarks import races
-from benchmarks.correct_models import heartbeats
+from benchmarks.bugs import races
+from benchmarks.models.correct import heartbeats
 from happysim import (
     Property,
     World,

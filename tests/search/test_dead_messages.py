@@ -9,6 +9,8 @@ from unittest import mock
 import pytest
 from hypothesis import HealthCheck, Phase, event, example, given, settings
 
+from benchmarks.models import two_phase
+from benchmarks.models.two_phase import managers_agree
 from happysim import (
     Faults,
     Host,
@@ -33,9 +35,7 @@ from happysim import (
 )
 from happysim.spec.property import no_handler_raises
 from properties.support.sizes import sized
-from tests.oracles.models import two_phase
 from tests.oracles.models.tabled import Rule, Tabled
-from tests.oracles.models.two_phase import managers_agree
 from tests.oracles.test_naive_agrees import Case, cases, choices_found, properties
 from tests.support.kernels import one_kernel
 

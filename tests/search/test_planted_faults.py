@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from benchmarks import planted_faults as planted
+from benchmarks.quality import planted_faults as planted
 from happysim import (
     Link,
     Node,

@@ -5,8 +5,10 @@ from random import Random
 
 import pytest
 
-from benchmarks.public_bugs import agent_portal
-from benchmarks.stuck_bugs import BUGS, CORRECT
+from benchmarks.planted.public_bugs import agent_portal
+from benchmarks.planted.stuck_bugs import BUGS, CORRECT
+from benchmarks.quality.sockets.tcp_protocols import Data, logs_of, random_world
+from benchmarks.quality.sockets.tcp_sockets import reached
 from happysim import (
     Faults,
     Node,
@@ -37,10 +39,8 @@ from happysim.search.timing.steps import EXACT
 from happysim.search.timing.validation import forbidden_by_timing
 from properties.support.sizes import sized
 from tests.models.broken import mirrors
-from tests.oracles.tcp_sockets import reached
 from tests.search.guided.test_runs import STYLES, episode, schedules
 from tests.support.kernels import needs_native, one_kernel
-from tests.support.tcp_protocols import Data, logs_of, random_world
 
 pytestmark = one_kernel
 SEEDS = range(sized(4, 20))

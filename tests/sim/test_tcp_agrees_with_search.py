@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from benchmarks.quality.sockets.tcp_protocols import logs_of, random_world
 from happysim import (
     Faults,
     Network,
@@ -38,7 +39,6 @@ from happysim.spec.scenario import scenario_of
 from happysim.trace.file.record import trace_of
 from happysim.trace.timed.guided import guide_of, guided_replay
 from properties.support.sizes import sized
-from tests.support.tcp_protocols import logs_of, random_world
 
 SEEDS = range(sized(10, 100))
 # As slow as the actions of the protocols, so that faults hit messages in flight.

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models.synod import PAXOS, agreement, two_ballots
 from happysim import (
     Faults,
     Host,
@@ -36,7 +37,6 @@ from happysim.smt.local.closure import RAISED, Closure, build_closure
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.solver import SolverMissingError, why_unknown
 from properties.support.sizes import sized
-from tests.smt.models import Acceptor, Proposer, agreement, synod
 from tests.smt.random_protocols import properties
 
 # -- votes ----------------------------------------------------------------------------------------
@@ -160,47 +160,6 @@ def test_a_violation_in_the_initial_state_is_broken() -> None:
 
 
 # -- Paxos ----------------------------------------------------------------------------------------
-
-
-class WithVoteHistory(Acceptor):
-    """Keeps the ballots of all its votes, as a history variable for the invariant."""
-
-    voted: frozenset[int] = durable(frozenset())
-
-    def accept(self, host: Host, sender: str, accept: Any) -> None:
-        super().accept(host, sender, accept)
-        if self.vote is not None:
-            self.voted |= {self.vote[0]}
-
-
-ACCEPTORS = ("a1", "a2", "a3")
-
-
-def two_ballots(phase1: int = 2, phase2: int = 2) -> World:
-    """Ballot 1 is p1's, and ballot 2 is p2's."""
-    return synod(phase1=phase1, phase2=phase2, acceptor=WithVoteHistory)
-
-
-def accepts_are_votes(world: World) -> bool:
-    return all(p.ballot in world[name].voted for p in world.nodes(Proposer) for name in p.accepts)
-
-
-def promises_are_kept(world: World) -> bool:
-    """An acceptor that reported no vote to p2 has not voted in ballot 1, and never will."""
-    return all(
-        world[name].promised >= 2 and (vote is not None or 1 not in world[name].voted)
-        for name, vote in world["p2"].promises.items()
-    )
-
-
-def p2_is_free_where_a_quorum_is(world: World) -> bool:
-    """Section 2.2, P2c: a quorum has not voted in ballot 1 and never will, or p2 proposes as p1."""
-    free = [n for n in ACCEPTORS if world[n].promised >= 2 and 1 not in world[n].voted]
-    return world["p2"].value in (None, "p1") or len(free) >= world["p2"].phase1
-
-
-# Facts about a single process follow from the closure, so the invariant omits them.
-PAXOS = (accepts_are_votes, promises_are_kept, p2_is_free_where_a_quorum_is)
 
 
 @pytest.mark.slow

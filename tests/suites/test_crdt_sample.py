@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.crdt_models import BUGGY, CORRECT
+from benchmarks.bugs.crdt_models import BUGGY, CORRECT
 from happysim import check, explore, suites
 from happysim.model.choice import Kind
 from happysim.suites.crdts import sample, strategy

@@ -17,7 +17,7 @@ from tests.support.postgres import needs_postgres
 from tests.support.redis import needs_redis
 
 pytest.importorskip("fcntl")  # Real servers need Unix.
-on_redis = pytest.importorskip("benchmarks.locks_on_servers.on_redis")
+on_redis = pytest.importorskip("benchmarks.bugs.locks_on_servers.on_redis")
 pytestmark = [needs_redis, pytest.mark.filterwarnings("ignore::ResourceWarning")]
 slow = pytest.mark.slow
 POSTGRES_BUGS = {
@@ -50,7 +50,7 @@ def test_the_lock_of_redis_py_passes() -> None:
 @needs_postgres
 @pytest.mark.parametrize("name", POSTGRES_BUGS)
 def test_a_bug_on_postgres_is_caught(name) -> None:
-    on_postgres = pytest.importorskip("benchmarks.locks_on_servers.on_postgres")
+    on_postgres = pytest.importorskip("benchmarks.bugs.locks_on_servers.on_postgres")
     assert check(on_postgres.BUGS[name](effort="thorough")[POSTGRES_BUGS[name]]).broken
 
 
@@ -121,7 +121,7 @@ def test_the_random_backoff_of_a_driver_adds_no_runs_to_the_planned_one() -> Non
 @needs_postgres
 @pytest.mark.parametrize("name", ["lease_leader", "advisory_leader"])
 def test_a_correct_leader_on_postgres_may_be_cut_off(name) -> None:
-    on_postgres = pytest.importorskip("benchmarks.locks_on_servers.on_postgres")
+    on_postgres = pytest.importorskip("benchmarks.bugs.locks_on_servers.on_postgres")
     suite = on_postgres.CORRECT[name](expiry=5)
     assert "never_stuck[cut_off_holder]" in suite.left_out
     assert check(suite["mutual_exclusion[cut_off_holder]"]).unknown

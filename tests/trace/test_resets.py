@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from benchmarks.public_bugs import wallaroo
+from benchmarks.planted.public_bugs import wallaroo
 from happysim import always, check, replay, show
 from happysim.front.cli import main
 from tests.worlds.test_tcp import pair

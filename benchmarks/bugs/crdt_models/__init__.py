@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from benchmarks.crdt_models import sequences, sets
+from benchmarks.bugs.crdt_models import sequences, sets
 from happysim import suites
 
 

@@ -1,6 +1,6 @@
 """Repeats a worker's crash without happysim: real processes, real Redis, `kill -9`.
 
-    python benchmarks/queues_on_redis/confirm.py NAME [--crash job|delivery|never]
+    python benchmarks/implementations/queues_on_redis/confirm.py NAME [--crash job|delivery|never]
 
 It starts a private `redis-server` on loopback, submits two jobs, kills the worker while the first
 one runs, and starts another. With `--crash delivery`, the worker is frozen while it waits for a

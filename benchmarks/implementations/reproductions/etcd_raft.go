@@ -1,6 +1,6 @@
 // Shows four bugs of etcd's Raft by plain calls of three RawNodes, and prints those that it saw.
 //
-// `python benchmarks/etcd_releases.py --reproduce` builds it for each release, with types.go and
+// `python -m benchmarks.implementations.etcd_releases --reproduce` builds it for each release, with types.go and
 // library.go from examples/external/etcd_raft.
 package main
 

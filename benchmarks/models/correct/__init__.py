@@ -3,8 +3,8 @@
 `STYLES[style][name]` is a property. Most are the correct variants of the other benchmarks' bugs.
 """
 
-from benchmarks import deep_bugs, public_bugs, stuck_bugs, timed_bugs
-from benchmarks.correct_models import feeds, heartbeats, programs, window
+from benchmarks.models.correct import feeds, heartbeats, programs, window
+from benchmarks.planted import deep_bugs, public_bugs, stuck_bugs, timed_bugs
 from happysim import Property
 
 

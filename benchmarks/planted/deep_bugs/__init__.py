@@ -7,7 +7,7 @@ counterexample for each bug. The correct variants are not proved, because most h
 many states.
 """
 
-from benchmarks.deep_bugs import (
+from benchmarks.planted.deep_bugs import (
     abd,
     chain,
     crdt,

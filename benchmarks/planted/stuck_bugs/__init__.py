@@ -7,7 +7,7 @@ tests/quality/test_stuck_bugs.py has a schedule for each bug. The correct varian
 because they have infinitely many states.
 """
 
-from benchmarks.stuck_bugs import foolscap, ibft, kafka, leases, quic, raft, vr, zookeeper
+from benchmarks.planted.stuck_bugs import foolscap, ibft, kafka, leases, quic, raft, vr, zookeeper
 from happysim import Property
 
 BUGS: dict[str, Property] = {}

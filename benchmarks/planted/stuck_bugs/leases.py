@@ -1,6 +1,6 @@
 """Epoch-based leases: a Raft leader serves its range only while a liveness service hears it."""
 
-from benchmarks.stuck_bugs.raft import NAMES, Server
+from benchmarks.planted.stuck_bugs.raft import NAMES, Server
 from happysim import Faults, Node, World, eventual_synchrony, eventually_always, message, on
 
 

@@ -12,7 +12,7 @@ run against the `Timing`.
 
 from collections.abc import Callable
 
-from benchmarks.timed_bugs import (
+from benchmarks.planted.timed_bugs import (
     cockroach,
     consul,
     etcd,

@@ -13,7 +13,7 @@ crash. Any other replica waits for the expiration on its own clock, and the hold
 clock offset before it.
 """
 
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Node, Timing, World, action, durable, message, on, step_always
 from happysim.faults import Crash, Partition
 

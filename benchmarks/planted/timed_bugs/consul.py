@@ -15,7 +15,7 @@ request, or after a restart, which covers the drift. They never revive or reuse 
 import time
 from dataclasses import dataclass
 
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Node, Timing, World, always, durable, on
 from happysim.faults import Partition
 from happysim.sans_io import connect

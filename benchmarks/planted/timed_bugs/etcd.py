@@ -13,8 +13,8 @@ its last renewal is at most an election timeout plus one latency after a success
 client counts the TTL from its request, less a margin that exceeds the latency.
 """
 
-from benchmarks.timed_bugs.election import NAMES, Server, leaders, others
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.election import NAMES, Server, leaders, others
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Node, Timing, World, durable, message, on, step_always
 from happysim.faults import Partition
 

@@ -12,7 +12,7 @@ succeeds. A rival replaces a version only 15 s after it first saw it, 14.85 s on
 the API server rejects that if the version has changed.
 """
 
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Node, Timing, World, always, durable, message, on
 from happysim.faults import Partition
 

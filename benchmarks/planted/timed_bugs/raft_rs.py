@@ -12,8 +12,8 @@ needs that follower or the leaseholder, which loses its lease if it votes. Only 
 leaseholder overrides the loyalty, and after one it never uses a lease of that term again.
 """
 
-from benchmarks.timed_bugs.election import NAMES, Server, leaders, others
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.election import NAMES, Server, leaders, others
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Timing, World, action, always, message, on
 from happysim.faults import Clog, Partition
 

@@ -17,7 +17,7 @@ import random  # noqa: TID251 - a connected object's draws become choices
 import time
 from dataclasses import dataclass
 
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Node, Timing, World, always, on, ordered
 from happysim.faults import Partition
 from happysim.sans_io import connect

@@ -11,7 +11,7 @@ and the one pause 30 s, so the task ends and its unlock arrives before the lock 
 is never cut and the database never crashes. An instance ignores a grant from before its restart.
 """
 
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Node, Timing, World, always, durable, message, on, ordered
 from happysim.faults import Crash, Skew
 

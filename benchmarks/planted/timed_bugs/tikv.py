@@ -13,8 +13,8 @@ it, which covers the drift, and a pause or a restart only prolongs that. A leade
 needs that follower or the reader, which loses its lease if it votes.
 """
 
-from benchmarks.timed_bugs.election import NAMES, Server, leaders
-from benchmarks.timed_bugs.scripting import simulation_of
+from benchmarks.planted.timed_bugs.election import NAMES, Server, leaders
+from benchmarks.planted.timed_bugs.scripting import simulation_of
 from happysim import Faults, Node, Timing, World, durable, message, on, step_always
 from happysim.faults import Partition, Pause
 

@@ -1,1 +1,1 @@
-"""The parts of `benchmarks/core_faults.py`."""
+"""The parts of `benchmarks/quality/core_faults.py`."""

@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.faulty_core.copies import Copy
-from benchmarks.faulty_core.probes import core_files
-from benchmarks.faulty_core.reach import Test
+from benchmarks.quality.faulty_core.copies import Copy
+from benchmarks.quality.faulty_core.probes import core_files
+from benchmarks.quality.faulty_core.reach import Test
 from happysim.front.commands.mutate.mutants import Mutant, mutants
 
 # CPU seconds that it takes to collect a file of tests.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from benchmarks.faulty_core.reach import Reach, Test
+from benchmarks.quality.faulty_core.reach import Reach, Test
 
 _LISTED = 40
 _SECONDS_PER_BLOCK = 0.25

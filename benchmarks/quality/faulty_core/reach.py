@@ -9,9 +9,9 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from benchmarks.faulty_core.copies import Copy
-from benchmarks.faulty_core.probes import Block, insert_probes
-from benchmarks.faulty_core.reach_plugin import COLLECTION
+from benchmarks.quality.faulty_core.copies import Copy
+from benchmarks.quality.faulty_core.probes import Block, insert_probes
+from benchmarks.quality.faulty_core.reach_plugin import COLLECTION
 
 # CPU seconds that any test costs, for pytest's own work.
 _OVERHEAD = 0.02

@@ -16,9 +16,9 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from benchmarks.harness.checks import Checks, Outcome, path_of, with_checks
-from benchmarks.harness.state import Measure, State, Trial, digest, marks_of
-from benchmarks.harness.trial import codes_of, functions_of, load, swap
+from benchmarks.quality.mutants.checks import Checks, Outcome, path_of, with_checks
+from benchmarks.quality.mutants.state import Measure, State, Trial, digest, marks_of
+from benchmarks.quality.mutants.trial import codes_of, functions_of, load, swap
 from happysim.front.commands.mutate.forking import TIME_RAN_OUT, Job, run_forked
 from happysim.front.commands.mutate.mutants import Mutant
 from happysim.spec.coverage.branches import tracing

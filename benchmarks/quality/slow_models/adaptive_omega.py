@@ -26,7 +26,7 @@ class Alive: ...
 
 
 class Member(Node):
-    seniors: dict[str, Peer] = {}  # noqa: RUF012
+    seniors: dict[str, Peer] = {}
 
     def leads(self):
         return all(peer.is_suspected() for peer in self.seniors.values())

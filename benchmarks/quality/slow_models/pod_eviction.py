@@ -17,7 +17,7 @@ class Cluster(hs.Node):
     dead_since: dict[str, int] = hs.durable({})
     placed_on: str = hs.durable("m1")
     ready_at: int = hs.durable(0)
-    tainted_at: dict[str, int] = {}  # noqa: RUF012
+    tainted_at: dict[str, int] = {}
 
     def is_serving(self):
         return self.placed_on not in self.dead_since and self.now >= self.ready_at

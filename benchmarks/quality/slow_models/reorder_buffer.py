@@ -40,7 +40,7 @@ class Publisher(hs.Node):
 class Subscriber(hs.Node):
     window: int = 512
     delivered: int = 0
-    buffer: list[int] = []  # noqa: RUF012
+    buffer: list[int] = []
 
     @hs.on(Packets)
     def receive(self, host, sender, packets):

@@ -10,8 +10,8 @@ import sys
 from pathlib import Path
 from random import Random
 
-from tests.oracles.recorded_events import Command, Event, matched_on_tcp
-from tests.oracles.socket_end import new_socket
+from benchmarks.quality.sockets.recorded_events import Command, Event, matched_on_tcp
+from benchmarks.quality.sockets.socket_end import new_socket
 
 # The habits of each end. An end that does not dial sends only once it has a socket.
 STYLES = {

@@ -103,3 +103,13 @@ def random_world(seed, **options):
 
 def logs_of(world):
     return tuple((node.log, node.is_up) for node in world.nodes())
+
+
+def all_worlds(first):
+    found = {first.numbers: first}
+    waiting = [first]
+    while waiting:
+        for _, after in waiting.pop().steps():
+            if found.setdefault(after.numbers, after) is after:
+                waiting.append(after)
+    return list(found.values())

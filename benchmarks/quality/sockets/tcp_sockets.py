@@ -7,7 +7,7 @@ prefix at once, and puts an error behind it. Numbers are never reused.
 from itertools import product
 from typing import NamedTuple
 
-from tests.support.tcp_protocols import Counting, class_of, protocol
+from benchmarks.quality.sockets.tcp_protocols import Counting, class_of, protocol
 
 EOF = "closed"
 ERROR = "lost"

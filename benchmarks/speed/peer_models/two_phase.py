@@ -249,8 +249,8 @@ def musil_packed(managers: int) -> Run:
 def happysim(managers: int) -> Run:
     """Build our model of nodes that exchange messages. It starts with empty tables."""
     sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
+    from benchmarks.models.two_phase import managers_agree, messages  # noqa: PLC0415
     from happysim import Scenario, bfs, explore  # noqa: PLC0415
-    from tests.oracles.models.two_phase import managers_agree, messages  # noqa: PLC0415
 
     scenario = Scenario(messages, (("managers", managers),))
     invariant = managers_agree.over(scenario)

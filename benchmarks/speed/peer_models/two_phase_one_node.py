@@ -1,4 +1,4 @@
-"""Two-phase commit as one node, in the two usual spellings, for `benchmarks/peers.py one-node`.
+"""Two-phase commit as one node, in the two usual spellings, for `benchmarks/speed/peers.py one-node`.
 
     python two_phase_one_node.py lists 8          prints the number of states
 

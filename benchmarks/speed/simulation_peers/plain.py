@@ -13,7 +13,7 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import Any
 
-from benchmarks.simulation_peers.models import EVEN_S, SERVERS, load, servers
+from benchmarks.speed.simulation_peers.models import EVEN_S, SERVERS, load, servers
 from happysim.model.script import Operation, TimedOut
 from happysim.protocols.raft import RaftNode
 

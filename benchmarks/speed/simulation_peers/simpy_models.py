@@ -7,7 +7,7 @@ from typing import Any
 
 import simpy
 
-from benchmarks.simulation_peers import plain
+from benchmarks.speed.simulation_peers import plain
 
 
 def ping_pong(seconds: float, latency: float, *, per_message: bool) -> int:

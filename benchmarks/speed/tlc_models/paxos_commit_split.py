@@ -1,4 +1,4 @@
-"""The model of `paxos_commit.py` with one field for each kind of message, for `benchmarks/tlc.py`.
+"""The model of `paxos_commit.py` with one field for each kind of message, for `benchmarks/speed/tlc.py`.
 
 It has the same states and steps. An action now reads only the messages that it needs, and each part
 of the invariant only one field, so most of their calls are cached.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from benchmarks.tlc_models.paxos_commit import (
+from benchmarks.speed.tlc_models.paxos_commit import (
     ACCEPTOR_STATES,
     ACCEPTORS,
     FIRST,

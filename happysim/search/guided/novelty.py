@@ -20,7 +20,7 @@ Each abstraction is a family of the archive. A state is new in it if it shows a 
 - *counters*: value of a number or a length, so that a bug at a high count is reached;
 - *context*: history, state of a monitor or fault state, if a property reads it.
 
-No family looks at the messages in flight, because that does not pay on `benchmarks/find.py`.
+No family looks at the messages in flight, because that does not pay on `benchmarks/bugs/find.py`.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 Prices apply to counts that depend on neither the machine, the kernel, nor the steps that an earlier
 search cached. Each section has a unit of its own, because the steps of its loops differ in speed.
 So a handler call has several prices, and only those of one section can be compared.
-`benchmarks/find.py` and `benchmarks/half_fixes.py` show the effect of a change.
+`benchmarks/bugs/find.py` and `benchmarks/quality/half_fixes.py` show the effect of a change.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ _SUITE_PROGRAM_CALL, _SUITE_CALL = 15_000, 600
 # -- in work, as the default budget counts it ------------------------------------------------------
 
 # The prices above divide the time among searches, and were chosen for the bugs that they find.
-# These are fitted to CPU time; `benchmarks/default_budget.py` measures how well. Large states and
+# Fitted to CPU time; `benchmarks/speed/default_budget.py` measures how well. Large states and
 # many properties cost more; see `worlds/tables/surcharges.py`.
 
 # A state and a transition of a search, a call of an action in a search by fields, and a call of an

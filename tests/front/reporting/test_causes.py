@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks.harness.suite_bugs import BUGS
 from happysim import (
     Faults,
     Node,
@@ -41,6 +40,7 @@ from happysim.sans_io import connect
 from happysim.spec.liveness import dead_states
 from happysim.suites import Case, Suite
 from happysim.trace.file.record import trace_of
+from tests.quality.suite_bugs import BUGS
 
 
 def flat(text: str) -> str:

@@ -9,6 +9,8 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models import written
+from benchmarks.models.written import Op
 from happysim.histories.check.workloads import check_workload, workload_of
 from happysim.histories.check.workloads.finding import Finding, Settings
 from happysim.histories.fields.edn_types import Keyword, MapValue
@@ -17,8 +19,6 @@ from happysim.histories.formats.detect import table_of
 from happysim.histories.recording import Reading, Recording
 from happysim.spec.linearizability.limits import Limits
 from properties.support.sizes import sized
-from tests.histories import written
-from tests.histories.written import Op
 
 SEEDS = range(sized(150, 400))
 

@@ -23,14 +23,14 @@ from itertools import combinations
 from typing import Any
 from unittest import mock
 
-from benchmarks.naive.state import NEW, Client, Local, Setup, State
-from benchmarks.naive.steps import Instead, acted, durable, ignored, successors
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery, unordered
 from happysim.model.node import Node
 from happysim.model.script import Script
 from happysim.spec.property import Property, Sort
 from happysim.worlds.world import World
+from tests.oracles.naive.state import NEW, Client, Local, Setup, State
+from tests.oracles.naive.steps import Instead, acted, durable, ignored, successors
 
 
 @dataclass
@@ -175,7 +175,7 @@ class _Search:
             self.found.broken.setdefault("no_handler_raises", depth)
 
 
-def explore(  # noqa: PLR0913 - the options of `happysim.explore`
+def explore(
     first: State | Mapping[str, State],
     *properties: Property,
     within: Callable[[Any], bool] | None = None,

@@ -8,7 +8,12 @@ from enum import Enum
 from itertools import product
 from typing import Any, NamedTuple
 
-from benchmarks.naive.state import (
+from happysim.errors import DiskFull
+from happysim.model.host_random import HostRandom
+from happysim.model.node import Node
+from happysim.model.script import Operation, Post, Request, Response, Script, Sleep, TimedOut
+from happysim.worlds.client_history.history import History
+from tests.oracles.naive.state import (
     BUDGETS,
     DOWN,
     FAILING,
@@ -23,11 +28,6 @@ from benchmarks.naive.state import (
     content,
     copied,
 )
-from happysim.errors import DiskFull
-from happysim.model.host_random import HostRandom
-from happysim.model.node import Node
-from happysim.model.script import Operation, Post, Request, Response, Script, Sleep, TimedOut
-from happysim.worlds.client_history.history import History
 
 # -- running a handler -----------------------------------------------------------------------------
 

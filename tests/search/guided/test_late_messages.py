@@ -2,7 +2,7 @@
 
 import pytest
 
-from benchmarks.public_bugs import adopted_paxos
+from benchmarks.planted.public_bugs import adopted_paxos
 from happysim import Node, World, action, always, check, guided, message, on, replay, shrink
 from happysim.search.guided import batches, episode, guided_search
 from happysim.search.guided.episode import Limits, Plan

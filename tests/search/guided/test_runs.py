@@ -4,9 +4,9 @@ from importlib import import_module
 
 import pytest
 
-from benchmarks import general_suites
-from benchmarks.deep_bugs import abd
-from benchmarks.public_bugs import (
+from benchmarks.bugs import general_suites
+from benchmarks.planted.deep_bugs import abd
+from benchmarks.planted.public_bugs import (
     adopted_paxos,
     adopted_raft_members,
     one_node_elasticsearch,

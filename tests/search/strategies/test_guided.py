@@ -7,7 +7,7 @@ from multiprocessing import active_children
 
 import pytest
 
-from benchmarks.deep_bugs import BUGS
+from benchmarks.planted.deep_bugs import BUGS
 from happysim import (
     DeterminismError,
     Node,

@@ -7,6 +7,7 @@ import time
 
 import pytest
 
+from benchmarks.models.synod import agreement, synod
 from happysim import Broken, Faults, World, always, bfs, check
 from happysim.search.schedule import Run, follow, initial_world
 from happysim.smt.local.closure import build_closure
@@ -21,7 +22,6 @@ from happysim.smt.runs.run_finder import RunFinder
 from happysim.smt.solver import LATE, SPENT, Effort
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds
-from tests.smt.models import agreement, synod
 from tests.smt.test_prove import takes_what_was_given
 from tests.support.nodes import Counter
 

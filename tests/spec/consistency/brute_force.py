@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import combinations, permutations, product
 from typing import Any
 
+from benchmarks.models.histories import Timed
 from happysim import (
     Append,
     Delete,
@@ -32,7 +33,7 @@ from happysim.spec.consistency.read_sources import ReadSources, why_no_sessions
 from happysim.spec.consistency.sequential import SubsetChecker
 from happysim.spec.consistency.sessions import refute_by_sessions
 from happysim.spec.linearizability.limits import Limits
-from tests.support.histories import KINDS, Kind, Timed, same, some_calls
+from tests.support.histories import KINDS, Kind, same, some_calls
 
 
 class Pool(NondeterministicObject):

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models.histories import lagging_reads
 from happysim import (
     Append,
     Cas,
@@ -36,7 +37,6 @@ from happysim import (
 from happysim.spec.consistency.models import GUARANTEES
 from properties.support.sizes import sized
 from tests.spec.consistency.brute_force import compare
-from tests.support.histories import lagging_reads
 
 
 def calls(text: str, start: int = 0) -> list[Any]:

@@ -10,6 +10,7 @@ from itertools import combinations
 
 import pytest
 
+from benchmarks.models.histories import Timed, lagging_reads
 from happysim import Get, History, KeyValue, Put
 from happysim.content.prng import Random
 from happysim.spec.consistency.interleaving import Entries, Interleaving
@@ -19,7 +20,7 @@ from happysim.spec.consistency.sequential import SubsetChecker
 from happysim.spec.consistency.sessions import check_sessions, refute_by_sessions
 from happysim.spec.linearizability.limits import Limits
 from tests.spec.consistency.brute_force import has_order, keeps, lagging, relayed, shuffled, skewed
-from tests.support.histories import KINDS, Timed, lagging_reads, same
+from tests.support.histories import KINDS, same
 
 DRAWS = {
     "cas": lambda random: skewed(random, KINDS["cas"]),

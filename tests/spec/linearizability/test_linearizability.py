@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models.histories import RECORDED
 from happysim.content.freeze import freeze
 from happysim.histories.check.models import model_of
 from happysim.histories.files import read_history
@@ -28,7 +29,7 @@ from happysim.spec.objects import (
 )
 from happysim.worlds.client_history.history import Call, History, HistoryError
 from properties.support.sizes import sized
-from tests.support.histories import KINDS, RECORDED, Bare, compare
+from tests.support.histories import KINDS, Bare, compare
 
 
 def is_prefix(history: History, object: SequentialObject, order: Sequence[Call]) -> bool:

@@ -6,13 +6,14 @@ from collections import Counter
 
 import pytest
 
+from benchmarks.models.histories import Timed
 from happysim import Cas, CasRegister, History, Read, Write
 from happysim.content.prng import Random
 from happysim.spec.linearizability.calls import AHEAD, READ
 from happysim.spec.linearizability.lineup import Configuration, Lineup
 from happysim.spec.linearizability.numbering import numbered
 from happysim.spec.linearizability.search import OrderSearch
-from tests.support.histories import KINDS, Timed, some_calls
+from tests.support.histories import KINDS, some_calls
 from tests.support.kernels import needs_native
 
 

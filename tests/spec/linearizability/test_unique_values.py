@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import Counter
 
+from benchmarks.models.histories import Timed
 from happysim import History, Read, Register, Write
 from happysim.content.prng import Random
 from happysim.spec.linearizability.numbering import numbered
 from happysim.spec.linearizability.unique_values import unique_values
-from tests.support.histories import Timed, placed_most, returned, step_register
+from tests.support.histories import placed_most, returned, step_register
 
 
 def nearly_right(random: Random) -> list[Timed]:

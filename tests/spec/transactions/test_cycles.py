@@ -9,11 +9,11 @@ from random import Random
 
 import pytest
 
+from benchmarks.models.transactions import transactions
 from happysim import Transaction, isolation
 from happysim.spec.transactions.cycles import CycleFinder, Times
 from happysim.spec.transactions.dependencies import ON, REAL, RW, WR, WW, kind_of, redirected
 from tests.spec.transactions import brute_force
-from tests.spec.transactions.histories import transactions
 
 Edge = tuple[int, int, int]  # source, target, kind
 

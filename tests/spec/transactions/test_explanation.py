@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from benchmarks.models.transactions import transactions
 from happysim import HistoryError, isolation
 from happysim.spec.transactions.anomaly import shown
-from tests.spec.transactions.histories import transactions
 
 EXPLAINED = {
     "G0": (

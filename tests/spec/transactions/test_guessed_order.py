@@ -6,13 +6,13 @@ from random import Random
 
 import pytest
 
+from benchmarks.models.transactions import served, transactions
 from happysim import Transaction
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.transactions.guessed_order import guessed_positions
 from happysim.spec.transactions.observed import Observed
 from happysim.spec.transactions.transaction import checked
 from tests.spec.transactions import brute_force
-from tests.spec.transactions.histories import served, transactions
 
 
 def guess(history: list[Transaction]) -> list[int]:

@@ -18,10 +18,10 @@ from typing import Any
 
 import pytest
 
+from benchmarks.models.transactions import served, transactions
 from happysim import HistoryError, Transaction, isolation
 from properties.support.sizes import sized
 from tests.spec.transactions import brute_force
-from tests.spec.transactions.histories import served, transactions
 
 NOTHING: tuple[str, ...] = ()
 COMMITTED = ("read committed",)

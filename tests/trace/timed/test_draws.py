@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from benchmarks import added_draws
+from benchmarks.quality import added_draws
 from happysim import Choice, World, always, check, program, shrink, simulated, step_always
 from happysim.model.draws import PACE, Pace, draws_in
 from happysim.trace.file.format import TraceError, dumps

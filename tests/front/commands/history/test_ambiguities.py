@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
+from benchmarks.models.histories import RECORDED
 from happysim import History, read_transactions
 from happysim.histories.fields.edn_types import NESTING_MAX
 from properties.support.sizes import sized
-from tests.support.histories import RECORDED
 from tests.support.project import Project
 
 
