@@ -21,7 +21,6 @@ from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized
 from tests.quality import bugs
 from tests.support import slow_properties
-from tests.support.tables import slow_cases
 
 try:
     import fcntl
@@ -106,7 +105,7 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
-    for each in [*filter(slow_properties.is_slow, items), *slow_cases(items)]:
+    for each in filter(slow_properties.is_slow, items):
         each.add_marker(pytest.mark.slow)
     # Searches are shared among the tests that `-m` and `-k` have left.
     yield

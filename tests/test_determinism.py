@@ -264,7 +264,7 @@ def expected_in_time() -> str:
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("seed", "workers", "kernel"), [("12345", "4", "reference"), ("1", "2", "")][:: sized(2, 1)]
+    ("seed", "workers", "kernel"), [("12345", "4", "reference"), ("1", "2", "")]
 )
 def test_no_number_of_workers_and_no_kernel_changes_a_byte(
     monkeypatch: pytest.MonkeyPatch, expected_in_time: str, seed: str, workers: str, kernel: str

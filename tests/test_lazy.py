@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 import happysim
-from properties.support.sizes import sized
 from tests.test_layers import is_extension
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -137,7 +136,7 @@ def test_a_replay_logs_clock_readings_before_programs_are_imported(tmp_path: Pat
         "import happysim as h; print(h.spec.property.linearizable is h.linearizable)",
         "from happysim import *; print(callable(check) and callable(smt))",
         "import happysim; print({*happysim.__all__} < {*dir(happysim)})",
-    ][:: sized(8, 1)],
+    ],
 )
 def test_every_way_to_import_a_name_works(code: str) -> None:
     assert run(code) == "True"

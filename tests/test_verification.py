@@ -9,7 +9,6 @@ import pytest
 
 from benchmarks.proofs import verification
 from tests.support import slow_properties
-from tests.support.tables import slow_cases
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -52,18 +51,6 @@ def test_each_slow_bug_of_a_protocol_has_a_trace_that_is_not_slow() -> None:
     for module, names in slow_properties.BUGS.items():
         for name in [] if module.startswith("tests.") else names.split():
             assert f"property: properties.{module}:{name}\n" in saved, name
-
-
-@pytest.mark.parametrize(
-    ("words", "slow"), [(["bfs"], ["bfs2-1", "dfs-1"]), (["dfs", "bfs2"], ["bfs-1"]), (["x"], [])]
-)
-def test_slow_except_keeps_the_named_cases_or_else_all(pytester, words, slow) -> None:
-    pytester.makeini("[pytest]\nmarkers = slow_except")
-    items = pytester.getitems(
-        f"import pytest\n@pytest.mark.slow_except(*{words})\n"
-        "@pytest.mark.parametrize('case', ['bfs-1', 'bfs2-1', 'dfs-1'])\ndef test_x(case): ..."
-    )
-    assert [each.callspec.id for each in slow_cases(items)] == slow
 
 
 PROPERTIES = """

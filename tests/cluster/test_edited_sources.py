@@ -10,6 +10,7 @@ import pytest
 
 from happysim import check, explore, simulated
 from happysim.cluster.shipping import Shipment, packed
+from properties.support.sizes import sized
 from tests.cluster.test_runs import DICE
 from tests.cluster.test_worker_limits import another_thread  # noqa: F401 - a fixture
 
@@ -47,8 +48,7 @@ def on_worker(job):
         return shipment.job()
 
 
-@pytest.mark.slow_except("deleted")
-@pytest.mark.parametrize("edit", EDITS)
+@pytest.mark.parametrize("edit", sized(["deleted"], EDITS))
 def test_an_edit_after_the_start_of_a_check_is_not_sent(dice, tmp_path, edit):
     def sides_and_source():
         module = importlib.import_module("edited_dice")

@@ -41,6 +41,7 @@ from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search
 from happysim.spec.scenario import scenario_of
 from happysim.suites import Case, Suite
+from properties.support.sizes import sized
 from tests.support import dice
 
 
@@ -150,8 +151,9 @@ ENGINES = {
 }
 
 
-@pytest.mark.slow_except("default", "uniform", "swarm", "timed", "programs")
-@pytest.mark.parametrize("name", ENGINES)
+@pytest.mark.parametrize(
+    "name", sized(["default", "uniform", "swarm", "timed", "programs", "timed programs"], ENGINES)
+)
 def test_every_engine_makes_runs_in_a_job_and_notes_its_states(name):
     prop, by = ENGINES[name]
     series = series_after(prop, 1, by, max_worlds=4 if name == "programs" else 20)

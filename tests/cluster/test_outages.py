@@ -20,6 +20,7 @@ from happysim.search.guided import guided_search
 from tests.search.guided.protocols import dials
 from tests.support.dice import Die
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 
 pytest.importorskip("cloudpickle")
 needs_fork = pytest.mark.skipif(sys.platform != "linux", reason="needs fork")
@@ -81,10 +82,13 @@ def never_negative(world):
     return world["d0"].at > -(10**9)
 
 
-@pytest.mark.slow_except("shut_down")
 @pytest.mark.parametrize(
     ("make", "problem"),
-    [(Failing, Problem.NO_TASK), (shut_down, Problem.BROKEN), (breaking, Problem.BROKEN)],
+    [
+        slow_case(Failing, Problem.NO_TASK),
+        (shut_down, Problem.BROKEN),
+        slow_case(breaking, Problem.BROKEN),
+    ],
 )
 def test_this_process_makes_the_runs_that_an_executor_does_not(make, problem):
     prop = reachable(one_die)(lambda world: False)
@@ -146,14 +150,13 @@ def results_of(executor, *jobs, **options):
     return results, " ".join(pool.warnings)
 
 
-@pytest.mark.slow_except("Failing")
 @needs_fork
 @pytest.mark.parametrize(
     ("make", "problem"),
     [
         (Failing, Problem.NO_TASK),
-        (breaking, Problem.BROKEN),
-        (partial(Failing, 1, Future.cancel), Problem.LOSSES),
+        slow_case(breaking, Problem.BROKEN),
+        slow_case(partial(Failing, 1, Future.cancel), Problem.LOSSES),
     ],
 )
 def test_only_a_job_that_kills_local_workers_has_died(make, problem):

@@ -65,12 +65,10 @@ def two_commit(world):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("max_worlds", [None, 100][:: sized(2, 1)])
+@pytest.mark.parametrize("max_worlds", [None, 100])
 @pytest.mark.parametrize(
     "within",
-    [None, lambda world: len(world.in_flight) != 5, lambda world: len(world.choices()) != 2][
-        :: sized(2, 1)
-    ],
+    [None, lambda world: len(world.in_flight) != 5, lambda world: len(world.choices()) != 2],
 )
 @pytest.mark.parametrize("prop", sized([two_commit], [managers_agree, two_commit]))
 def test_it_stops_at_the_same_state_as_a_local_search(prop, within, max_worlds):
@@ -83,10 +81,8 @@ def test_it_stops_at_the_same_state_as_a_local_search(prop, within, max_worlds):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "harm",
-    [lambda task, job, *_: tasks.forget(job.folder), lambda task, *given: task(*given)][
-        :: sized(2, 1)
-    ],
-    ids=["memory is lost", "it is done twice"][:: sized(2, 1)],
+    [lambda task, job, *_: tasks.forget(job.folder), lambda task, *given: task(*given)],
+    ids=["memory is lost", "it is done twice"],
 )
 def test_any_task_can_be_done_by_a_new_worker_or_again(harm):
     both = managers_agree, two_commit

@@ -14,6 +14,7 @@ from happysim.search.check import group_by_scenario
 from properties.support.sizes import sized
 from tests.support.dice import Die
 from tests.support.redis import needs_redis
+from tests.support.tables import slow_case
 
 pytest.importorskip("cloudpickle")
 
@@ -42,13 +43,13 @@ def lock():
 slow = pytest.mark.slow
 SUITES = [
     pytest.param(lambda: sampled.connected_suite, id="connected"),
-    pytest.param(lambda: sampled.program_suite, id="programs", marks=slow),
-    pytest.param(lambda: log(timing=Timing()), id="timed", marks=slow),
-    pytest.param(log, id="submitting", marks=slow),
-    pytest.param(suites.chain, id="duplicating", marks=slow),
-    pytest.param(suites.election, id="pasts", marks=slow),
+    slow_case(lambda: sampled.program_suite, id="programs"),
+    slow_case(lambda: log(timing=Timing()), id="timed"),
+    slow_case(log, id="submitting"),
+    slow_case(suites.chain, id="duplicating"),
+    slow_case(suites.election, id="pasts"),
     pytest.param(lock, id="server", marks=[slow, needs_redis]),
-    pytest.param(lambda: [always(lambda: World.of(Die("die")))(keeps_rolls)], id="own past"),
+    slow_case(lambda: [always(lambda: World.of(Die("die")))(keeps_rolls)], id="own past"),
 ]
 
 
@@ -58,7 +59,6 @@ def outcome(search):
     return report.steps, [*map(str, report.verdicts.values())]
 
 
-@pytest.mark.slow_except("connected")
 @pytest.mark.parametrize("make", SUITES)
 def test_a_copy_has_the_same_outcome(make):
     for scenario, properties in group_by_scenario([*make()])[: sized(1, 2)]:

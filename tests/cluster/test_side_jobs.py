@@ -18,6 +18,7 @@ from happysim import (
 )
 from happysim.search.runs import side_jobs
 from tests.support.dice import Die
+from tests.support.tables import slow_case
 
 
 @pytest.fixture(autouse=True)
@@ -57,7 +58,7 @@ RARE = {
 }
 
 
-@pytest.mark.parametrize("name", ["timed", pytest.param("stuck", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("name", ["timed", slow_case("stuck")])
 def test_a_job_finds_the_same_run_in_any_place(name, monkeypatch):
     taken, next_run = [], side_jobs.SideJobs.next_run
     monkeypatch.setattr(

@@ -21,6 +21,7 @@ from happysim.model.note import NoteKind
 from happysim.sandbox.forking import can_fork
 from happysim.search.guided import guided_search
 from properties.support.sizes import sized
+from tests.support.tables import combinations
 
 LIMIT = 3
 slow = pytest.mark.slow
@@ -90,9 +91,10 @@ def check_trouble(trouble: str, policy, folder: Path, seconds: float) -> None:
         assert NoteKind.WARNING in [note.kind for note in report.warnings]
 
 
-@pytest.mark.slow_except("guided-dies", "guided-fails", "simulated-grows")
-@pytest.mark.parametrize("trouble", [pytest.param("hangs", marks=slow), "grows", "dies", "fails"])
-@pytest.mark.parametrize("kind", ["guided", "simulated"])
+@pytest.mark.parametrize(
+    ("kind", "trouble"),
+    combinations(["guided", "simulated"], ["dies", "grows", "fails", *sized([], ["hangs"])]),
+)
 def test_trouble_in_a_forked_worker_gives_unknown(trouble, kind, tmp_path, monkeypatch) -> None:
     if sys.platform != "linux":
         pytest.skip("workers are forked only on Linux")

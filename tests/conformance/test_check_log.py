@@ -115,9 +115,10 @@ def is_run(world, logs, unlogged):
     return False
 
 
-@pytest.mark.slow_except("unordered")
 @pytest.mark.parametrize(
-    ("network", "unlogged"), combinations(NETWORKS, [(), ("forget",), ("Add",)]), ids=str
+    ("network", "unlogged"),
+    sized([("unordered", ())], combinations(NETWORKS, [(), ("forget",), ("Add",)])),
+    ids=str,
 )
 def test_the_verdict_is_that_of_a_brute_force_search(network, unlogged) -> None:
     mapping, first, kinds = log_mapping(peers, unlogged, network=network), peers(network), set()

@@ -36,8 +36,8 @@ from happysim import (
 )
 from happysim.external import audit
 from happysim.external.pipes import Pipes
-from properties.support.sizes import sized
 from tests.external.support import alone, election, is_quiet, node, one_wins
+from tests.support.tables import slow_case
 
 
 @pytest.mark.slow
@@ -62,9 +62,8 @@ def test_a_verdict_says_that_it_rests_on_keys() -> None:
     assert str(verdict) == "Holds (exhaustive, assuming that the audited state keys are complete)"
 
 
-@pytest.mark.slow_except("arguments0")
 @pytest.mark.parametrize(
-    "arguments", [("bell", 2, "part"), ("bell", 1000, "part"), ("latch",)][:: sized(2, 1)]
+    "arguments", [("bell", 2, "part"), slow_case(("bell", 1000, "part")), slow_case(("latch",))]
 )
 def test_a_key_that_hides_the_alarm_is_rejected(arguments: tuple[object, ...]) -> None:
     with pytest.raises(DeterminismError, match=r"(?s)same key.*\"alarm\":false.*\"alarm\":true"):
@@ -72,7 +71,7 @@ def test_a_key_that_hides_the_alarm_is_rejected(arguments: tuple[object, ...]) -
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("run", [prove, lambda prop: check(prop, by=smt())][: sized(1, 2)])
+@pytest.mark.parametrize("run", [prove, lambda prop: check(prop, by=smt())])
 def test_a_proof_is_audited_too(run: Any) -> None:
     pytest.importorskip("z3")
     with pytest.raises(DeterminismError, match="same key"):
@@ -100,7 +99,7 @@ def test_an_interrupted_audit_does_not_hold(monkeypatch: pytest.MonkeyPatch) -> 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "by"),
-    [("clock", bfs()), ("process", bfs()), ("process", simulated())][:: sized(2, 1)],
+    [("clock", bfs()), ("process", bfs()), ("process", simulated())],
 )
 def test_a_nondeterministic_child_is_rejected(source: str, by: Any) -> None:
     with pytest.raises(DeterminismError, match="n is not deterministic"):
@@ -165,9 +164,7 @@ def test_scripts_call_an_external_node(kind: str, holds: bool) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "takes_effect", "holds"),
-    [("11", "no", True), ("11", "yes", False), ("13", "no", True), ("13", "yes", True)][
-        :: sized(2, 1)
-    ],
+    [("11", "no", True), ("11", "yes", False), ("13", "no", True), ("13", "yes", True)],
 )
 def test_a_definite_error_has_no_effect_and_another_may(code, takes_effect, holds) -> None:
     def client() -> Any:

@@ -17,23 +17,23 @@ from happysim import ExternalError, ScenarioError, World, check, external, simul
 from happysim.external.json_lines import Misbehaved, parse
 from properties.support.sizes import sized
 from tests.external.support import alone, is_quiet
+from tests.support.tables import slow_case
 
 on_linux = pytest.mark.skipif(sys.platform != "linux", reason="only Linux can adopt daemons")
 
 
-@pytest.mark.slow_except("sys.exit(3)", "say(dest='nobody', body=1)")
 @pytest.mark.parametrize(
     ("code", "text"),
     [
         ("sys.exit(3)", "exited with code 3"),
-        ("os.kill(os.getpid(), 9)", "exited with code 137 (SIGKILL)"),
-        ("print('hello', flush=True); time.sleep(600)", "not a JSON object: 'hello'"),
-        ("while True: os.write(1, b'x' * 65536)", "flooded stdout: over 16 MiB"),
-        ("while True: os.write(1, b'\\n' * 65536)", "flooded stdout: 10,000 lines"),
-        ("while True: os.write(2, b'about to misbehave' * 9999)", "flooded stderr"),
+        slow_case("os.kill(os.getpid(), 9)", "exited with code 137 (SIGKILL)"),
+        slow_case("print('hello', flush=True); time.sleep(600)", "not a JSON object: 'hello'"),
+        slow_case("while True: os.write(1, b'x' * 65536)", "flooded stdout: over 16 MiB"),
+        slow_case("while True: os.write(1, b'\\n' * 65536)", "flooded stdout: 10,000 lines"),
+        slow_case("while True: os.write(2, b'about to misbehave' * 9999)", "flooded stderr"),
         ("say(dest='nobody', body=1)", "to 'nobody', but this world only has n"),
-        ("os.write(1, b'{\"done\":true}\\nmore\\n')", "after the end of its reply"),
-    ][:: sized(2, 1)],
+        slow_case("os.write(1, b'{\"done\":true}\\nmore\\n')", "after the end of its reply"),
+    ],
 )
 def test_an_error_has_the_trace_and_stderr(code: str, text: str) -> None:
     with pytest.raises(ExternalError) as caught:

@@ -20,6 +20,7 @@ from happysim.front.reporting import progress
 from happysim.trace import minimize
 from properties.support.sizes import sized
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 GOLDEN = Path(__file__).parent / "golden"
 
@@ -44,11 +45,10 @@ def agrees_with_golden(name: str, text: str) -> None:
 # -- the first minute ----------------------------------------------------------------------------
 
 
-@pytest.mark.slow_except("0", "replay.txt")
 @pytest.mark.parametrize(
     ("name", "command", "code"),
     [
-        ("check.txt", "check properties --save traces", 1),
+        slow_case("check.txt", "check properties --save traces", 1),
         ("list.txt", "list", 0),
         ("replay.txt", "replay {trace}", 1),
         ("show-table.txt", "show --table {trace}", 0),
@@ -500,8 +500,7 @@ def test_show_reports_a_trace_that_no_longer_fails(project: Project) -> None:
     assert "Broken" not in said.out
 
 
-@pytest.mark.slow_except("traces/lock")
-@pytest.mark.parametrize("folder", ["traces/lock", "kept", "."][:: sized(2, 1)])
+@pytest.mark.parametrize("folder", ["traces/lock", slow_case("kept"), slow_case(".")])
 def test_shrink_leaves_the_old_trace_and_writes_beside_it(lock: Project, folder: str) -> None:
     text = longer(lock.trace())
     (lock.root / "traces").rename(lock.root / "old")
@@ -663,8 +662,7 @@ def test_a_scenario_that_exits_does_not_pass(project: Project) -> None:
     assert "calls sys.exit()" in said.err
 
 
-@pytest.mark.slow_except("by0")
-@pytest.mark.parametrize("by", [(), ("--by", "bfs")])
+@pytest.mark.parametrize("by", [(), slow_case(("--by", "bfs"))])
 def test_one_worker_fits_a_policy_without_workers(project: Project, by: tuple[str, ...]) -> None:
     source = "from happysim import bfs\nfine = always(bounded(by=bfs())(counting))(lambda w: True)"
     project.count("p.py", source)

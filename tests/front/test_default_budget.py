@@ -13,6 +13,7 @@ from happysim.runner import seeded_jobs
 from happysim.spec import budget as budgets
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
+from tests.support.tables import slow_case
 
 MODELS = """
 import asyncio, random
@@ -109,8 +110,7 @@ def checked(project):
     return run
 
 
-@pytest.mark.slow_except("nodes", "cluster")
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", sized(["nodes", "cluster", "timed cluster"], STYLES))
 def test_a_correct_endless_model_passes_as_sampled(checked, style):
     text, (result,) = checked(f"prop = {STYLES[style]}", "--budget", "0.1", "-v")
     assert (result["status"], result["details"]["stopped"]) == ("passed", "budget")
@@ -221,14 +221,13 @@ def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
 MANY_STATES = sized(30_000, 300_000)
 
 
-@pytest.mark.slow_except("options1", "options2")
 @pytest.mark.parametrize(
     ("declared", "options"),
     [
-        (f"max_worlds={MANY_STATES}", ()),
+        slow_case(f"max_worlds={MANY_STATES}", ()),
         ("", ("--max-worlds", str(MANY_STATES))),
         ("by=bfs(), max_depth=800", ()),
-        ("max_depth=800", ()),
+        slow_case("max_depth=800", ()),
     ],
 )
 def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
@@ -252,10 +251,12 @@ def test_a_bad_budget_is_rejected(project, value):
     assert (said.code, "give CPU seconds above 0" in said.err) == (2, True)
 
 
-WANTS_PROOF = [("within=lambda world: True", (), "within="), ("", ("--strict",), "strict mode")]
+WANTS_PROOF = [
+    ("within=lambda world: True", (), "within="),
+    slow_case("", ("--strict",), "strict mode"),
+]
 
 
-@pytest.mark.slow_except("within")
 @pytest.mark.parametrize(("declared", "options", "asker"), WANTS_PROOF)
 def test_a_proof_goes_on_after_the_budget_and_says_so(checked, declared, options, asker):
     model = f"prop = always(bounded({declared})(counters), count=1, most=2000)(counted)"
@@ -264,7 +265,6 @@ def test_a_proof_goes_on_after_the_budget_and_says_so(checked, declared, options
     assert text.count(f"waits for a proof of prop, which {asker} asks for; @bounded(seconds") == 1
 
 
-@pytest.mark.slow_except("within")
 @pytest.mark.parametrize(("declared", "options", "asker"), WANTS_PROOF)
 def test_a_proof_that_cannot_end_is_inconclusive(checked, declared, options, asker):
     model = f"prop = always(bounded({declared})(beating))(fine)"
@@ -280,8 +280,7 @@ def test_an_assumption_does_not_ask_for_a_proof(checked):
     assert result["status"] == "passed"
 
 
-@pytest.mark.slow_except("reachable")
-@pytest.mark.parametrize("kind", ["reachable(counters, count=1)", "must_break"])
+@pytest.mark.parametrize("kind", ["reachable(counters, count=1)", slow_case("must_break")])
 def test_a_run_that_is_asked_for_is_awaited(checked, kind):
     steps, budget = sized((400, "0.002"), (2000, "0.01"))
     far = f"lambda world: world['a'].count == {steps}"
@@ -293,17 +292,18 @@ def test_a_run_that_is_asked_for_is_awaited(checked, kind):
     assert "waits for a run that reaches or breaks far" in text
 
 
-@pytest.mark.slow_except("counters")
 @pytest.mark.parametrize(
     ("prop", "lack"),
     [
-        (
+        slow_case(
             "single_leader_per_term(beating, term='heard', leads=lambda n: False, of=Follower)",
             "no leader was ever elected",
         ),
-        ("mutual_exclusion(beating, holds=lambda n: False, of=Follower)", "no node ever held"),
+        slow_case(
+            "mutual_exclusion(beating, holds=lambda n: False, of=Follower)", "no node ever held"
+        ),
         ("quiescent(counters, count=1)(counted)", "no state was quiescent"),
-        (
+        slow_case(
             "quiescent(lambda: World.of(program('a', App(), lambda: 1)))(runs_fine)",
             "no state was quiescent",
         ),
@@ -369,8 +369,7 @@ def test_an_endless_model_passes_a_long_check(checked):
     assert (result["status"], result["details"]["stopped"]) == ("passed", "seconds")
 
 
-@pytest.mark.slow_except("ohappysim_budget")
-@pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
+@pytest.mark.parametrize("option", [slow_case("--happysim-budget=0.05"), "-ohappysim_budget=0.05"])
 def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {STYLES['one node']}\n"
     pytester.makepyfile(test_p=MODELS + tests)
@@ -383,13 +382,12 @@ def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     )
 
 
-@pytest.mark.slow_except("passed", "soon")
 @pytest.mark.parametrize(
     ("options", "outcome", "said"),
     [
         ("", "passed", "0 exhaustive, 1 sampled"),
         ("budget='soon'", "failed", "give CPU seconds above 0"),
-        ("max_worlds=40", "failed", "the state budget ran out"),
+        slow_case("max_worlds=40", "failed", "the state budget ran out"),
     ],
 )
 def test_a_test_in_every_order_ends_at_the_budget(pytester, options, outcome, said):

@@ -6,6 +6,7 @@ from happysim import guided, show, shrink, simulated
 from happysim.search.hangs import run_to_hang
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
+from tests.support.tables import slow_case
 
 MODEL = """
 from happysim import Node, World, action, always, message, on
@@ -40,10 +41,9 @@ def positive(world):
 """
 
 
-@pytest.mark.slow_except("sim")
 @pytest.mark.parametrize(
     "by",
-    [guided(runs=50, workers=1), simulated(runs=5, until=20, workers=1)],
+    [slow_case(guided(runs=50, workers=1)), simulated(runs=5, until=20, workers=1)],
     ids=["guided", "sim"],
 )
 def test_the_run_to_a_hang_is_shrunk_drawn_and_replayed_until_it_is_fixed(project, by):

@@ -11,6 +11,7 @@ import pytest
 from happysim.front.reporting import reporter
 from happysim.search.liveness import lasso_shrinkers
 from happysim.trace.file.storage import read
+from tests.support.tables import slow_case
 
 # The signal comes from the first candidate that improves the run, so no test waits for it.
 SIGNALS = """
@@ -91,7 +92,6 @@ def finishes(world):
     return world["a"].n == 3
 """
 CHECK, PYTEST = ("happysim", "check", "test_p.py"), ("pytest", "test_p.py")
-slow = pytest.mark.slow
 
 
 def run_with(name, command):
@@ -107,11 +107,11 @@ def run_with(name, command):
     [
         pytest.param("SIGKILL", CHECK, COUNTERS, id="kill"),
         pytest.param("SIGINT", CHECK, COUNTERS, id="ctrl-c"),
-        pytest.param("SIGTERM", CHECK, COUNTERS, id="term", marks=slow),
-        pytest.param("SIGKILL", (*CHECK, "--job", "1"), COUNTERS, id="kill-job", marks=slow),
-        pytest.param("SIGKILL", PYTEST, COUNTERS, id="kill-pytest", marks=slow),
-        pytest.param("SIGINT", PYTEST, COUNTERS, id="ctrl-c-pytest", marks=slow),
-        pytest.param("SIGKILL", PYTEST, EVERY_ORDER, id="kill-every-order", marks=slow),
+        slow_case("SIGTERM", CHECK, COUNTERS, id="term"),
+        slow_case("SIGKILL", (*CHECK, "--job", "1"), COUNTERS, id="kill-job"),
+        slow_case("SIGKILL", PYTEST, COUNTERS, id="kill-pytest"),
+        slow_case("SIGINT", PYTEST, COUNTERS, id="ctrl-c-pytest"),
+        slow_case("SIGKILL", PYTEST, EVERY_ORDER, id="kill-every-order"),
     ],
 )
 def test_a_signal_leaves_one_trace_that_replays(project, name, command, model):

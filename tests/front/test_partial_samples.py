@@ -8,6 +8,7 @@ from happysim import explore
 from happysim.runner import turns
 from happysim.search.liveness.graph_search import GraphSearch
 from happysim.sim.run_series import RunSeries
+from tests.support.tables import slow_case
 
 SUITE = """
 from happysim import eventual_synchrony, eventually, guided, simulated
@@ -61,13 +62,12 @@ def test_a_sample_is_whole_after_its_last_run_or_at_its_own_limit(project, runs,
     assert "1 sampled, no violation" in said.out
 
 
-@pytest.mark.slow_except("safe[guided]")
 @pytest.mark.parametrize(
     ("member", "states", "made", "code"),
     [
         ("safe[guided]", 200, r"[1-9]\d* of 50,000 runs", 0),
-        ("live[walks]", 200, r"[1-9]\d* of 50,000 runs", 0),
-        ("live[stuck]", 20, r"\d+ of 50,000 states, before its first run", 3),
+        slow_case("live[walks]", 200, r"[1-9]\d* of 50,000 runs", 0),
+        slow_case("live[stuck]", 20, r"\d+ of 50,000 states, before its first run", 3),
     ],
 )
 def test_every_kind_of_sample_needs_one_run(project, monkeypatch, member, states, made, code):

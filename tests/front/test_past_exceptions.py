@@ -5,6 +5,7 @@ import pytest
 from happysim import always
 from happysim.front.verification import verify_alone
 from tests.support.raising import below_three, nodes
+from tests.support.tables import slow_case
 
 MODEL = """
 from happysim import always, bounded, simulated
@@ -71,9 +72,10 @@ def low(world):
 FIX_OF_SLIP, FIX_OF_COUNT = ('raise KeyError("the slip")', "return"), ("count < 5", "count < 2")
 
 
-@pytest.mark.slow_except("slip")
 @pytest.mark.parametrize(
-    ("fixes", "code"), [([FIX_OF_SLIP], 1), ([FIX_OF_SLIP, FIX_OF_COUNT], 0)], ids=["slip", "both"]
+    ("fixes", "code"),
+    [([FIX_OF_SLIP], 1), slow_case([FIX_OF_SLIP, FIX_OF_COUNT], 0)],
+    ids=["slip", "both"],
 )
 def test_the_trace_through_an_exception_passes_only_once_its_own_bug_is_fixed(project, fixes, code):
     project.write("model.py", OWN_MODEL)

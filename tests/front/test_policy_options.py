@@ -30,7 +30,7 @@ from happysim.front.policy_options import PolicyOptions, policy_text
 from happysim.proofs import state_sets
 from happysim.spec.policy import POLICIES
 from happysim.spec.witness import DefaultWork
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 LAN = Timing(latency=(0, 0.01))
 FAULTS = [at(1, Crash("a"), lasting=1)]
@@ -125,7 +125,7 @@ def test_the_command_prints_only_a_policy_that_has_changed(project):
     assert said.out.count("by=") == 1
 
 
-@pytest.mark.parametrize("by", ["bfs", "uniform", "smt"][: sized(1, 3)])
+@pytest.mark.parametrize("by", ["bfs", slow_case("uniform"), slow_case("smt")])
 def test_faults_that_another_policy_cannot_inject_are_still_checked(project, by):
     project.count("p.py", MODEL)
     said = project.run("check", "p.py::once", "--by", by)
@@ -207,8 +207,9 @@ def test_an_option_that_only_some_scenarios_take_gets_a_note(project):
     assert "the option max_depth is ignored by simulations (for twice)" in said.out
 
 
-@pytest.mark.slow_except("False")
-@pytest.mark.parametrize(("is_of_liveness", "timing"), [(True, None), (True, LAN), (False, LAN)])
+@pytest.mark.parametrize(
+    ("is_of_liveness", "timing"), [slow_case(True, None), slow_case(True, LAN), (False, LAN)]
+)
 def test_runs_replaces_a_suites_limit_on_states(is_of_liveness, timing):
     budgeted = (each for each in suites.paxos(timing=timing) if each.scenario.bounds.max_worlds)
     prop = next(each for each in budgeted if each.is_of_liveness == is_of_liveness)

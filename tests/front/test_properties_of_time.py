@@ -23,6 +23,7 @@ from happysim import (
 from happysim.search.schedule import follow
 from happysim.search.validation import flaw_of
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 NS = 10**9
 SIMULATED = {"by": simulated(runs=2, until=20, workers=1)}
@@ -143,7 +144,7 @@ def test_the_command_samples_a_timed_property_that_reads_the_time(project: Proje
 
 @pytest.mark.parametrize(
     "bounds",
-    [pytest.param("max_worlds=30", marks=pytest.mark.slow), "by=simulated(runs=2, until=20)"],
+    [slow_case("max_worlds=30"), "by=simulated(runs=2, until=20)"],
 )
 @pytest.mark.usefixtures("short_replays")
 def test_the_commands_draw_save_and_replay_a_wait(project: Project, bounds: str) -> None:

@@ -11,8 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from properties.support.sizes import sized
-
 STUCK = """
 import os
 from happysim import Node, World, always, on
@@ -54,7 +52,7 @@ def is_alive(process: int) -> bool:
 
 @pytest.mark.slow
 @pytest.mark.skipif(not Path("/proc/self/stat").exists(), reason="asks /proc who is alive")
-@pytest.mark.parametrize("name", ["SIGTERM", "SIGKILL"][:: sized(2, 1)])
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGKILL"])
 def test_no_worker_outlives_the_command(tmp_path: Path, name: str) -> None:
     Path(tmp_path, "p.py").write_text(STUCK, encoding="utf-8")
     command = [sys.executable, "-m", "happysim", "check", "p.py", "--by", "simulated"]

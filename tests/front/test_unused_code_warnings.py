@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 MODEL = """
 class Resetting(Counter):
@@ -27,14 +28,13 @@ def bounded_by_three(world):
 ACTION, CLASS = "Resetting.reset was never enabled", "world.nodes(Watcher) is always empty"
 
 
-@pytest.mark.slow_except("resets_at=8", "left1")
 @pytest.mark.parametrize(
     ("arguments", "left"),
     [
         ("resets_at=8", [ACTION, CLASS]),
         ("resets_at=2", [CLASS]),
-        ("watchers=1", [ACTION]),
-        ("resets_at=2, watchers=1", []),
+        slow_case("watchers=1", [ACTION]),
+        slow_case("resets_at=2, watchers=1", []),
     ],
 )
 def test_a_warning_stays_unless_a_later_scenario_makes_up_for_it(

@@ -10,6 +10,7 @@ import pytest
 from benchmarks.models.histories import RECORDED
 from happysim.front.cli import main
 from happysim.histories.files import read_history
+from tests.support.tables import slow_case
 
 pytestmark = pytest.mark.skipif(RECORDED is None, reason="no folder shared beside this project")
 
@@ -21,8 +22,9 @@ def saved(text: str) -> list[bytes]:
     return [*map(str.encode, ends + edges), *encoded, gzip.compress(text.encode())]
 
 
-@pytest.mark.slow_except("ops.csv")
-@pytest.mark.parametrize("name", ["kv.txt", "log.log", "ops.csv", "ops.jsonl"])
+@pytest.mark.parametrize(
+    "name", [slow_case("kv.txt"), slow_case("log.log"), "ops.csv", slow_case("ops.jsonl")]
+)
 def test_a_form_is_read_the_same_in_thirteen_other_ways(name: str, tmp_path: Path) -> None:
     assert RECORDED is not None
     sample = RECORDED.parents[1] / "cases/histories/forms" / name

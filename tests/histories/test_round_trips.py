@@ -27,6 +27,7 @@ from happysim.histories.formats.entry_reader import EntryReader
 from happysim.histories.recording import FileError, Reading
 from happysim.spec.linearizability.limits import Limits
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 # Values that a careless reader confuses with each other, or with an outcome.
 CELLS = [0, 4, -4, 2.5, "a", "failed", "ok", "timeout", "x,y", (4, 5), ()]
@@ -111,8 +112,9 @@ def test_a_history_is_read_back_as_it_was_written(write: Writer) -> None:
     assert verdicts == {True, False}
 
 
-@pytest.mark.slow_except("json_lines")
-@pytest.mark.parametrize("write", [written.edn, written.json_lines, written.json_array])
+@pytest.mark.parametrize(
+    "write", [slow_case(written.edn), written.json_lines, slow_case(written.json_array)]
+)
 def test_the_fast_path_agrees_with_the_general_parser_on_damaged_files(
     write: Writer, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -169,19 +169,17 @@ STYLES = [Replica, RandomPeer, Digests, Beating, Ring, connected]
 SUFFIX = "the timers go on, but no later step changes a value"
 
 
-@pytest.mark.slow_except("Replica", "RandomPeer", "Digests", "Ring")
-@pytest.mark.parametrize("kind", STYLES)
+@pytest.mark.parametrize("kind", sized([Replica, RandomPeer, Digests, Ring], STYLES))
 def test_the_default_strategy_finds_a_tie_that_is_never_broken(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), max_worlds=20_000)
     assert verdict.reason == f"a ends with (1, 'a'), but b with (1, 'b'); {SUFFIX}"
     assert [str(each) for each in verdict.schedule] == ["act a write", "act b write"]
 
 
-@pytest.mark.slow_except("by0", "by1")
 @pytest.mark.parametrize(
     ("by", "network"),
     combinations(
-        [bfs(), uniform(runs=200), guided(runs=200), swarm(1, runs=50)],
+        [bfs(), uniform(runs=200), *sized([], [guided(runs=200), swarm(1, runs=50)])],
         [None, ordered(), duplicating()],
     ),
 )
@@ -192,7 +190,7 @@ def test_so_do_other_strategies_on_each_network(by, network):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", [Replica, connected, Beating][: sized(1, 3)])
+@pytest.mark.parametrize("kind", [Replica, connected, Beating])
 def test_a_simulation_finds_it_and_its_run_shrinks(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), by=simulated(runs=50, until=10))
     assert verdict.reason.endswith(SUFFIX)

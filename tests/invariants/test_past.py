@@ -122,8 +122,7 @@ def is_an_upper_bound(world):
 POLICIES = [bfs(), dfs(), uniform(runs=20), guided(runs=50), smt(), simulated(runs=2, until=20)]
 
 
-@pytest.mark.slow_except("Bfs", "Smt")
-@pytest.mark.parametrize("by", [*POLICIES][:: sized(2, 1)], ids=lambda by: type(by).__name__)
+@pytest.mark.parametrize("by", sized([bfs(), smt()], POLICIES), ids=lambda by: type(by).__name__)
 def test_each_strategy_keeps_the_past(by):
     found = check(never_falls, by=by)
     assert found.broken

@@ -36,6 +36,7 @@ from happysim.invariants import (
     single_leader_per_term,
 )
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 @dataclass
@@ -79,7 +80,7 @@ SAMPLING = sized([], [uniform(1, 3), guided(1, runs=3, workers=1)])
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("has_node", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize("has_node", [False, True])
 @pytest.mark.parametrize("by", [bfs(), SIMULATED, *SAMPLING], ids=repr)
 def test_two_programs_that_lead_one_after_the_other_need_different_terms(by, has_node):
     verdict = check(one_leader(second_term=1, has_node=has_node), by=by)
@@ -166,10 +167,10 @@ def late(second_term):
     return World.of(*made, program("c", asyncio.sleep, 3))
 
 
-@pytest.mark.slow_except("app.raft.leads-1", "app.late.leads-2", "<lambda>-1")
 @pytest.mark.parametrize("second_term", [1, 2])
 @pytest.mark.parametrize(
-    "leads", ["app.raft.leads", "app.late.leads", "app.table.leads", lambda p: p.app.raft.leads]
+    "leads",
+    ["app.raft.leads", "app.late.leads", slow_case("app.table.leads"), lambda p: p.app.raft.leads],
 )
 def test_an_accessor_waits_until_the_program_has_built_its_object(leads, second_term):
     prop = single_leader_per_term(late, leads=leads, term="app.raft.term", second_term=second_term)
@@ -220,8 +221,9 @@ def test_an_accessor_that_reads_a_clock_is_an_error_and_not_an_accusation(by):
         check(prop, by=by)
 
 
-@pytest.mark.slow_except("search")
-@pytest.mark.parametrize("by", [bfs(), simulated(until=10, runs=1)], ids=["search", "simulation"])
+@pytest.mark.parametrize(
+    "by", [bfs(), slow_case(simulated(until=10, runs=1))], ids=["search", "simulation"]
+)
 def test_a_property_that_reads_a_clock_neither_accuses_nor_passes_strictly(by):
     def valid(world):
         return sum(world[name].app.is_valid() for name in "ab")

@@ -35,6 +35,7 @@ from happysim.invariants import (
     single_leader_per_term,
 )
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 @message
@@ -293,18 +294,17 @@ def lock_server(tickets, a, b=""):
     return World.of(Locks("locks", tickets), Script("a", asks, *a), Script("b", asks, *b))
 
 
-@pytest.mark.slow_except("tickets0", "a got token 1 after a had got 2", "a and b both got token 1")
 @pytest.mark.parametrize(
     ("tickets", "a", "b", "options", "reason"),
     [
         ((1, 2), "x", "x", {}, ""),
-        ((0, None, 1), "xxx", "", {}, ""),
+        slow_case((0, None, 1), "xxx", "", {}, ""),
         ((2, 1), "xx", "", {}, "a got token 1 after a had got 2"),
-        ((2, 1), "x", "x", {}, "b got token 1 after a had got 2"),
+        slow_case((2, 1), "x", "x", {}, "b got token 1 after a had got 2"),
         ((1, 1), "x", "x", {"reentrant": True}, "a and b both got token 1"),
-        ((1, 1), "xx", "", {}, "a got token 1 twice"),
-        ((1, 1), "xx", "", {"reentrant": True}, ""),
-        ((1, 1, 2), "xyx", "", {"lock": "name"}, ""),
+        slow_case((1, 1), "xx", "", {}, "a got token 1 twice"),
+        slow_case((1, 1), "xx", "", {"reentrant": True}, ""),
+        slow_case((1, 1, 2), "xyx", "", {"lock": "name"}, ""),
     ],
 )
 def test_fencing(tickets, a, b, options, reason):

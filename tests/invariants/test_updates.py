@@ -49,7 +49,7 @@ from tests.invariants.test_gossip import (
     Ring,
     State,
 )
-from tests.support.tables import combinations
+from tests.support.tables import combinations, slow_case
 
 SUFFIX = "if the updates stop here, no later step changes a value"
 
@@ -177,8 +177,7 @@ STYLES = {
 }
 
 
-@pytest.mark.slow_except("name", "method", "over", "timer", "request")
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", sized(["name", "method", "over", "timer", "request"], STYLES))
 def test_a_tie_is_found_at_once_although_the_writes_could_go_on(style):
     kind, updates, steps = STYLES[style]
     verdict = check(agree(updates, kind=kind, breaks_ties=False), max_worlds=20_000)
@@ -197,9 +196,12 @@ STRATEGIES = {
 }
 
 
-@pytest.mark.slow_except("name")
 @pytest.mark.parametrize(
-    ("style", "strategy"), combinations(["name", "timer", "no_timer", "clients"], STRATEGIES)
+    ("style", "strategy"),
+    sized(
+        [("name", "bfs"), ("name", "guided")],
+        combinations(["name", "timer", "no_timer", "clients"], STRATEGIES),
+    ),
 )
 def test_each_strategy_finds_it_and_the_run_shrinks(style, strategy):
     kind, updates, steps = STYLES[style]
@@ -253,8 +255,7 @@ def test_correct_gossip_is_not_accused(style, faults):
         assert not verdict.broken
 
 
-@pytest.mark.slow_except("simulated")
-@pytest.mark.parametrize("strategy", ["default", "uniform", "simulated"])
+@pytest.mark.parametrize("strategy", [slow_case("default"), slow_case("uniform"), "simulated"])
 @pytest.mark.parametrize("network", [ordered(), duplicating()])
 def test_a_write_that_is_on_its_way_is_not_a_difference(network, strategy):
     verdict = check(agree(kind=Eager, names="abc", network=network), **STRATEGIES[strategy])
@@ -286,8 +287,7 @@ class Resending(Eager):
         host.broadcast(State(self.entry))
 
 
-@pytest.mark.slow_except("0")
-@pytest.mark.parametrize("restarts", [0, 1])
+@pytest.mark.parametrize("restarts", [0, slow_case(1)])
 def test_a_node_that_is_down_is_given_up_only_if_it_cannot_restart(restarts):
     def world():
         faults = Faults(crashes=1, restarts=restarts, crashable=["b"])
@@ -315,8 +315,7 @@ def test_so_does_one_whose_writes_the_search_never_used_up(strategy):
     assert vacuity(check(agree(None, writes=1000), **STRATEGIES[strategy]))
 
 
-@pytest.mark.slow_except("default", "simulated")
-@pytest.mark.parametrize("strategy", STRATEGIES)
+@pytest.mark.parametrize("strategy", sized(["default", "simulated"], STRATEGIES))
 def test_there_is_no_warning_if_it_could_have_failed(strategy):
     assert not vacuity(check(agree(), **STRATEGIES[strategy]))
     assert not vacuity(check(agree(None, writes=1), **STRATEGIES[strategy]))

@@ -38,6 +38,7 @@ from tests.kernel.test_kernels_agree import (
 )
 from tests.oracles.test_naive_agrees import Case, cases
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 
 pytestmark = needs_native
 
@@ -180,7 +181,7 @@ def test_an_out_of_bounds_step_is_not_counted_after_an_interrupt(tmp_path: Path)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fingerprints", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize("fingerprints", [False, True])
 @pytest.mark.usefixtures("_same_code")
 def test_an_interrupt_stops_at_the_same_point_on_any_number_of_threads(
     monkeypatch: pytest.MonkeyPatch, fingerprints: bool
@@ -343,11 +344,11 @@ def later_version(data: bytes) -> bytes:
     ("damage", "said"),
     [
         (cut, "damaged, or the end of it is missing"),
-        (flipped, "damaged, or the end of it is missing"),
+        slow_case(flipped, "damaged, or the end of it is missing"),
         (later_version, "version 3; this happysim reads 1 and 2"),
-        (lambda data: b"", "damaged"),
+        slow_case(lambda data: b"", "damaged"),
         (lambda data: b"a text\n" * 9, "not a happysim checkpoint"),
-    ][:: sized(2, 1)],
+    ],
 )
 @pytest.mark.usefixtures("_same_code")
 def test_a_damaged_file_is_rejected(
@@ -405,10 +406,10 @@ def test_a_missing_file_is_rejected(tmp_path: Path) -> None:
     ("options", "said"),
     [
         ({"managers": 4}, "another search; scenario"),
-        ({"max_depth": 9}, "another search; max_depth: None, and here 9"),
+        slow_case({"max_depth": 9}, "another search; max_depth: None, and here 9"),
         ({"memory": "fingerprint"}, "another search; memory"),
-        ({"within": lambda world: True}, "another search; within"),
-    ][:: sized(2, 1)],
+        slow_case({"within": lambda world: True}, "another search; within"),
+    ],
 )
 @pytest.mark.usefixtures("_same_code")
 def test_a_checkpoint_of_another_search_is_rejected(
@@ -485,8 +486,7 @@ def test_the_command_line_resumes_from_a_checkpoint(
     assert f"{41**3:,}" in capsys.readouterr().out
 
 
-@pytest.mark.slow_except("written")
-@pytest.mark.parametrize("slow", ["head", "written"])
+@pytest.mark.parametrize("slow", [slow_case("head"), "written"])
 @pytest.mark.usefixtures("_same_code")
 def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, monkeypatch) -> None:
     real = getattr(Checkpointer, slow)

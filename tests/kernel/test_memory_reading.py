@@ -26,7 +26,6 @@ def five_managers():
     return two_phase.messages(5)
 
 
-@pytest.mark.slow_except("memory", "native")
 @pytest.mark.parametrize(
     ("used_mib", "budget_mib", "stopped"), [(1, 2, None), (2_000_000, 1_000_000, "memory")]
 )

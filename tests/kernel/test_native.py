@@ -22,6 +22,7 @@ from happysim.sandbox.signals import ctrl_c_noted
 from happysim.worlds.tables.rows import Effect
 from properties.support.sizes import sized
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -106,7 +107,9 @@ class Silent:
 @needs_native
 @pytest.mark.parametrize("memory", [{}, {"fingerprints": True}], ids=["exact", "fingerprints"])
 @pytest.mark.parametrize("places", [1, 600])
-@pytest.mark.parametrize("processes", [2, 3, 5, 12, 30, 60, 150][:: sized(4, 1)])
+@pytest.mark.parametrize(
+    "processes", [2, slow_case(3), slow_case(5), slow_case(12), 30, slow_case(60), slow_case(150)]
+)
 def test_states_of_any_width_are_counted(
     native: None, processes: int, places: int, memory: dict[str, bool]
 ) -> None:

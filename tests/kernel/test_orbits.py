@@ -34,6 +34,7 @@ from happysim.spec.policy import Policy
 from happysim.spec.property import Property
 from properties.support.sizes import sized
 from tests.oracles.models.members import Member, renamings, some_world, told
+from tests.support.tables import slow_case
 
 WORLDS_MAX = 25
 CASES = sized(4, 10)
@@ -106,8 +107,8 @@ def two_phase_commit(managers: int) -> World:
     [
         (3, 80, 288, 11),
         (4, 166, 1_568, 14),
-        pytest.param(5, 314, 8_832, 17, marks=pytest.mark.slow),
-        pytest.param(6, 553, 50_816, 20, marks=pytest.mark.slow),
+        slow_case(5, 314, 8_832, 17),
+        slow_case(6, 553, 50_816, 20),
     ],
 )
 def test_two_phase_commit_has_the_published_number_of_orbits(
@@ -130,7 +131,6 @@ def test_a_search_from_an_asymmetric_state_reaches_the_same_depth() -> None:
     assert reduced.worlds < full.worlds
 
 
-@pytest.mark.slow_except("native")
 def test_a_counterexample_is_found_shrunk_and_replayed_under_symmetry() -> None:
     def commit(managers: int = 4) -> World:
         return two_phase_commit(managers)
@@ -147,8 +147,7 @@ def test_a_counterexample_is_found_shrunk_and_replayed_under_symmetry() -> None:
         assert check(at_most_one_gives_up, by=replay(small.schedule or ())).broken
 
 
-@pytest.mark.slow_except("bfs")
-@pytest.mark.parametrize("by", [bfs(), dfs()], ids=["bfs", "dfs"])
+@pytest.mark.parametrize("by", [bfs(), slow_case(dfs())], ids=["bfs", "dfs"])
 def test_an_asymmetric_property_is_rejected(by: Policy) -> None:
     def commit() -> World:
         return two_phase_commit(4)
@@ -218,8 +217,7 @@ def test_one_state_per_orbit_is_visited_in_any_search_order(seed: int, kernel: s
             assert found.depth == slow.depth
 
 
-@pytest.mark.slow_except("2")
-@pytest.mark.parametrize("seed", range(CASES)[:: sized(2, 1)])
+@pytest.mark.parametrize("seed", sized([2], range(CASES)))
 def test_verdicts_are_those_of_a_search_without_symmetry(seed: int, kernel: str) -> None:
     start, _ = some_world(seed)
     properties = symmetric_properties(start)

@@ -155,10 +155,12 @@ def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, 
     return naive(world, histories, depth, uses_up=True)
 
 
-@pytest.mark.slow_except("ordered", "losing")
 @pytest.mark.parametrize(
     ("histories", "network", "faults"),
-    [(histories, *shape) for histories in (False, True) for shape in SHAPES][:: sized(14, 1)],
+    sized(
+        [(False, ordered, "partition"), (True, unordered, "losing")],
+        [(histories, *shape) for histories in (False, True) for shape in SHAPES],
+    ),
 )
 def test_the_kernel_has_the_counts_of_a_naive_search(
     network: Any, faults: str, histories: bool

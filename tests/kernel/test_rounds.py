@@ -32,6 +32,7 @@ from happysim.search.property_checker import PropertyChecker
 from properties.support.sizes import sized
 from tests.kernel.test_kernels_agree import kernel_named
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 
 pytestmark = needs_native
 
@@ -143,7 +144,7 @@ SEARCHES = {
 
 # Symmetry makes the reference kernel several times slower, and test_orbits.py covers it quickly.
 QUICK = [each for each in SEARCHES if each != "symmetric"]
-SYMMETRIC = pytest.param("symmetric", marks=pytest.mark.slow)
+SYMMETRIC = slow_case("symmetric")
 
 
 @pytest.mark.slow

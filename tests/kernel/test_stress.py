@@ -17,6 +17,7 @@ from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import VARIABLE
 from tests.kernel.test_native import ROOT, dials
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 
 # One property breaks after a few states. The other stays undecided: there are 10^16 states.
 INTERRUPTED = """
@@ -125,7 +126,7 @@ def test_a_handler_that_raises_on_a_thread_is_a_violation(
 @needs_native
 @pytest.mark.parametrize(
     "how",
-    [{}, pytest.param({"memory": "fingerprint"}, marks=pytest.mark.slow)],
+    [{}, slow_case({"memory": "fingerprint"})],
     ids=["exact", "fingerprint"],
 )
 def test_a_memory_budget_that_runs_out_loses_no_trace(

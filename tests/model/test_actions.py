@@ -41,6 +41,7 @@ from happysim import (
     uniform,
 )
 from happysim.model.actions import arguments_of, declare
+from tests.support.tables import slow_case
 
 
 class Color(enum.Enum):
@@ -215,10 +216,16 @@ def both():
     return World.of(Pool("pool"), Pairs("n"))
 
 
-@pytest.mark.slow_except("Bfs", "Guided", "Simulated")
 @pytest.mark.parametrize(
     "by",
-    [bfs(), dfs(), uniform(seed=0), pct(seed=0), guided(seed=0), simulated(runs=60, workers=1)],
+    [
+        bfs(),
+        slow_case(dfs()),
+        slow_case(uniform(seed=0)),
+        slow_case(pct(seed=0)),
+        guided(seed=0),
+        simulated(runs=60, workers=1),
+    ],
     ids=lambda by: type(by).__name__,
 )
 def test_every_strategy_finds_shrinks_and_replays_such_steps(by: Any) -> None:

@@ -20,6 +20,7 @@ from happysim import (
     simulate,
 )
 from happysim.invariants import monotonic
+from tests.support.tables import slow_case
 
 
 @dataclass
@@ -204,8 +205,9 @@ def test_it_reads_what_the_node_has_written(run, disk):
     assert run(server(disk, by_position, work)).other == 2
 
 
-@pytest.mark.slow_except("search")
-@pytest.mark.parametrize("by", [None, happysim.simulated(until=5, runs=1)], ids=["search", "timed"])
+@pytest.mark.parametrize(
+    "by", [None, slow_case(happysim.simulated(until=5, runs=1))], ids=["search", "timed"]
+)
 def test_so_does_a_property(by):
     def cluster():
         return World.of(server([], by_position, lambda node: write(node.disk)))

@@ -27,8 +27,7 @@ from happysim import (
 from happysim.front.reporting.results import with_approximations
 from happysim.sans_io import PEERS, Timeout, connect
 from happysim.search.schedule import follow
-from properties.support.sizes import sized
-from tests.support.tables import combinations
+from tests.support.tables import combinations, slow_case
 
 START = datetime(2024, 1, 1)
 
@@ -185,17 +184,16 @@ def is_durable(flush, store=Store):
     return check(stated(lambda w: not w["a"].is_up or w["b"].impl.heard <= w["a"].impl.store.count))
 
 
-@pytest.mark.slow_except("True0", "False0")
-@pytest.mark.parametrize("store", [Store, Decorated][:: sized(2, 1)])
+@pytest.mark.parametrize("store", [Store, slow_case(Decorated)])
 @pytest.mark.parametrize(
     ("flush", "is_safe"),
     [
         (lambda it: it.kept(), True),
-        (lambda it: type(it.store).flush(it.store), True),
-        (lambda it: it.replace().flush(), True),
+        slow_case(lambda it: type(it.store).flush(it.store), True),
+        slow_case(lambda it: it.replace().flush(), True),
         (lambda it: it.other.flush(), False),
-        (lambda it: it.store.close(), False),
-        (lambda it: it.fail(), False),
+        slow_case(lambda it: it.store.close(), False),
+        slow_case(lambda it: it.fail(), False),
     ],
 )
 def test_sync_sees_exactly_the_flushes_of_the_storage(flush, is_safe, store):
@@ -322,9 +320,7 @@ def _spinning(it):
         pass
 
 
-@pytest.mark.parametrize(
-    "poll", [_until_deadline, _some_times, _counting, _spinning][: sized(3, 4)]
-)
+@pytest.mark.parametrize("poll", [_until_deadline, _some_times, _counting, slow_case(_spinning)])
 def test_a_loop_that_polls_is_an_error(poll):
     with pytest.raises(ProtocolError, match=r"waits in a loop around time\.(sleep|monotonic)"):
         run_in("connected", poll)

@@ -222,7 +222,7 @@ def test_a_simulation_continues_after_a_choice_that_its_scenario_made() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("shrinker", [shrink, shrink_in_time][:: sized(2, 1)])
+@pytest.mark.parametrize("shrinker", [shrink, shrink_in_time])
 def test_a_shrunk_simulation_keeps_the_choices_that_matter(shrinker: Any) -> None:
     prop = always(lambda: logs(20))(lambda world: world["b"].values.count(2) < 2)
     found = check(prop, by=simulated(1, runs=50, until=10))

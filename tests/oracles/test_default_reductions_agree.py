@@ -35,6 +35,7 @@ from happysim.search.strategies.portfolio import Portfolio
 from properties.support.sizes import sized
 from tests.oracles.models.plain import NETWORKS, STATES, Ruled, random_protocol
 from tests.support.kernels import NATIVE_IS_BUILT, one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
@@ -142,7 +143,7 @@ LATER_SEEDS = [range(first, first + 160) for first in range(40, sized(200, 680),
 
 @pytest.mark.parametrize(
     "seeds",
-    [range(40), *(pytest.param(seeds, marks=pytest.mark.slow) for seeds in LATER_SEEDS)],
+    [range(40), *(slow_case(seeds) for seeds in LATER_SEEDS)],
     ids=lambda seeds: f"from seed {seeds.start}",
 )
 def test_verdicts_match_those_of_a_search_without_reductions(seeds: range) -> None:

@@ -40,6 +40,7 @@ from happysim.spec.policy import Policy
 from properties.support.sizes import sized
 from tests.oracles.models import allocator, counters, links, mc_paxos, puzzles, rings, small
 from tests.support.kernels import NATIVE_IS_BUILT, needs_native
+from tests.support.tables import slow_case
 
 
 @dataclass(frozen=True)
@@ -226,7 +227,6 @@ def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> N
         assert known.depth in (None, report.depth)
 
 
-@pytest.mark.slow_except("paxos")
 @pytest.mark.parametrize(
     "known",
     [each for each in ROWS if each.values[0].depth and each.values[0].unique < 500][:: sized(8, 1)],
@@ -257,15 +257,15 @@ def over(scenario: Callable[..., World], **arguments: Any) -> Property:
     "prop",
     [
         two_phase.managers_agree,
-        pytest.param(two_phase.raw_managers_agree, marks=slow),
-        pytest.param(rings.termination_is_detected_rightly, marks=slow),
-        pytest.param(rings.the_smallest_initiator_alone_wins, marks=slow),
-        pytest.param(puzzles.privileges_never_grow, marks=slow),
-        pytest.param(allocator.no_two_hold_one_resource, marks=slow),
+        slow_case(two_phase.raw_managers_agree),
+        slow_case(rings.termination_is_detected_rightly),
+        slow_case(rings.the_smallest_initiator_alone_wins),
+        slow_case(puzzles.privileges_never_grow),
+        slow_case(allocator.no_two_hold_one_resource),
         over(register.single_copy, servers=1, clients=2),
-        pytest.param(over(register.single_copy, servers=1, clients=3), marks=slow),
+        slow_case(over(register.single_copy, servers=1, clients=3)),
         over(register.abd),
-        pytest.param(over(paxos.paxos), marks=slow),
+        slow_case(over(paxos.paxos)),
     ],
     ids=lambda prop: str(prop.scenario),
 )

@@ -160,7 +160,7 @@ def test_quiescent_properties_see_all_ends() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_patient", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize("is_patient", [False, True])
 def test_liveness_sees_all_fair_cycles(is_patient: bool) -> None:
     def is_broken(declare: Any, protocol: Protocol, goal: Callable[[Hashable], bool]) -> bool:
         over = declare(scenario_of(protocol), fair=patient() if is_patient else "weak")

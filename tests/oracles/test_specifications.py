@@ -18,6 +18,7 @@ import pytest
 from happysim import Property, Scenario, bfs, check, explore
 from happysim.search.check import group_by_scenario
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 FOLDER = Path(__file__).parents[2] / "examples" / "specifications"
 NAMES = sorted(path.stem for path in FOLDER.glob("*.py"))
@@ -34,25 +35,21 @@ def importable() -> Iterator[None]:
         sys.modules.pop(name, None)
 
 
-def slow(*row: Any) -> Any:
-    return pytest.param(*row, marks=pytest.mark.slow)
-
-
 # The module, its scenario with arguments, and TLC's distinct states.
 PUBLISHED = [
     ("two_phase_commit", "transaction", {}, 34),
-    ("two_phase_commit", "two_phase", {}, 288),
-    slow("paxos_commit", "paxos_commit", {}, 1_321_761),
+    slow_case("two_phase_commit", "two_phase", {}, 288),
+    slow_case("paxos_commit", "paxos_commit", {}, 1_321_761),
     ("peterson", "lock", {}, 12),
-    ("peterson", "peterson", {}, 42),
-    ("termination_detection", "ring", {}, 302),
-    slow("allocator", "allocator", {}, 400),
-    slow("scheduling_allocator", "scheduler", {}, 1_690),
-    slow("disruptor", "buffer", {}, 112_929),
-    slow("disruptor", "buffer", {"readers": 2}, 14_365),
+    slow_case("peterson", "peterson", {}, 42),
+    slow_case("termination_detection", "ring", {}, 302),
+    slow_case("allocator", "allocator", {}, 400),
+    slow_case("scheduling_allocator", "scheduler", {}, 1_690),
+    slow_case("disruptor", "buffer", {}, 112_929),
+    slow_case("disruptor", "buffer", {"readers": 2}, 14_365),
     ("alternating_bit", "handshake", {}, 20),
-    slow("alternating_bit", "protocol", {}, 240),
-    ("prisoners", "room", {}, 214),
+    slow_case("alternating_bit", "protocol", {}, 240),
+    slow_case("prisoners", "room", {}, 214),
 ]
 
 
@@ -62,7 +59,6 @@ def properties_of(module: ModuleType, scenario: Scenario) -> list[Property]:
     return [each for each in found if each.scenario == scenario]
 
 
-@pytest.mark.slow_except("transaction", "lock", "alternating_bit")
 @pytest.mark.parametrize(("name", "function", "arguments", "states"), PUBLISHED)
 def test_properties_hold_in_as_many_states_as_tlc_counts(
     name: str, function: str, arguments: dict[str, Any], states: int

@@ -14,6 +14,7 @@ import pytest
 from happysim import Verdict, bfs, explore
 from happysim.proofs import state_sets
 from happysim.search.strategies.portfolio import Portfolio
+from tests.support.tables import slow_case
 
 _PLACES = (each / "shared/prototypes/boxes/traps.py" for each in Path(__file__).resolve().parents)
 TRAPS = next(filter(Path.is_file, _PLACES), None)
@@ -51,8 +52,9 @@ def expected(cases: dict[str, Any], kernel: str) -> dict[str, tuple[str, str]]:
     return {title: summary(verdict) for title, verdict in verdicts(cases, bfs()).items()}
 
 
-@pytest.mark.slow_except("no head start")
-@pytest.mark.parametrize("by", [None, Portfolio(head_start=1)], ids=["default", "no head start"])
+@pytest.mark.parametrize(
+    "by", [slow_case(None), Portfolio(head_start=1)], ids=["default", "no head start"]
+)
 def test_the_default_agrees(cases: dict[str, Any], expected: dict[str, Any], by: Any) -> None:
     assert {title: summary(each) for title, each in verdicts(cases, by).items()} == expected
 

@@ -32,6 +32,7 @@ from happysim import (
 from happysim.specifications import refines
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 VALUES = range(3)
 Table = tuple[tuple[tuple[int, ...], ...], ...]
@@ -98,8 +99,7 @@ def lasso_of(table: Table, verdict: Broken) -> tuple[list[int], list[int], set[i
     return states, states[begin:], taken
 
 
-@pytest.mark.slow_except("eventually", "leads_to")
-@pytest.mark.parametrize("kind", ["eventually", "leads_to", "eventually_always"])
+@pytest.mark.parametrize("kind", ["eventually", "leads_to", slow_case("eventually_always")])
 def test_liveness_verdicts_and_lassos_are_those_of_brute_force(kind: str) -> None:
     results = Counter[bool]()
     for seed in SEEDS:

@@ -42,7 +42,6 @@ from happysim.search.zones.times import constraints_of, timed_schedule
 from happysim.smt.realise import Realised, realise_schedule
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.worlds.schedule_steps import schedule_start, schedule_step
-from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
@@ -418,7 +417,7 @@ def test_zones_reach_the_states_of_integer_times_in_small_models(seed: int) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 3, 4, 7, 8, 13, 16, 17][: sized(3, None)])
+@pytest.mark.parametrize("seed", [1, 3, 4, 7, 8, 13, 16, 17])
 def test_zones_reach_the_states_of_integer_times(seed: int) -> None:
     compare(seed)
 

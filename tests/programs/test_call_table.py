@@ -141,8 +141,7 @@ SYNCS = {
 }
 
 
-@pytest.mark.slow_except("RWF_DSYNC")
-@pytest.mark.parametrize("how", SYNCS)
+@pytest.mark.parametrize("how", sized(["RWF_DSYNC"], SYNCS))
 def test_only_a_synced_write_survives_a_crash(how, tmp_path):
     if how.isupper() and not hasattr(os, how):
         pytest.skip(f"this build of Python lacks os.{how}")

@@ -22,6 +22,7 @@ from happysim import (
 )
 from happysim.notes import NoteKind
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 LIBRARY = """
 import asyncio, threading
@@ -100,9 +101,6 @@ def lines_in(verdict):
     return [int(re.findall(r"jobs_\w+\.py, line (\d+)", each)[0]) for each in warnings]
 
 
-@pytest.mark.slow_except(
-    "library.call(pays)", "library.in_thread(job)", "library.call(library.check)", "KeyError"
-)
 @pytest.mark.parametrize(("body", "line"), [*PROGRAMS.items()][:: sized(2, 1)])
 def test_only_an_unexpected_assertion_of_the_user_is_named(body, line, module_with) -> None:
     main = module_with(body).main
@@ -110,8 +108,7 @@ def test_only_an_unexpected_assertion_of_the_user_is_named(body, line, module_wi
     assert lines_in(verdict) == ([line] if line else [])
 
 
-@pytest.mark.slow_except("None")
-@pytest.mark.parametrize("by", [None, uniform(runs=1), simulated(runs=1)])
+@pytest.mark.parametrize("by", [None, slow_case(uniform(runs=1)), slow_case(simulated(runs=1))])
 def test_every_strategy_warns_of_a_daemon(by, module_with) -> None:
     main = module_with("library.in_thread(job)\nawait asyncio.Event().wait()").main
     ends = no_deadlock(lambda: World.of(program("worker", main, daemon=True)))

@@ -20,10 +20,10 @@ from happysim.programs.net import approximations
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.postgres.fidelity import features_of
 from happysim.programs.shims.files import virtual_disk as files
-from properties.support.sizes import sized
 from tests.support.approximations import approximations_in, searched
 from tests.support.postgres import URL, WALLETS, needs_postgres
 from tests.support.redis import connect, needs_redis
+from tests.support.tables import slow_case
 
 psycopg = pytest.importorskip("psycopg")
 
@@ -64,22 +64,25 @@ def sends(*commands):
 LARGE = f"HSET h a {'x' * 65} b 1"
 
 
-@pytest.mark.slow_except("Redis's OBJECT ENCODING")
 @needs_redis
 @pytest.mark.parametrize(
     ("commands", "expected"),
     [
-        (["SET a 1 EX 9", "MULTI", "INCR a", "EXEC", "GET a", "BLPOP l 1", "KEYS *"], None),
-        (["HSET h a 1 b 2 c 3", "HGETALL h", ("EVAL", "redis.call('hkeys', 'h')", 0)], None),
-        (["SADD s a b c", "SMEMBERS s"], "two orders of SMEMBERS"),
-        (["RPUSH l 1", "SORT l"], "Redis's SORT"),
+        slow_case(
+            ["SET a 1 EX 9", "MULTI", "INCR a", "EXEC", "GET a", "BLPOP l 1", "KEYS *"], None
+        ),
+        slow_case(
+            ["HSET h a 1 b 2 c 3", "HGETALL h", ("EVAL", "redis.call('hkeys', 'h')", 0)], None
+        ),
+        slow_case(["SADD s a b c", "SMEMBERS s"], "two orders of SMEMBERS"),
+        slow_case(["RPUSH l 1", "SORT l"], "Redis's SORT"),
         (["SET a 1", "OBJECT ENCODING a"], "Redis's OBJECT ENCODING"),
-        (["DBSIZE"], "no lazy expiry"),
-        ([("EVAL", "redis.call('dbsize')", 0)], "no lazy expiry"),
-        ([("EVAL", "redis.call('smembers', 's')", 0)], "sorted SMEMBERS in Lua"),
-        ([LARGE, ("EVAL", "redis.call('hkeys', 'h')", 0)], "sorted HKEYS in Lua"),
-        ([("EVAL", "redis.call(ARGV[1])", 0, "ping")], "computed commands in Lua"),
-    ][:: sized(4, 1)],
+        slow_case(["DBSIZE"], "no lazy expiry"),
+        slow_case([("EVAL", "redis.call('dbsize')", 0)], "no lazy expiry"),
+        slow_case([("EVAL", "redis.call('smembers', 's')", 0)], "sorted SMEMBERS in Lua"),
+        slow_case([LARGE, ("EVAL", "redis.call('hkeys', 'h')", 0)], "sorted HKEYS in Lua"),
+        slow_case([("EVAL", "redis.call(ARGV[1])", 0, "ping")], "computed commands in Lua"),
+    ],
 )
 def test_redis_commands_are_approximated_unless_they_are_listed(commands, expected):
     assert noted(sends, *commands, server=redis_server("db")) == {expected} - {None}
@@ -151,18 +154,13 @@ def runs(*statements):
     ("setup", "expected"),
     [
         ("", None),
-        pytest.param(
-            "alter sequence spare cache 5", "no cached sequence values", marks=pytest.mark.slow
-        ),
-        pytest.param(
-            "create role r connection limit 1", "no connection limit", marks=pytest.mark.slow
-        ),
-        pytest.param(
+        slow_case("alter sequence spare cache 5", "no cached sequence values"),
+        slow_case("create role r connection limit 1", "no connection limit"),
+        slow_case(
             """create function f() returns trigger language plpgsql as $$ begin
                 insert into log default values; return new; end $$;
             create trigger t before update on wallet for each row execute function f()""",
             "atomic SQL functions",
-            marks=pytest.mark.slow,
         ),
     ],
 )
@@ -259,34 +257,37 @@ def writes(names, looks=None):
     return looks and looks("folder") and None
 
 
-@pytest.mark.slow_except("binds_again", "sets", "up inode numbers")
 @pytest.mark.parametrize(
     ("call", "expected"),
     [
-        ((echoes,), None),
-        ((binds_again, True, True), None),
-        ((binds_again, True, False), "no TIME_WAIT"),
+        slow_case((echoes,), None),
+        slow_case((binds_again, True, True), None),
+        slow_case((binds_again, True, False), "no TIME_WAIT"),
         ((binds_again, False, True), "no TIME_WAIT"),
-        ((connects, 1), None),
-        ((connects, 2), "no limit on the backlog"),
-        ((connects, 1, 0, "::1"), "one address per program"),
-        ((connects, 1, 0, HERE, bytes(300_000)), "one size of socket buffers"),
-        ((sends_datagrams, 1), None),
-        ((sends_datagrams, 4), "no overflow of datagram buffers"),
-        ((wakes, 4, True), None),
-        ((wakes, 4, False), "larger Unix socket buffers"),
+        slow_case((connects, 1), None),
+        slow_case((connects, 2), "no limit on the backlog"),
+        slow_case((connects, 1, 0, "::1"), "one address per program"),
+        slow_case((connects, 1, 0, HERE, bytes(300_000)), "one size of socket buffers"),
+        slow_case((sends_datagrams, 1), None),
+        slow_case((sends_datagrams, 4), "no overflow of datagram buffers"),
+        slow_case((wakes, 4, True), None),
+        slow_case((wakes, 4, False), "larger Unix socket buffers"),
         ((sets, "SO_KEEPALIVE"), None),
-        ((sets, "SO_RCVBUF"), "SO_RCVBUF ignored"),
-        ((sets, "SO_REUSEADDR", socket.SOCK_DGRAM), "SO_REUSEADDR ignored"),
-        ((writes, "ab", lambda path: os.listdir(path)), None),  # noqa: PLW0108, PTH208
-        ((writes, "abc", lambda path: [*Path(path).iterdir()]), "two orders of folder listings"),
-        ((writes, "a", lambda path: Path(path).stat().st_mtime), "exact file times"),
+        slow_case((sets, "SO_RCVBUF"), "SO_RCVBUF ignored"),
+        slow_case((sets, "SO_REUSEADDR", socket.SOCK_DGRAM), "SO_REUSEADDR ignored"),
+        slow_case((writes, "ab", lambda path: os.listdir(path)), None),  # noqa: PLW0108, PTH208
+        slow_case(
+            (writes, "abc", lambda path: [*Path(path).iterdir()]), "two orders of folder listings"
+        ),
+        slow_case((writes, "a", lambda path: Path(path).stat().st_mtime), "exact file times"),
         ((writes, "a", lambda path: Path(path).stat().st_ino), "made-up inode numbers"),
-        ((writes, "a", lambda path: Path(path, "a").stat().st_nlink), None),
-        ((writes, "a", lambda path: Path(path).stat().st_nlink), "made-up st_nlink"),
-        ((writes, "a", lambda path: Path(path, "a").stat().st_blocks), "made-up st_blocks"),
-        ((writes, "a", lambda path: os.statvfs(path)), "os.statvfs()"),  # noqa: PLW0108
-    ][:: sized(3, 1)],
+        slow_case((writes, "a", lambda path: Path(path, "a").stat().st_nlink), None),
+        slow_case((writes, "a", lambda path: Path(path).stat().st_nlink), "made-up st_nlink"),
+        slow_case(
+            (writes, "a", lambda path: Path(path, "a").stat().st_blocks), "made-up st_blocks"
+        ),
+        slow_case((writes, "a", lambda path: os.statvfs(path)), "os.statvfs()"),  # noqa: PLW0108
+    ],
     ids=lambda each: each[0].__name__ if type(each) is tuple else each,
 )
 def test_sockets_and_files_name_what_they_approximate(monkeypatch, tmp_path, call, expected):

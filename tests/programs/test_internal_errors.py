@@ -15,6 +15,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.states.fingerprinter import Fingerprinter
 from tests.support.programs import verdict_on
+from tests.support.tables import slow_case
 
 
 async def reads_the_clock():
@@ -93,15 +94,14 @@ async def makes_a_task_of_nothing():
     await asyncio.create_task(None)
 
 
-@pytest.mark.slow_except("draws_from_nothing", "opens_nothing")
 @pytest.mark.parametrize(
     "main",
     [
         draws_from_nothing,
-        runs_a_failing_job,
-        awaits_a_failed_future,
+        slow_case(runs_a_failing_job),
+        slow_case(awaits_a_failed_future),
         opens_nothing,
-        makes_a_task_of_nothing,
+        slow_case(makes_a_task_of_nothing),
     ],
 )
 def test_what_python_would_raise_is_the_programs_bug(main):

@@ -17,6 +17,7 @@ import pytest
 from happysim import program
 from properties.support.sizes import sized
 from tests.support.programs import verdict_on
+from tests.support.tables import slow_case
 
 
 class Listed(list):
@@ -112,8 +113,7 @@ async def hides(make, read, wrong):
     assert read(held) != wrong
 
 
-@pytest.mark.slow_except("list", "module", "maxlen")
-@pytest.mark.parametrize("corner", [*CORNERS][:: sized(3, 1)])
+@pytest.mark.parametrize("corner", sized(["list", "module", "maxlen"], CORNERS))
 def test_a_bit_is_found_wherever_it_is_stored(corner) -> None:
     for wrong in 0, 1:
         assert "AssertionError" in str(verdict_on(program("main", hides, *CORNERS[corner], wrong)))
@@ -144,7 +144,7 @@ async def in_the_order_of_a_set(wrong):
 
 
 @pytest.mark.parametrize(
-    "main", [in_a_callback, on_the_stack, in_the_order_of_a_set][: sized(1, None)]
+    "main", [in_a_callback, slow_case(on_the_stack), slow_case(in_the_order_of_a_set)]
 )
 def test_a_bit_is_found_that_no_name_leads_to(main) -> None:
     assert all(verdict_on(program("main", main, wrong)).broken for wrong in (0, 1))

@@ -12,6 +12,7 @@ import sys
 import pytest
 
 from happysim import World, always, check, no_deadlock, program, run_programs, show, shrink, uniform
+from tests.support.tables import slow_case
 
 LOG = logging.getLogger("test_output")
 
@@ -34,8 +35,7 @@ def fine(function):
     return always(lambda: World.of(program("app", function)))(lambda world: True)
 
 
-@pytest.mark.slow_except("search")
-@pytest.mark.parametrize("by", [None, uniform(seed=1)], ids=["search", "random runs"])
+@pytest.mark.parametrize("by", [None, slow_case(uniform(seed=1))], ids=["search", "random runs"])
 def test_output_is_only_shown_under_the_steps(by, capfd, caplog, tmp_path, monkeypatch):
     handlers = [logging.FileHandler(tmp_path / "log"), logging.StreamHandler(sys.stdout)]
     monkeypatch.setattr(LOG, "handlers", handlers)

@@ -25,7 +25,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.states import fingerprinter
 from happysim.sandbox import watchdog as watch
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 def judged(function, *arguments, **options):
@@ -323,13 +323,15 @@ async def starts_a_thread():
     ("target", "arguments", "kind", "message"),
     [
         (connects_elsewhere, (), ProgramError, "connects to shop.example: it can reach only"),
-        (spins, (), ProgramError, r"is busy-waiting \(test_program.py, line \d+, in spins\)"),
+        slow_case(
+            spins, (), ProgramError, r"is busy-waiting \(test_program.py, line \d+, in spins\)"
+        ),
         (nests, (), ProgramError, r"re-enters its event loop.*test_program.py, line \d+, in nests"),
-        (runs_a_child, (), ProgramError, r"starts a subprocess \(test_program.py"),
+        slow_case(runs_a_child, (), ProgramError, r"starts a subprocess \(test_program.py"),
         (waits_for_a_signal, (), ProgramError, r"installs a signal handler \(test_program.py"),
-        (opens_a_raw_socket, (), ProgramError, r"and type 3 \(test_program.py"),
+        slow_case(opens_a_raw_socket, (), ProgramError, r"and type 3 \(test_program.py"),
         (starts_a_thread, (), DeterminismError, r"start_new_thread.*threading.Thread"),
-    ][:: sized(2, 1)],
+    ],
 )
 def test_uncontrollable_calls_are_rejected(target, arguments, kind, message) -> None:
     with pytest.raises(kind, match=message):
@@ -547,8 +549,7 @@ async def holds_a_failed_task(awaits_it):
         await asyncio.gather(task, return_exceptions=True)
 
 
-@pytest.mark.slow_except("False")
-@pytest.mark.parametrize("awaits_it", [False, True])
+@pytest.mark.parametrize("awaits_it", [False, slow_case(True)])
 def test_a_failed_task_in_a_variable_fails_strict_mode_unless_it_is_awaited(awaits_it) -> None:
     notes = explore(World.of(program("main", holds_a_failed_task, awaits_it))).notes
     assert any(note.kind.fails_strict for note in notes) != awaits_it
@@ -597,7 +598,7 @@ async def polls_for_jobs():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("overlaps", [0, 1][:: sized(2, 1)])
+@pytest.mark.parametrize("overlaps", [0, 1])
 def test_a_polling_loop_gets_the_data_in_flight(overlaps) -> None:
     assert judged(polls_for_jobs, overlaps=overlaps).holds
 

@@ -15,6 +15,7 @@ from happysim import program, run_programs
 from happysim.programs.errors import ProgramError
 from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
+from tests.support.tables import slow_case
 
 
 async def due_timer():
@@ -100,13 +101,15 @@ async def collected_tasks():
     return *heard, *(each() for each in tasks), loop.get_task_factory()
 
 
-@pytest.mark.slow_except("due_timer", "nested_timeouts")
 @pytest.mark.parametrize(
     "function",
-    [
-        *(due_timer, one_deadline, nested_timeouts, elapsed, tiny_rests, polls_for_a_timer),
-        *(patched_clock, exception_handler, collected_tasks),
-    ][:: sized(2, 1)],
+    sized(
+        [due_timer, nested_timeouts],
+        [
+            *(due_timer, one_deadline, nested_timeouts, elapsed, tiny_rests, polls_for_a_timer),
+            *(patched_clock, exception_handler, collected_tasks),
+        ],
+    ),
 )
 def test_the_only_outcome_is_that_of_stock_asyncio(function) -> None:
     assert outcomes_of(function) == {asyncio.run(function(), debug=False)}
@@ -126,7 +129,7 @@ async def order_of_ties(how):
     return "".join(order)
 
 
-@pytest.mark.parametrize("how", ["deadline", 0, 1][: sized(1, None)])
+@pytest.mark.parametrize("how", ["deadline", slow_case(0), slow_case(1)])
 def test_timers_that_are_due_together_fire_in_any_order_by_default(how) -> None:
     assert outcomes_of(order_of_ties, how) == {"ab", "ba"}
     assert outcomes_of(order_of_ties, how, reorder_timers=False) == {"ab"}

@@ -80,8 +80,7 @@ def test_correct_protocols_survive_every_fault(scenario: Any) -> None:
     assert [fault for fault in ("", *MENU) if violated_property(scenario, fault, 1)] == []
 
 
-@pytest.mark.slow_except("CountsWhoIsLeft")
-@pytest.mark.parametrize("bug", [*BUGS][:: sized(6, 1)])
+@pytest.mark.parametrize("bug", sized(["CountsWhoIsLeft"], BUGS))
 def test_each_of_its_faults_exposes_a_bug_within_a_few_seeds(bug: str) -> None:
     scenario, argument, theorem, faults = BUGS[bug]
     for fault in faults:

@@ -70,8 +70,7 @@ def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: A
     assert shown == {*OUTSIDE.get(scenario, [])}
 
 
-@pytest.mark.slow_except("TrustsItsTimer")
-@pytest.mark.parametrize("bug", [*BUGS][:: sized(6, 1)])
+@pytest.mark.parametrize("bug", sized(["TrustsItsTimer"], BUGS))
 def test_one_fault_exposes_a_bug_with_every_seed_and_no_other_with_any(
     bug: str,
 ) -> None:

@@ -14,6 +14,7 @@ from tests.models import byzantine as right
 from tests.models.broken import byzantine as broken
 from tests.models.byzantine import Account, Deposit, Member, Payer
 from tests.quality.bugs import variants
+from tests.support.tables import slow_case
 
 # Forging is only useful to a node that also equivocates.
 LIES: dict[str, dict[str, int]] = {
@@ -71,15 +72,15 @@ def test_every_bug_and_every_lie_is_in_the_table() -> None:
     assert set.union(*(lies for *_, lies in BUGS.values())) == set(LIES)
 
 
-WITH_FORGED_NAMES = [QUICK, pytest.param(("forge",), marks=pytest.mark.slow)]
+WITH_FORGED_NAMES = [QUICK, slow_case(("forge",))]
 
 
 @pytest.mark.parametrize("told", WITH_FORGED_NAMES)
 @pytest.mark.parametrize(
     ("scenario", "prop"),
     [
-        pytest.param(broadcasting, AGREED, marks=pytest.mark.slow),
-        pytest.param(broadcasting, TOLD, marks=pytest.mark.slow),
+        slow_case(broadcasting, AGREED),
+        slow_case(broadcasting, TOLD),
         (paying, COUNTED),
     ],
     ids=lambda each: getattr(each, "__name__", ""),

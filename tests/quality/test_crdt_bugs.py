@@ -34,8 +34,11 @@ def test_every_bug_has_a_length() -> None:
     assert listed(crdt) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.slow_except("a_removed_element_would_come_back", "registers_never_converge")
-@pytest.mark.parametrize("bug", [*STEPS][:: sized(6, 1)], ids=name_of)
+@pytest.mark.parametrize(
+    "bug",
+    sized([crdt.a_removed_element_would_come_back, crdt.registers_never_converge], STEPS),
+    ids=name_of,
+)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

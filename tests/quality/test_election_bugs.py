@@ -35,8 +35,14 @@ def test_every_bug_has_a_length() -> None:
     assert listed(election) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.slow_except("a_dead_bully_is_never_missed", "an_old_victory_replaces_a_newer_leader")
-@pytest.mark.parametrize("bug", [*STEPS][:: sized(7, 1)], ids=name_of)
+@pytest.mark.parametrize(
+    "bug",
+    sized(
+        [election.a_dead_bully_is_never_missed, election.an_old_victory_replaces_a_newer_leader],
+        STEPS,
+    ),
+    ids=name_of,
+)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

@@ -163,7 +163,6 @@ def numbered(cases, step: int | None, always_taken=()):
     ]
 
 
-@pytest.mark.slow_except("connected", "stream", "one node", "programs")
 @pytest.mark.parametrize(
     ("seed", "style", "network", "strategy"),
     numbered(product(STYLES, NETWORKS, STRATEGIES), 43, [("stream", "ordered", "swarm")]),

@@ -62,6 +62,10 @@ BUGS = [
     *(prop.over(prop.scenario, kind=kind) for prop, kind in KINDS),
     *(prop.over(prop.scenario, strategy=strategy) for prop, strategy in STRATEGIES),
 ]
+QUICK = [
+    raft.safety.over(raft.safety.scenario, kind=raft_bugs.StepsDownForGood),
+    election.safety.over(election.safety.scenario, strategy=election_bugs.CountsTermsUp),
+]
 FIGURE_8 = raft.safety_of_four_terms.over(raft.four_terms, kind=raft_bugs.CommitsByCountingAlone)
 
 
@@ -71,8 +75,7 @@ def test_every_scenario_has_a_bug() -> None:
     assert scenarios == {bug.scenario.name for bug in (*BUGS, FIGURE_8)}
 
 
-@pytest.mark.slow_except("StepsDownForGood", "CountsTermsUp")
-@pytest.mark.parametrize("bug", BUGS, ids=lambda bug: str(bug.scenario))
+@pytest.mark.parametrize("bug", sized(QUICK, BUGS), ids=lambda bug: str(bug.scenario))
 def test_the_bug_is_caught(bug: Property) -> None:
     verdict = check(bug, max_worlds=200_000)
     bug.scenario.renew()  # or this module would keep every step of the search

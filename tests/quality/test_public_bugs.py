@@ -25,7 +25,6 @@ def test_every_bug_has_a_witness_and_a_correct_variant():
     assert BUGS.keys() == CORRECT.keys() == WITNESSES.keys()
 
 
-@pytest.mark.slow_except("cockroach.trusts_failed_replay")
 @pytest.mark.parametrize("name", SAMPLE)
 def test_the_witness_violates_the_property_at_its_last_step(name):
     prop, steps = BUGS[name], steps_of(WITNESSES[name])
@@ -35,7 +34,6 @@ def test_the_witness_violates_the_property_at_its_last_step(name):
     assert len(verdict.schedule) == len(steps)
 
 
-@pytest.mark.slow_except("cockroach.trusts_failed_replay")
 @pytest.mark.parametrize("name", SAMPLE)
 def test_the_correct_variant_survives_the_witness(name):
     prop = CORRECT[name]

@@ -127,8 +127,14 @@ def test_every_bug_has_a_length() -> None:
     assert listed(*MODULES) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.slow_except("a_change_is_answered_that_another_took_back", "same_term_double_vote")
-@pytest.mark.parametrize("bug", [*STEPS][:: sized(14, 1)], ids=name_of)
+@pytest.mark.parametrize(
+    "bug",
+    sized(
+        [raft.same_term_double_vote, raft_membership.a_change_is_answered_that_another_took_back],
+        STEPS,
+    ),
+    ids=name_of,
+)
 def test_the_bug_is_caught_and_shrinks(bug: Property, monkeypatch: pytest.MonkeyPatch) -> None:
     schedule = [*begun_with(bug, monkeypatch), *counterexample(bug)]
     found = [choice for choice in steps(schedule) if is_between_servers(choice)]

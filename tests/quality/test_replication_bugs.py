@@ -76,8 +76,9 @@ def test_every_bug_has_a_length() -> None:
     assert listed(primary_backup, chain, craq, multi_leader) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.slow_except("a_clean_check_comes_too_early")
-@pytest.mark.parametrize("bug", cases(STEPS)[:: sized(36, 1)], ids=name_of)
+@pytest.mark.parametrize(
+    "bug", sized([craq.a_clean_check_comes_too_early], cases(STEPS)), ids=name_of
+)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

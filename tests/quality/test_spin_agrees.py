@@ -64,8 +64,7 @@ def holds(prop: Property, variant: bool) -> bool:
     return verdict.holds
 
 
-@pytest.mark.slow_except("enters", "done_if_strong")
-@pytest.mark.parametrize("name", [*CLAIMS][:: sized(4, 1)])
+@pytest.mark.parametrize("name", sized(["enters", "done_if_strong"], CLAIMS))
 def test_the_verdicts_are_those_recorded_from_spin(name: str) -> None:
     prop, expected = CLAIMS[name]
     assert (holds(prop, False), holds(prop, True)) == (expected, False)

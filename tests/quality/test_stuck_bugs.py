@@ -81,8 +81,9 @@ def recovers(prop: Property, name: str, seed: int, seconds: float) -> bool:
     return run.run(2).run_until(lambda now: prop.function(now) is True, within=seconds)
 
 
-@pytest.mark.slow_except("raft.snapshot_keeps_conflict", "quic.credit_not_retransmitted")
-@pytest.mark.parametrize("name", [*BUGS][:: sized(3, 1)])
+@pytest.mark.parametrize(
+    "name", sized(["raft.snapshot_keeps_conflict", "quic.credit_not_retransmitted"], BUGS)
+)
 def test_the_bug_stays_stuck(name):
     assert not any(recovers(BUGS[name], name, seed, STUCK_SECONDS) for seed in SEEDS)
 

@@ -44,8 +44,11 @@ def test_every_bug_has_a_length() -> None:
     assert listed(swim) == list(STEPS), ADD_LENGTH
 
 
-@pytest.mark.slow_except("suspects_are_never_declared_dead", "a_delegate_vouches_for_the_dead")
-@pytest.mark.parametrize("bug", [*STEPS][:: sized(11, 1)], ids=name_of)
+@pytest.mark.parametrize(
+    "bug",
+    sized([swim.suspects_are_never_declared_dead, swim.a_delegate_vouches_for_the_dead], STEPS),
+    ids=name_of,
+)
 def test_the_bug_is_caught_and_shrinks(bug: Property) -> None:
     found = steps(counterexample(bug))
     assert len(found) <= STEPS[bug], found

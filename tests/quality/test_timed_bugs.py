@@ -50,14 +50,12 @@ def counterexample_of(name: str, run: Simulation) -> Broken:
     return Broken(of=prop, schedule=(*starts, *steps), start=start)
 
 
-@pytest.mark.slow_except("kubernetes.renewal_outlasts_deadline")
-@pytest.mark.parametrize("name", [*BUGS][:: sized(3, 1)])
+@pytest.mark.parametrize("name", sized(["kubernetes.renewal_outlasts_deadline"], BUGS))
 def test_the_witness_obeys_the_timing_and_violates_the_property(name):
     assert witness_of(name)[1].broken
 
 
-@pytest.mark.slow_except("kubernetes.renewal_outlasts_deadline")
-@pytest.mark.parametrize("name", [*CORRECT][:: sized(3, 1)])
+@pytest.mark.parametrize("name", sized(["kubernetes.renewal_outlasts_deadline"], CORRECT))
 def test_the_fix_survives_the_witness(name):
     assert not WITNESSES[name](CORRECT[name], witness_of(name)[0]).broken
 

@@ -17,6 +17,7 @@ from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.real import change_tracker, memory_addresses
 from happysim.real.change_tracker import ChangeTracker, Edit
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 @dataclass
@@ -105,8 +106,7 @@ def change(value: Any, random: Random) -> None:
         value.increment()
 
 
-@pytest.mark.slow_except("True")
-@pytest.mark.parametrize("reads_addresses", [True, False])
+@pytest.mark.parametrize("reads_addresses", [True, slow_case(False)])
 def test_random_changes_are_all_found(reads_addresses: bool, monkeypatch: Any) -> None:
     monkeypatch.setattr(
         memory_addresses, "IS_AVAILABLE", memory_addresses.IS_AVAILABLE and reads_addresses

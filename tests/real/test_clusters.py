@@ -45,7 +45,6 @@ def ask(command: Any) -> Any:
     return (yield from ClusterClient(["n1"], pause=0.01).ask(command))
 
 
-@pytest.mark.slow_except("multi")
 @pytest.mark.parametrize("name", ["raft", "multi-paxos", "primary-backup"])
 def test_a_bad_command_is_an_error_of_its_client_also_after_a_restart(
     name: str, tmp_path: Any
@@ -64,8 +63,7 @@ def test_a_bad_command_is_an_error_of_its_client_also_after_a_restart(
     asyncio.run(asyncio.wait_for(main(), 60))
 
 
-@pytest.mark.slow_except("raft")
-@pytest.mark.parametrize("name", [*SERVERS][:: sized(2, 1)])
+@pytest.mark.parametrize("name", sized(["raft"], SERVERS))
 def test_clients_that_follow_each_other_leave_one_session(name: str, tmp_path: Any) -> None:
     async def main() -> None:
         for block in range(2):

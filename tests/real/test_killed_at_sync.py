@@ -130,8 +130,7 @@ async def killed(plans: list[Plan], moment: int, folder: Path) -> tuple[Any, ...
         return disks_of(up)
 
 
-@pytest.mark.slow_except("1")
-@pytest.mark.parametrize("seed", range(sized(3, 15)))
+@pytest.mark.parametrize("seed", sized([1], range(15)))
 def test_the_search_reaches_the_disk_state_after_a_kill_at_each_sync(
     seed: int, tmp_path: Path
 ) -> None:

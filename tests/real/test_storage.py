@@ -211,9 +211,7 @@ def test_a_migration_that_is_killed_inside_its_transaction_is_repeated(tmp_path)
         assert read(copy) == expected
 
 
-@pytest.mark.slow_except("emptied-n.sqlite", "removed-n.sqlite-wal", "halved-n.commit")
-@pytest.mark.parametrize("name", FILES)
-@pytest.mark.parametrize("how", ["emptied", "removed", "halved"])
+@pytest.mark.parametrize(("how", "name"), combinations(["emptied", "removed", "halved"], FILES))
 def test_a_file_that_has_lost_data_is_reported_at_every_start(name, how, crashed):
     data = (crashed / name).read_bytes()
     (crashed / name).write_bytes(data[: len(data) // 2])

@@ -12,6 +12,7 @@ from happysim.cluster.forked_workers import results
 from happysim.sandbox import watchdog
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.spec.budget import Budget
+from tests.support.tables import slow_case
 
 
 @pytest.fixture(autouse=True)
@@ -51,13 +52,12 @@ def in_scenario() -> World:
     return spin()
 
 
-@pytest.mark.slow_except("property")
 @pytest.mark.parametrize(
     ("asked", "call"),
     [
-        ((in_handler,), "Spinner.tick of n"),
-        ((in_program,), "a program"),
-        ((in_scenario,), "in_scenario"),
+        slow_case((in_handler,), "Spinner.tick of n"),
+        slow_case((in_program,), "a program"),
+        slow_case((in_scenario,), "in_scenario"),
         ((in_handler, always(in_handler)(spin)), "property spin"),
     ],
     ids=["handler", "program", "scenario", "property"],

@@ -37,6 +37,7 @@ from happysim import (
 )
 from happysim.clients import choose
 from happysim.spec.policy import Policy
+from tests.support.tables import slow_case
 
 
 @message
@@ -129,18 +130,17 @@ def _around() -> type[Node]:
     return InAClosure
 
 
-@pytest.mark.slow_except("InItsClass", "InADefault", "InAGlobal", "InAGenerator", "InAClosure")
 @pytest.mark.parametrize(
     ("kind", "place"),
     [
         (InItsClass, "InItsClass.seen"),
-        (InANewAttribute, "the attributes of InANewAttribute"),
+        slow_case(InANewAttribute, "the attributes of InANewAttribute"),
         (InADefault, "a default argument of InADefault.go"),
         (InAGlobal, "the global `armed` of"),
-        (InAReboundGlobal, "the global `total` of"),
-        (InACounter, "the global `numbers` of"),
+        slow_case(InAReboundGlobal, "the global `total` of"),
+        slow_case(InACounter, "the global `numbers` of"),
         (InAGenerator, "the global `draws` of"),
-        (InAnotherClass, "Registry.made"),
+        slow_case(InAnotherClass, "Registry.made"),
         (_around(), "`seen` in the closure of"),
     ],
 )
@@ -315,8 +315,9 @@ def test_our_protocols_keep_nothing_that_changes() -> None:
     assert kept == {f"happysim.protocols.crdt.codec.{name}" for name in tables}
 
 
-@pytest.mark.slow_except("by1", "by2")
-@pytest.mark.parametrize("by", [simulated(runs=6, workers=2), swarm(seed=1, runs=2), smt()])
+@pytest.mark.parametrize(
+    "by", [slow_case(simulated(runs=6, workers=2)), swarm(seed=1, runs=2), smt()]
+)
 def test_simulations_and_proofs_look_for_it_too(by: Policy) -> None:
     for kind in (InItsClass, InAGlobal):
         prop = always(lambda kind=kind: World.of(kind("a"), Sender("s")))(lambda world: True)
@@ -324,8 +325,9 @@ def test_simulations_and_proofs_look_for_it_too(by: Policy) -> None:
             check(prop, by=by)
 
 
-@pytest.mark.slow_except("None", "by1", "by3")
-@pytest.mark.parametrize("by", [None, uniform(1), simulated(runs=6, workers=2), smt(), induction()])
+@pytest.mark.parametrize(
+    "by", [None, uniform(1), slow_case(simulated(runs=6, workers=2)), smt(), slow_case(induction())]
+)
 def test_each_verdict_says_what_it_assumes_of_handlers(by: Policy | None) -> None:
     def allowed() -> World:
         return World.of(RemembersByHand("a"), Sender("s"), allows=["state", "time"])

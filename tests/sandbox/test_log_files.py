@@ -95,7 +95,6 @@ def fine(*nodes, **options):
     return always(lambda: World.of(*(make() for make in nodes), **options))(lambda world: True)
 
 
-@pytest.mark.slow_except("truncating")
 @EACH_HANDLER
 def test_the_handler_of_a_node_has_no_real_file(kind):
     assert check(fine(lambda: Logs("n", kind))).holds
@@ -114,7 +113,6 @@ def test_nor_has_that_of_a_connected_or_an_adopted_object(by):
     assert files() == OLD
 
 
-@pytest.mark.slow_except("truncating")
 @EACH_HANDLER
 def test_a_program_has_its_log_file_on_its_virtual_disk(kind):
     async def main():

@@ -13,12 +13,13 @@ from happysim import DeterminismError, World, always, check, explore, program, s
 from happysim.cluster.shipping import _own_sources
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from properties.support.sizes import sized
 from tests.support.programs import verdict_on
 
 FOLDERS = ["site-packages", "dist-packages", "team-packages", "src"]
 
 
-@pytest.fixture(params=FOLDERS)
+@pytest.fixture(params=sized(["site-packages", "team-packages"], FOLDERS))
 def package(request, tmp_path, monkeypatch):
     """Return a function that writes and imports a package in one kind of folder."""
     root, written = tmp_path / request.param, []
@@ -94,7 +95,6 @@ def test_coverage_includes_the_helpers_of_a_node(package) -> None:
     assert "name == 'z'" in str(explore(prop.scenario, prop, coverage=True).coverage)
 
 
-@pytest.mark.slow_except("site")
 def test_a_failure_is_located_in_the_package_of_a_program_and_not_in_a_library(package) -> None:
     package("waits", calls="async def fail(): raise ValueError('inside')")
     service = package(
@@ -118,7 +118,6 @@ PATCHER = """
 """
 
 
-@pytest.mark.slow_except("site")
 def test_a_program_s_patches_stay_in_its_run(package, monkeypatch) -> None:
     monkeypatch.setattr("string.digits", "0123456789")
     assert verdict_on(program("main", package("patcher", main=PATCHER).main)).holds
@@ -135,7 +134,6 @@ APP = """
 """
 
 
-@pytest.mark.slow_except("site", "team")
 def test_an_app_belongs_to_the_package_that_builds_it_and_not_to_its_framework(package) -> None:
     shop = package("shop", web=APP)
     for app in (shop.app, shop.make()):
@@ -144,7 +142,6 @@ def test_an_app_belongs_to_the_package_that_builds_it_and_not_to_its_framework(p
         assert ownership.of_module("fastapi") is Owner.LIBRARY
 
 
-@pytest.mark.slow_except("site")
 def test_one_check_does_not_claim_a_package_for_the_next(package) -> None:
     service = package("earlier", main="async def main(): ...")
     assert verdict_on(program("main", service.main)).holds
@@ -157,7 +154,6 @@ def test_only_code_that_is_not_installed_is_sent_to_workers(package) -> None:
     assert ("shipped.model" in _own_sources()) != package.is_installed
 
 
-@pytest.mark.slow_except("site")
 def test_an_error_shows_the_line_in_the_package(package) -> None:
     rules = package("raising", holds="def divides(world):\n    return 1 / 0")
     nodes = package("plain", registry="def claim(name): return False", n=WORKER.format("plain"))

@@ -53,6 +53,7 @@ from happysim import (
 from happysim.errors import DeterminismError
 from happysim.sandbox.patching import PATCHES
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 from tests.test_lazy import run as run_python
 
 CLOCKS = {"wall": time.time, "all": [time.monotonic, datetime.datetime.now]}
@@ -173,8 +174,7 @@ def test_a_check_leaves_the_process_as_it_was(kind: str) -> None:
     assert {name: after[name] for name in before} == before
 
 
-@pytest.mark.slow_except("mock", "time", "pyfakefs")
-@pytest.mark.parametrize("tool", [*TOOLS][1:])
+@pytest.mark.parametrize("tool", sized(["mock", "time-machine", "pyfakefs"], [*TOOLS][1:]))
 def test_checks_under_a_tool_are_right_and_leave_it_working(tool: str) -> None:
     before = process_state()
     with TOOLS[tool]():
@@ -235,8 +235,7 @@ def test_a_program_may_not_use_the_files_of_pyfakefs(tmp_path: Path) -> None:
     subprocess.run([sys.executable, "faked.py"], cwd=tmp_path, check=True)
 
 
-@pytest.mark.slow_except("time")
-@pytest.mark.parametrize("tool", ["time-machine", "freezegun"])
+@pytest.mark.parametrize("tool", ["time-machine", slow_case("freezegun")])
 def test_a_tool_works_while_a_single_step_has_left_its_patches(tool: str) -> None:
     world = World.of(Counter("a"))
     world.step(world.choices()[0])

@@ -23,6 +23,7 @@ from happysim.sandbox.open_files import OPEN_FILES
 from properties.support.sizes import sized
 from tests.support.file_changes import WAYS, changed_ways, contents, module_of
 from tests.support.programs import assert_holds, verdict_on
+from tests.support.tables import slow_case
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="some of the calls are Linux's")
 
@@ -179,12 +180,11 @@ def test_each_way_changes_its_files_without_a_check(tmp_path) -> None:
     assert changed == set(WAYS), done.stderr
 
 
-slow = pytest.mark.slow
 EACH_RUN = pytest.mark.parametrize(
     ("runner", "fails"),
     [
         pytest.param(COMMAND, False, id="command-passes"),
-        pytest.param(PYTEST, True, id="pytest-fails", marks=slow),
+        slow_case(PYTEST, True, id="pytest-fails"),
     ],
 )
 
@@ -201,7 +201,7 @@ def checks_made(done) -> int:
 @EACH_RUN
 @pytest.mark.parametrize(
     "source",
-    [pytest.param(IN_A_STEP, id="program"), pytest.param(IN_A_HANDLER, id="node", marks=slow)],
+    [pytest.param(IN_A_STEP, id="program"), slow_case(IN_A_HANDLER, id="node")],
 )
 def test_no_step_changes_a_real_file(tmp_path, runner, fails, source) -> None:
     few = ["rmtree", "old_csv_writer", "old_subclass", "old_descriptor", "old_map"]

@@ -17,7 +17,6 @@ import pytest
 
 from happysim import Node, World, action, adopt, always, check, program, run_programs
 from happysim.content.freeze import freeze, thaw
-from properties.support.sizes import sized
 from tests.support.tables import combinations
 
 # 2024-01-01 00:00 UTC, by `date -u -d 2024-01-01 +%s`.
@@ -199,7 +198,7 @@ for read in READERS:
         ("adopt(library(read)()).read()", f"{START:.1f}"),
         ("outcome(node(read))", "rejected"),
         ("outcome(script(read))", "rejected"),
-    ][:: sized(2, 1)],
+    ],
 )
 @pytest.mark.slow
 def test_a_clock_bound_before_happysim_was_imported_is_not_the_real_one(

@@ -33,6 +33,8 @@ from happysim import (
 )
 from happysim.notes import Note, NoteKind
 from happysim.search import beyond_bound
+from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 class Counter(Node):
@@ -79,8 +81,7 @@ def test_a_violation_one_step_beyond_has_one_warning_which_fails_strict_mode() -
     assert note.fails_strict
 
 
-@pytest.mark.slow_except("2")
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", sized([2], range(3)))
 def test_runs_find_what_is_too_deep_for_a_breadth_first_search(seed: int) -> None:
     # Ten counters have 30 million states within 20 steps.
     names = "abcdefghij"
@@ -229,9 +230,10 @@ def loops(node: Any) -> None:
         pass
 
 
-@pytest.mark.slow_except("happysim error")
 @pytest.mark.parametrize(
-    "what", [loops, lambda node: setattr(node, "count", object())], ids=["hang", "happysim error"]
+    "what",
+    [slow_case(loops), lambda node: setattr(node, "count", object())],
+    ids=["hang", "happysim error"],
 )
 def test_a_hang_or_an_error_only_ends_the_sample(what: Any, monkeypatch) -> None:
     monkeypatch.setattr(beyond_bound, "_SECONDS_MAX", 0.3)

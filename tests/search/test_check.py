@@ -36,7 +36,10 @@ from happysim import (
     uniform,
 )
 from happysim.search.check import group_by_scenario
+from tests.support.kernels import kernel_fixture
 from tests.support.nodes import Counter, Ping, chain, fork, one_node, ring
+
+kernel = kernel_fixture("reference")
 
 exhaustive = pytest.mark.parametrize("policy", [bfs(), dfs()], ids=["bfs", "dfs"])
 
@@ -288,7 +291,6 @@ def test_a_bound_that_allows_nothing_is_rejected(bounds: dict[str, Any]) -> None
     assert f"{name}={value}" in str(refused.value)
 
 
-@pytest.mark.slow_except("bfs")
 @pytest.mark.parametrize(
     ("budget", "why"),
     [({"seconds": 1e-9}, "the time ran out"), ({"memory_mib": 1e-3}, "the memory budget ran out")],
@@ -571,7 +573,6 @@ def test_a_property_that_had_nothing_to_check_is_reported(prop: Property, warnin
     assert warning in check(prop).notes[0]
 
 
-@pytest.mark.slow_except("reference")
 def test_a_search_without_a_budget_ends_before_the_memory_and_says_how_to_bound_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -23,6 +23,7 @@ from happysim import (
     smt,
 )
 from happysim.front.reporting.coverage_text import coverage_text, never_ran
+from tests.support.tables import slow_case
 
 
 @message
@@ -146,8 +147,7 @@ def test_coverage_names_what_it_does_not_measure() -> None:
     ]
 
 
-@pytest.mark.slow_except("1")
-@pytest.mark.parametrize("workers", [1, 2])
+@pytest.mark.parametrize("workers", [1, slow_case(2)])
 def test_a_simulation_has_coverage(workers) -> None:
     by = simulated(runs=4, until=5, workers=workers)
     prop = always(visit, times=1)(lambda world: world["door"].is_loud(2))

@@ -60,7 +60,6 @@ class Listener:
         self.heard[prop], self.worlds_then = verdict(), self.worlds
 
 
-@pytest.mark.slow_except("by1")
 @pytest.mark.parametrize(
     ("symmetry", "by"),
     [

@@ -37,6 +37,7 @@ from happysim.spec.verdict import Unknown
 from happysim.worlds.tables.tables import Tables
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 
 class Ticker(Node):
@@ -134,9 +135,6 @@ def observed(prop, by, **bounds):
 
 
 @one_kernel
-@pytest.mark.slow_except(
-    "nodes", "timed_nodes", "safety-guided", "programs-monitor", "monitor-simulated"
-)
 @pytest.mark.parametrize(
     ("subject", "kind", "name"),
     [*product(SUBJECTS, KINDS, sized(["guided", "uniform", "simulated"], NAMES))][:: sized(2, 1)],
@@ -184,8 +182,9 @@ def test_the_bounds_of_a_users_strategy_get_no_note():
     assert not noted(check(property_of("nodes", "safety"), by=Mine(), max_depth=2))
 
 
-@pytest.mark.slow_except("programs")
-@pytest.mark.parametrize(("subject", "kind"), [("programs", "safety"), ("nodes", "liveness")])
+@pytest.mark.parametrize(
+    ("subject", "kind"), [("programs", "safety"), slow_case("nodes", "liveness")]
+)
 def test_guided_runs_without_a_number_take_all_of_the_time(subject, kind, monkeypatch):
     monkeypatch.setattr(uniform, "__defaults__", (1, 2, 100))
     prop = property_of(subject, kind)
@@ -209,10 +208,9 @@ def test_a_search_frees_its_states(subject, kind, name):
     assert alive() <= before
 
 
-@pytest.mark.slow_except("simulated", "timed_programs")
 @one_kernel
 @pytest.mark.parametrize("name", ["guided", "simulated"])
-@pytest.mark.parametrize("kind", ["safety", pytest.param("liveness", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", ["safety", slow_case("liveness")])
 @pytest.mark.parametrize("subject", ["programs", "timed_programs"])
 def test_nothing_keeps_the_programs_of_an_earlier_check(subject, kind, name):
     before, prop = set(_SEARCHES), property_of(subject, kind)

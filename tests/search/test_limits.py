@@ -32,7 +32,10 @@ from happysim.spec.policy import Policy
 from happysim.spec.verdict import Verdict
 from happysim.worlds.client_history.history import History
 from properties.support.sizes import sized
-from tests.support.kernels import one_kernel
+from tests.support.kernels import kernel_fixture, one_kernel
+from tests.support.tables import slow_case
+
+kernel = kernel_fixture("reference")
 
 # Far longer than any of these tests takes, but finite.
 ENOUGH_SECONDS = 60.0
@@ -109,7 +112,6 @@ def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy 
     assert "Stubborn.tick of n1 (test_limits.py, line " in said
 
 
-@pytest.mark.slow_except("None", "by1")
 @pytest.mark.parametrize("by", [*POLICIES][:: sized(2, 1)])
 def test_a_property_that_never_returns_is_ended_and_named(by: Policy | None) -> None:
     @always(lone, habit="")
@@ -155,9 +157,8 @@ def test_a_timer_without_delay_is_ended_and_named() -> None:
     assert "no time passes" in said
 
 
-@pytest.mark.slow_except("by1")
 @one_kernel
-@pytest.mark.parametrize("by", [None, simulated(until=1e6)])
+@pytest.mark.parametrize("by", [slow_case(None), simulated(until=1e6)])
 def test_unbounded_growth_is_ended_by_a_memory_budget(by: Policy | None) -> None:
     budget = watch.used_mib() + 10
     assert "the memory budget ran out" in undecided_text(fine("hoard"), by=by, memory_mib=budget)

@@ -45,6 +45,7 @@ from happysim.trace.replay import replay
 from tests.search.checkpoints import beating
 from tests.search.checkpoints.beating import Beat, beats, few_beats
 from tests.support.kernels import needs_native, one_kernel
+from tests.support.tables import slow_case
 
 
 def assert_replays(verdict: Any) -> None:
@@ -150,8 +151,9 @@ def ways_to_see_it(**arguments: Any) -> list[Property]:
     ]
 
 
-@pytest.mark.slow_except("has_heard0", "is_heard_if_up0", "is_heard_or_under_way0")
-@pytest.mark.parametrize("prop", [*ways_to_see_it(), *ways_to_see_it(syncs=False, partial_sends=1)])
+@pytest.mark.parametrize(
+    "prop", [*ways_to_see_it(), *map(slow_case, ways_to_see_it(syncs=False, partial_sends=1))]
+)
 def test_a_server_may_take_a_request_and_crash_before_its_reply(prop: Property) -> None:
     verdict = check(prop)
     assert run_of(shrink(verdict)).wrong is not None

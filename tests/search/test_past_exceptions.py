@@ -29,7 +29,9 @@ from happysim import (
 from happysim.search.past_exceptions import exception_in
 from happysim.spec.budget import Budget
 from happysim.spec.judging.skipped_failures import skipping
+from properties.support.sizes import sized
 from tests.support.raising import below_three, count_of, nodes, objects, programs
+from tests.support.tables import slow_case
 
 DEFAULT = portfolio(workers=1)
 SIMULATED = simulated(runs=3, until=8, workers=1)
@@ -87,8 +89,9 @@ def test_a_violation_behind_an_exception_is_found_shrunk_and_drawn(name):
     assert "b has counted to three" in show(shrunk)
 
 
-@pytest.mark.slow_except("timed nodes, portfolio")
-@pytest.mark.parametrize("name", ["timed nodes, portfolio", "programs, bfs", "timed programs"])
+@pytest.mark.parametrize(
+    "name", ["timed nodes, portfolio", slow_case("programs, bfs"), slow_case("timed programs")]
+)
 def test_the_diagram_names_the_exception_that_its_run_goes_through(name):
     verdict, raised = checked(name, below_three)
     assert "the slip" in raised.reason
@@ -111,8 +114,10 @@ def test_an_invariant_is_not_blamed_for_the_lost_fields_of_a_dead_node(name):
     assert verdict.unknown
 
 
-@pytest.mark.slow_except("programs, bfs", "programs, simulated")
-@pytest.mark.parametrize("name", [each for each in CASES if "programs" in each])
+@pytest.mark.parametrize(
+    "name",
+    sized(["programs, bfs", "programs, simulated"], [each for each in CASES if "programs" in each]),
+)
 def test_nor_is_it_blamed_for_those_of_a_dead_program(name):
     def grows(before, after):
         return count_of(after["a"]) >= count_of(before["a"])
@@ -221,8 +226,9 @@ def test_nothing_holds_because_an_exception_was_skipped(name):
     assert raised is None
 
 
-@pytest.mark.slow_except("nodes")
-@pytest.mark.parametrize("name", ["nodes, simulated", "timed nodes, guided", "timed programs"])
+@pytest.mark.parametrize(
+    "name", ["nodes, simulated", "timed nodes, guided", slow_case("timed programs")]
+)
 def test_a_violation_behind_a_skipped_exception_is_found(name):
     with skipping(lambda prop, reason: "the slip" in reason):
         verdict, raised = checked(name, below_three)

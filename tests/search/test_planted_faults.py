@@ -28,7 +28,6 @@ from happysim.networks import Network, constant, ordered, unordered
 from happysim.search.validation import flaw_of
 
 
-@pytest.mark.slow_except("search", "run", "lasso", "latency", "arrive", "early", "cycle")
 @pytest.mark.parametrize("fault", planted.FAULTS, ids=lambda fault: fault.name)
 def test_a_planted_fault_is_rejected(fault) -> None:
     assert planted.outcome(fault) == "rejected"
@@ -94,7 +93,6 @@ def test_the_end_of_a_timed_lasso_is_checked_too() -> None:
     assert flaw_of(replace(found, schedule=found.schedule[:-1], cycle=1)) is not None
 
 
-@pytest.mark.slow_except("loss-unordered", "corrupt-ordered")
 @pytest.mark.parametrize("delivery", [unordered, ordered])
 @pytest.mark.parametrize("fate", ["loss", "corrupt"])
 def test_a_shrunk_run_crosses_no_link_that_loses_everything(fate, delivery) -> None:

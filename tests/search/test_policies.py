@@ -44,7 +44,10 @@ from happysim.search.runs.walk import Enabled, Picker
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.policy import Capabilities, LivenessSearch, Policy, capabilities
 from happysim.spec.scenario import Bounds
+from tests.support.kernels import kernel_fixture
 from tests.support.nodes import Ping, fork
+
+kernel = kernel_fixture("reference")
 
 OF_WORLDS: list[Policy] = [bfs(), dfs(), dfs(deepening=True), uniform(1, 50), pct(1, 50)]
 OF_RUNS: list[Policy] = [

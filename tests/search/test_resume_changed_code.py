@@ -18,7 +18,6 @@ from happysim.errors import CheckpointError
 from happysim.kernel.switch import VARIABLE
 from happysim.search import checkpoint
 from happysim.search.strategies.bfs import Bfs
-from properties.support.sizes import sized
 from tests.search.checkpoints import adding, stamping, two_syncs
 from tests.support.kernels import needs_native
 
@@ -151,7 +150,7 @@ def found(report: Report) -> Any:
         ("rules.py", "90", "5", "b_keeps_the_rules gives other results"),
         ("counting_up.py", "].at >= ", "].at > ", "c_grows gives other results"),
         ("counting_up.py", '["c"].at < 15', '["c"].at < 5', "within gives other results"),
-    ][:: sized(3, 1)],
+    ],
     ids=[
         "a handler",
         "a guard",
@@ -164,7 +163,7 @@ def found(report: Report) -> Any:
         "a module that a property uses",
         "a property of steps",
         "the bound",
-    ][:: sized(3, 1)],
+    ],
 )
 def test_a_change_that_affects_earlier_results_is_rejected(
     project: Project, name: str, old: str, new: str, said: str
@@ -183,10 +182,8 @@ def test_a_change_that_affects_earlier_results_is_rejected(
         ("rules.py", "90", "19"),
         ("counting_up.py", "self.at < 50", "self.at < 20"),
         ("counting_up.py", "self.at += 1", "self.at += 1 + (self.at == 17)"),
-    ][sized(1, 0) :: sized(2, 1)],
-    ids=["a comment", "a rule broken later", "a property broken later", "a step not taken yet"][
-        sized(1, 0) :: sized(2, 1)
     ],
+    ids=["a comment", "a rule broken later", "a property broken later", "a step not taken yet"],
 )
 def test_after_any_other_change_a_resumed_search_matches_a_new_one(
     project: Project, name: str, old: str, new: str

@@ -64,10 +64,12 @@ def verdict(kind, never=False, sort=eventually, beat=1.0, **options):
     return check(sort(world)(m.is_done), by=swarm(runs=1, menu=(), workers=1, **options))
 
 
-@pytest.mark.slow_except("eventually")
 @pytest.mark.parametrize(
     ("sort", "kind"),
-    combinations([eventually, eventually_always], [Lease, Counts, ReadsTheClock][: sized(2, 3)]),
+    sized(
+        [(eventually, Lease)],
+        combinations([eventually, eventually_always], [Lease, Counts, ReadsTheClock]),
+    ),
 )
 def test_a_slow_recovery_gets_more_time(kind, sort):
     slow = verdict(kind, sort=sort)
@@ -87,9 +89,7 @@ def test_a_period_that_the_user_gave_is_a_deadline():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("kind", "why"), [(LongLease, "has a timer"), (m.Wheel, "counting")][: sized(1, None)]
-)
+@pytest.mark.parametrize(("kind", "why"), [(LongLease, "has a timer"), (m.Wheel, "counting")])
 def test_a_timeout_that_is_out_of_reach_gets_a_warning(kind, why):
     slow = verdict(kind, beat=0.1)
     assert slow.unknown

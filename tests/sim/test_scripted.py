@@ -127,8 +127,7 @@ def happens_again(run: Simulation, **options: Any) -> Simulation:
     return again
 
 
-@pytest.mark.slow_except("0")
-@pytest.mark.parametrize("seed", range(sized(3, 8)))
+@pytest.mark.parametrize("seed", sized([0], range(8)))
 def test_disk_faults_replay_exactly(seed: int) -> None:
     faults: list[Any] = [
         randomly(Crash(), every=6.0, lasting=0.7),

@@ -49,6 +49,7 @@ from happysim.model.choice import Kind
 from happysim.model.network import Delivery
 from happysim.sim.scripted import replay_in_time
 from tests.sim.models import Alarm, Ask, Counter, Source, Tick, asking, ticking
+from tests.support.tables import slow_case
 
 ASKED: list[int] = []
 
@@ -283,10 +284,10 @@ def test_quiescence_and_histories_are_checked_at_the_end() -> None:
         Simulation(asks_and_waits(), properties=[judged]).run(60).finish()
 
 
-@pytest.mark.slow_except("None-unordered", "fault1-ordered")
 @pytest.mark.parametrize("delivery", [unordered(), ordered()], ids=["unordered", "ordered"])
 @pytest.mark.parametrize(
-    ("loss", "fault"), [(0.5, None), (0.0, Partition(["source"], ["n1"])), (0.0, Crash("n1"))]
+    ("loss", "fault"),
+    [(0.5, None), (0.0, Partition(["source"], ["n1"])), slow_case(0.0, Crash("n1"))],
 )
 def test_quiescence_after_message_loss_replays_untimed(
     delivery: Delivery, loss: float, fault: Any

@@ -424,8 +424,7 @@ def test_every_buggy_variant_is_listed() -> None:
     assert known == {*HUNTS, *ELUSIVE}
 
 
-@pytest.mark.slow_except("NeverExpires", "TakesAnyRelease")
-@pytest.mark.parametrize("name", [*QUICK][:: sized(2, 1)])
+@pytest.mark.parametrize("name", sized(["NeverExpires", "TakesAnyRelease"], QUICK))
 def test_a_bug_is_found_in_a_few_runs(name: str) -> None:
     runs, _, _ = caught(name)
     assert runs <= 40

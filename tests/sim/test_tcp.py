@@ -36,6 +36,7 @@ from happysim.spec.evidence import faults_among
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
 from tests.models.broken.resets import has_all_entries, shipping
+from tests.support.tables import slow_case
 
 
 @message
@@ -163,7 +164,7 @@ def test_no_other_fault_breaks_the_protocol_that_a_reset_breaks(fault):
     assert not isinstance(shipped(fault), Broken)
 
 
-@pytest.mark.parametrize("sort", [eventually, pytest.param(quiescent, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("sort", [eventually, slow_case(quiescent)])
 def test_a_reset_breaks_it_and_not_its_fix(sort):
     shrunk = shrink_in_time(shipped(Reset(), sort=sort))
     assert [step.kind for step in shrunk.schedule if step.is_fault] == [Kind.RESET]

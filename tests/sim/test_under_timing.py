@@ -37,6 +37,7 @@ from happysim.spec.scenario import scenario_of
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 @message
@@ -89,8 +90,9 @@ def runs_of(world, by, count):
     return [run_once(world, [], knobs(each), trace=True)[0].schedule for each in range(count)]
 
 
-@pytest.mark.slow_except("None")
-@pytest.mark.parametrize("network", [None, ordered(), Network(default=internet_network())])
+@pytest.mark.parametrize(
+    "network", [None, slow_case(ordered()), slow_case(Network(default=internet_network()))]
+)
 def test_the_runs_of_a_swarm_are_possible_under_the_timing(network):
     faults = Faults(pauses=2, pause_max=0.5, crashable=("b",))
     world = pair(faults=faults, **{"network": network} if network else {})

@@ -28,6 +28,7 @@ from properties.lock.simulation import (
 )
 from properties.support.sizes import sized
 from tests.sim.clubs import a_majority_meets, club, nobody_greets_for_ever, nobody_greets_long
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).parents[2]
 
@@ -93,7 +94,7 @@ def test_the_hash_seed_changes_no_result() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workers", [1, 2, 3][:: sized(2, 1)])
+@pytest.mark.parametrize("workers", [1, 2, 3])
 def test_the_first_failure_is_the_last_run(workers: int) -> None:
     policy = simulated(runs=40, until=5.0, workers=workers)
     report = explore(club, nobody_greets_long, nobody_greets_for_ever, by=policy)
@@ -121,8 +122,7 @@ def test_keep_going_reports_the_first_failing_run_of_each_property(workers: int)
         assert verdict.notes[0].startswith("run 0, seed 0")
 
 
-@pytest.mark.slow_except("1")
-@pytest.mark.parametrize("workers", [1, 2])
+@pytest.mark.parametrize("workers", [1, slow_case(2)])
 def test_an_interrupt_gives_the_verdict_of_the_runs_so_far(workers: int) -> None:
     def interrupt(so_far: Any) -> None:
         if so_far.depth == 3:

@@ -16,6 +16,7 @@ from happysim.worlds.world import World
 from properties.support.sizes import sized
 from tests.models import faults
 from tests.models.broken import faults as broken
+from tests.support.tables import slow_case
 
 PROPERTIES = [
     each
@@ -66,19 +67,18 @@ class Careful(Node):
         host.sync()
 
 
-@pytest.mark.slow_except("faults0")
 @pytest.mark.parametrize(
     ("faults", "holds"),
     [
         (Faults(fills=1), True),
-        (Faults(fills=2), False),
-        (Faults(fills=2, frees=0), True),
-        (Faults(fills=1, crashes=1), False),
-        (Faults(fills=1, crashes=1, restarts=1), True),
-        (Faults(fills=1, frees=0, crashes=1), True),
-        (Faults(fills=2, down_max=0), False),
-        (Faults(fills=1, crashes=1, down_max=0), True),
-    ][:: sized(3, 1)],
+        slow_case(Faults(fills=2), False),
+        slow_case(Faults(fills=2, frees=0), True),
+        slow_case(Faults(fills=1, crashes=1), False),
+        slow_case(Faults(fills=1, crashes=1, restarts=1), True),
+        slow_case(Faults(fills=1, frees=0, crashes=1), True),
+        slow_case(Faults(fills=2, down_max=0), False),
+        slow_case(Faults(fills=1, crashes=1, down_max=0), True),
+    ],
 )
 def test_solver_and_search_agree_on_full_disks(faults: Faults, holds: bool) -> None:
     def pair() -> World:
@@ -99,9 +99,9 @@ def test_solver_and_search_agree_on_full_disks(faults: Faults, holds: bool) -> N
         assert prop is not not_both_have_restarted or searched.holds == holds
 
 
-@pytest.mark.slow_except("2-True", "2-False")
 @pytest.mark.parametrize(
-    ("rots", "down_max", "holds"), [(1, 2, True), (2, 2, False), (2, 1, False), (2, 0, True)]
+    ("rots", "down_max", "holds"),
+    [(1, 2, True), (2, 2, False), slow_case(2, 1, False), slow_case(2, 0, True)],
 )
 def test_a_proof_counts_disk_faults_and_that_they_end_a_crash(
     rots: int, down_max: int, holds: bool

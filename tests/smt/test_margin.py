@@ -41,8 +41,8 @@ from properties.lock.bugs.leases import (
     one_client_believes_to_have_the_lock,
     two_clients,
 )
-from properties.support.sizes import sized
 from tests.support.leases import Holder, Lender, Returning, lease, one_holder
+from tests.support.tables import slow_case
 
 TRUST = one_client_believes_to_have_the_lock
 LATE = one_believes_counting_from_the_grant
@@ -54,26 +54,25 @@ def value(found: Margin | NoMargin) -> Any:
     return found.value
 
 
-@pytest.mark.slow_except("by_hand0")
 @pytest.mark.parametrize(
     ("prop", "parameter", "timing", "by_hand"),
     [
         # lease (1 - d) = hold (1 + d), with zero latency.
         (TRUST, "drift", Timing(), Fraction(LEASE - HOLD, LEASE + HOLD)),
         # The request and the grant add a millisecond each.
-        (TRUST, "drift", Timing(latency=("0.001", "0.05")), Fraction(1002, 19000)),
+        slow_case(TRUST, "drift", Timing(latency=("0.001", "0.05")), Fraction(1002, 19000)),
         # hold (1 + d) = lease (1 - d), for the length of the hold.
-        (TRUST, "timer hold", Timing(drift="0.01"), LEASE * Fraction(99, 101)),
-        (TRUST, "timer hold", Timing(), LEASE),
-        (TRUST, "latency", Timing(drift="0.01"), None),
+        slow_case(TRUST, "timer hold", Timing(drift="0.01"), LEASE * Fraction(99, 101)),
+        slow_case(TRUST, "timer hold", Timing(), LEASE),
+        slow_case(TRUST, "latency", Timing(drift="0.01"), None),
         # The client counts from the grant: latency + hold (1 + d) = lease (1 - d).
-        (LATE, "latency", Timing(drift="0.01"), Fraction(81, 100)),
-        (LATE, "drift", Timing(latency=("0.001", "0.05")), Fraction(951, 19000)),
-        (LATE, "drift", Timing(latency=("0.001", 2)), 0),
-        (LATE, "drift", Timing(latency=("0.001", 2), links={("lock", "c1"): (0, 0)}), 0),
+        slow_case(LATE, "latency", Timing(drift="0.01"), Fraction(81, 100)),
+        slow_case(LATE, "drift", Timing(latency=("0.001", "0.05")), Fraction(951, 19000)),
+        slow_case(LATE, "drift", Timing(latency=("0.001", 2)), 0),
+        slow_case(LATE, "drift", Timing(latency=("0.001", 2), links={("lock", "c1"): (0, 0)}), 0),
         # If only the server's clock drifts: hold = lease (1 - d).
-        (TRUST, "drift", Timing(drifts={"c1": 0, "c2": 0}), Fraction(1, 10)),
-    ][:: sized(4, 1)],
+        slow_case(TRUST, "drift", Timing(drifts={"c1": 0, "c2": 0}), Fraction(1, 10)),
+    ],
 )
 def test_the_margin_of_a_lease_matches_algebra(
     prop: Property, parameter: str, timing: Timing, by_hand: Any
@@ -323,31 +322,30 @@ PAUSING = Faults(pauses=1, pause_max=0.5, crashable=("a",))
 QUICK = Timing(latency=(0, 1))
 
 
-@pytest.mark.slow_except("drift")
 @pytest.mark.parametrize(
     ("prop", "parameter", "safe", "by_hand"),
     [
         # Local states form a cycle.
         (returning(), "drift", "below", Fraction(1, 19)),
-        (returning(timing=Timing(drift=0.01)), "timer trust", "below", Fraction(990, 101)),
-        (returning(timing=Timing(drift=0.01)), "timer lease", "above", Fraction(101, 11)),
-        (returning(timing=Timing(drift=0.01)), "latency", "below", None),
+        slow_case(returning(timing=Timing(drift=0.01)), "timer trust", "below", Fraction(990, 101)),
+        slow_case(returning(timing=Timing(drift=0.01)), "timer lease", "above", Fraction(101, 11)),
+        slow_case(returning(timing=Timing(drift=0.01)), "latency", "below", None),
         (returning(), "drift", "above", math.inf),
         # A timer fires for ever, and a message only resets a timer, whose delay then counts again.
-        (always(ringing)(rings_late), "timer long", "above", 2),
-        (always(reset)(rings_late), "timer short", "below", 3),
+        slow_case(always(ringing)(rings_late), "timer long", "above", 2),
+        slow_case(always(reset)(rings_late), "timer short", "below", 3),
         # 9 (1 + d) + 0.5 = 10 (1 - d), because the pause delays the holder's timer.
-        (returning(timing=Timing(), faults=PAUSING), "drift", "below", Fraction(1, 38)),
+        slow_case(returning(timing=Timing(), faults=PAUSING), "drift", "below", Fraction(1, 38)),
         # The latency and the pause of the grant, then the hold: latency + 0.5 + 9 = 10.
-        (
+        slow_case(
             one_holder.over(lease, from_grant=True, timing=QUICK, faults=PAUSING),
             "latency",
             "below",
             Fraction(1, 2),
         ),
-        (one_holder.over(lease, from_grant=True, timing=QUICK), "latency", "below", 1),
+        slow_case(one_holder.over(lease, from_grant=True, timing=QUICK), "latency", "below", 1),
         # On an ordered link the grant waits for as long as the partition lasts.
-        (
+        slow_case(
             one_holder.over(
                 lease, from_grant=True, timing=QUICK, network=ordered(), faults=Faults(partitions=1)
             ),
@@ -355,7 +353,7 @@ QUICK = Timing(latency=(0, 1))
             "below",
             0,
         ),
-    ][:: sized(4, 1)],
+    ],
 )
 def test_zones_find_the_margins_that_cannot_be_encoded(
     prop: Property, parameter: str, safe: str, by_hand: Any

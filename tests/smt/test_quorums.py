@@ -25,6 +25,7 @@ from happysim.smt.quorums import (
 )
 from happysim.smt.solver import load_z3
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 NODES = ("a", "b", "c", "d", "e", "f")
 
@@ -58,8 +59,7 @@ def drawn(random: Random, depth: int = 2) -> Quorums:
     return Quorums(1 + random.below(sum(weight for _, weight in parts)), tuple(parts))
 
 
-@pytest.mark.slow_except("0", "1")
-@pytest.mark.parametrize("seed", range(sized(6, 16)))
+@pytest.mark.parametrize("seed", sized([0, 1], range(16)))
 def test_random_quorum_systems_match_brute_force(seed: int) -> None:
     random = Random(seed)
     one, other = drawn(random), drawn(random)
@@ -148,8 +148,7 @@ def test_many_nodes_and_large_weights_are_supported() -> None:
     assert intersect(weights({"a": 2**32, "b": 1}, 1)).disjoint is not None
 
 
-@pytest.mark.slow_except("4", "5")
-@pytest.mark.parametrize(("count", "byzantine"), [(4, 1), (5, 1), (7, 2), (9, 2)])
+@pytest.mark.parametrize(("count", "byzantine"), [(4, 1), (5, 1), slow_case(7, 2), slow_case(9, 2)])
 def test_byzantine_quorums_need_3f_and_4f_more(count: int, byzantine: int) -> None:
     """Malkhi and Reiter 1998: of n nodes, ceil((n+f+1)/2) and ceil((n+2f+1)/2) are enough."""
     nodes = [f"n{i}" for i in range(count)]

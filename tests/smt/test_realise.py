@@ -94,7 +94,7 @@ ELECTION = {"election": ("0.15", "0.3")}
         Timing(latency=(0, None), drift="0.1"),
         Timing(latency=("0.001", "0.05"), timers={"election": ("0.2", "0.2")}, drift="0.01"),
         Timing(latency=("0.02", "0.02"), links={("n2", "n3"): ("0.001", "0.002")}),
-    ][:: sized(4, 1)],
+    ],
 )
 def test_a_realised_counterexample_replays_in_a_simulation(timing: Timing) -> None:
     verdict = found(same_term_double_vote)

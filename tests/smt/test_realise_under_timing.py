@@ -12,8 +12,8 @@ from happysim import Broken, Faults, Host, Node, Timing, World, on, ordered, rea
 from happysim.model.choice import Choice
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.smt.realise import Realised, Undecided, Unrealisable, realise_schedule
-from properties.support.sizes import sized
 from tests.support.leases import lease, one_holder
+from tests.support.tables import slow_case
 
 A = ["act a ask", "deliver a -> lender Ask()", "deliver lender -> a Grant()"]
 B = ["act b ask", "deliver b -> lender Ask()", "deliver lender -> b Grant()"]
@@ -26,26 +26,27 @@ def paused(most: float) -> dict[str, Any]:
     return {"timing": QUICK, "faults": Faults(pauses=1, pause_max=most)}
 
 
-@pytest.mark.slow_except("options0", "options2", "options4")
 @pytest.mark.parametrize(
     ("options", "steps", "kind"),
     [
         ({"timing": Timing(drift=0.0526)}, BOTH, Unrealisable),
-        ({"timing": Timing(drift="1/19", offset=(1, 2))}, BOTH, Realised),
-        (paused(0.9), [*A, "pause a", *BOTH[3:]], Unrealisable),
-        (paused(1), [*A, "pause a", *BOTH[3:]], Realised),
+        slow_case({"timing": Timing(drift="1/19", offset=(1, 2))}, BOTH, Realised),
+        slow_case(paused(0.9), [*A, "pause a", *BOTH[3:]], Unrealisable),
+        slow_case(paused(1), [*A, "pause a", *BOTH[3:]], Realised),
         (paused(1), [*A, "pause a", *BOTH[3:], "resume a", "fire a trust"], Realised),
-        ({"timing": QUICK}, [*A, "pause a", *BOTH[3:]], Undecided),
-        ({"timing": QUICK}, [A[0], "fire a trust"], Realised),
-        ({"timing": replace(QUICK, loses=False)}, [A[0], "fire a trust"], Unrealisable),
+        slow_case({"timing": QUICK}, [*A, "pause a", *BOTH[3:]], Undecided),
+        slow_case({"timing": QUICK}, [A[0], "fire a trust"], Realised),
+        slow_case({"timing": replace(QUICK, loses=False)}, [A[0], "fire a trust"], Unrealisable),
         ({"timing": QUICK, "network": ordered()}, [A[0], "fire a trust"], Unrealisable),
-        ({"timing": QUICK, "faults": Faults(cuts=1), "from_grant": True}, CUT, Unrealisable),
-        (
+        slow_case(
+            {"timing": QUICK, "faults": Faults(cuts=1), "from_grant": True}, CUT, Unrealisable
+        ),
+        slow_case(
             {"timing": QUICK, "faults": Faults(cuts=1), "from_grant": True, "network": ordered()},
             CUT,
             Realised,
         ),
-    ][:: sized(2, 1)],
+    ],
 )
 def test_it_obeys_the_timing_of_the_world(options: Any, steps: list[str], kind: type) -> None:
     world = lease(**options)

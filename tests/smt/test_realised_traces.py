@@ -24,7 +24,7 @@ from happysim.trace.replay import replay
 from happysim.trace.timed.strict import replay_trace
 from properties.lock.bugs.leases import one_client_believes_to_have_the_lock
 from properties.raft.bugs.leases import a_lease_outlasts_a_term
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).resolve().parents[2]
 # A local network, and clocks that are off by a ten-thousandth.
@@ -75,7 +75,7 @@ def happens(made: RealisedTrace, folder: Path, **options: Any) -> None:
         ("raft/same_term_double_vote", NEAR),
         ("raft/stale_tail_counted", NEAR),
         ("swim/an_incarnation_is_forgotten", NEAR),
-    ][:: sized(10, 1)],
+    ],
 )
 def test_a_saved_counterexample_is_realisable(name: str, timing: Timing, tmp_path: Path) -> None:
     happens(realise_trace(saved(name), ROOT, timing), tmp_path)
@@ -128,9 +128,7 @@ LATE_IN_TIME = {name: (float(least), most) for name, (least, most) in LATE.items
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", ["an_old_claim_comes_back", "an_incarnation_is_made_up"][:: sized(2, 1)]
-)
+@pytest.mark.parametrize("name", ["an_old_claim_comes_back", "an_incarnation_is_made_up"])
 def test_some_swim_counterexamples_need_late_timers(name: str, tmp_path: Path) -> None:
     """The schedule needs timers that fire much later than they were set to.
 
@@ -216,9 +214,9 @@ def searched_lease() -> Any:
     return check(a_lease_outlasts_a_term, by=bfs())
 
 
-@pytest.mark.slow_except("0.01")
 @pytest.mark.parametrize(
-    ("drift", "kind"), [("0", Unrealisable), ("0.01", Unrealisable), ("0.02", Realised)]
+    ("drift", "kind"),
+    [slow_case("0", Unrealisable), ("0.01", Unrealisable), slow_case("0.02", Realised)],
 )
 def test_the_lease_of_raft_is_safe_within_its_configured_drift(drift: str, kind: type) -> None:
     """A lease of E (1 - c) / (1 + c) ends by E (1 - d) if the drift d is at most c."""

@@ -34,6 +34,7 @@ from happysim.step.numbered_steps import NumberedSteps
 from happysim.worlds.tables import local_steps
 from properties.support.sizes import sized
 from tests.search.by_field.random_models import source_of
+from tests.support.tables import slow_case
 
 CALLS = Counter[str]()
 
@@ -108,7 +109,6 @@ def all_steps(world: World, most: int) -> Any:
     return steps
 
 
-@pytest.mark.slow_except("crashes=1")
 @pytest.mark.parametrize(
     "faults", [Faults(), Faults(crashes=1, restarts=1), Faults(fills=1)], ids=str
 )
@@ -288,8 +288,9 @@ class Noting(Node):
             self.record.notes.append(self.count)
 
 
-@pytest.mark.slow_except("by0-record0", "by1-record1")
-@pytest.mark.parametrize("record", [Cached(), Described(), Helped(), Derived(0)])
+@pytest.mark.parametrize(
+    "record", [Cached(), Described(), slow_case(Helped()), slow_case(Derived(0))]
+)
 @pytest.mark.parametrize("by", [bfs(), uniform(runs=1, steps=400, workers=1)])
 def test_a_frozen_dataclass_that_stores_more_is_rejected_late_in_a_search(
     record: Any, by: Any

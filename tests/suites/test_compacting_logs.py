@@ -59,9 +59,7 @@ class Chain:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("limit", "committed"),
-    [(2, "impl.committed"), (1e9, "impl.committed"), (1e9, lambda node: node.impl.committed())][
-        : sized(2, None)
-    ],
+    [(2, "impl.committed"), (1e9, "impl.committed"), (1e9, lambda node: node.impl.committed())],
 )
 def test_a_compacting_log_is_stuck_only_if_its_commits_end(limit, committed):
     kind = connect(

@@ -65,8 +65,7 @@ KINDS = {
 }
 
 
-@pytest.mark.slow_except("states")
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", sized(["states of two", "states of three"], KINDS))
 def test_the_closure_suspects_every_violated_law_and_few_others(kind):
     violated = exact = tried = 0
     for seed in range(sized(5, 60)):

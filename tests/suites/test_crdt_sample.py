@@ -19,6 +19,7 @@ from happysim.suites.crdts.replicas import data_type_of
 from happysim.suites.crdts.sampler import Mode, Sampler
 from tests.support import own_crdts as own
 from tests.support.commands import commands
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).parents[2]
 pytestmark = pytest.mark.usefixtures("small_samples")
@@ -169,8 +170,9 @@ class Appending(own.GCounter):
         return set(self.log)
 
 
-@pytest.mark.slow_except("Appending")
-@pytest.mark.parametrize("kind", [Slots, Indexed, Bounded, Appending])
+@pytest.mark.parametrize(
+    "kind", [slow_case(Slots), slow_case(Indexed), slow_case(Bounded), Appending]
+)
 def test_a_class_with_limits_of_its_own_is_not_accused(kind):
     report = search(counter(kind), only_samples=True)
     assert not violations(report)
@@ -217,8 +219,7 @@ class Window(own.OpCounter):
             self.value.add(operation)
 
 
-@pytest.mark.slow_except("any")
-@pytest.mark.parametrize(("delivery", "is_broken"), [("fifo", False), ("any", True)])
+@pytest.mark.parametrize(("delivery", "is_broken"), [slow_case("fifo", False), ("any", True)])
 def test_the_sample_obeys_the_delivery(delivery, is_broken):
     suite = suites.op_crdt(Window, updates=Window.add, delivery=delivery)
     assert bool(violations(search(suite, only_samples=True))) == is_broken

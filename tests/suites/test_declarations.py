@@ -17,6 +17,7 @@ from happysim.spec.policy import capabilities
 from happysim.spec.scenario import Scenario
 from happysim.suites.protocols.raft import leader_faults, nemesis
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 SHIPPED = [e for e in suites.__all__ if ".suites.protocols." in getattr(suites, e).__module__]
 GIVEN = {
@@ -89,9 +90,8 @@ def excesses(suite: suites.Suite, given: Faults, network=None) -> dict[str, list
     return {name: each for name, each in found.items() if each}
 
 
-@pytest.mark.slow_except("chain", "multi_leader", "phi_accrual")
 @pytest.mark.parametrize("faults", [*GIVEN][: sized(1, None)])
-@pytest.mark.parametrize("name", SHIPPED)
+@pytest.mark.parametrize("name", sized(["chain", "multi_leader", "phi_accrual"], SHIPPED))
 def test_a_shipped_suite_injects_only_the_given_faults(name: str, faults: str) -> None:
     assert not excesses(getattr(suites, name)(faults=GIVEN[faults]), GIVEN[faults])
 
@@ -120,11 +120,12 @@ def general(name: str, **options) -> suites.Suite:
     return getattr(suites, name)(Server, **accessors[name], **options)
 
 
-@pytest.mark.slow_except("FIFO")
 @pytest.mark.parametrize(
-    "network", [None, ordered(), duplicating()], ids=["none", "FIFO", "copies"]
+    "network",
+    [slow_case(None), ordered(), slow_case(duplicating())],
+    ids=["none", "FIFO", "copies"],
 )
-@pytest.mark.parametrize("timed", [False, True][: sized(1, None)])
+@pytest.mark.parametrize("timed", [False, slow_case(True)])
 def test_a_general_suite_keeps_the_given_faults_and_network(network, timed: bool) -> None:
     for given in GIVEN.values():
         suite = general("leader_election", faults=given, network=network, timed=timed)

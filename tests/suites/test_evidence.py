@@ -14,7 +14,7 @@ from happysim.errors import ScenarioError
 from happysim.model.uncaught import Fate, Uncaught
 from happysim.notes import Evidence, NoteKind
 from happysim.sans_io import connect
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 from tests.support.useless_servers import safety, suite
 
 
@@ -36,20 +36,17 @@ def test_evidence_adds_up():
     assert str(total) == "commits 4, crashes 2 (runs observed: 5)"
 
 
-@pytest.mark.slow_except("single_leader_per_term")
 @pytest.mark.parametrize(
     ("style", "invariant", "scenario", "fault"),
     [
         ("nodes", "single_leader_per_term", "nodes_given_faults", "crashes"),
-        ("nodes", "single_leader_per_term", "interrupted", "crashes"),
-        ("nodes", "single_leader_per_term", "random_faults", "crashes"),
-        ("nodes", "never_stuck", "given_faults", "recoveries"),
-        ("timing", "single_leader_per_term", "nodes_given_faults", "crashes"),
-        ("timing", "never_stuck", "given_faults", "recoveries"),
-        pytest.param(
-            "asyncio", "single_leader_per_term", "random_faults", "crashes", marks=pytest.mark.slow
-        ),
-    ][:: sized(3, 1)],
+        slow_case("nodes", "single_leader_per_term", "interrupted", "crashes"),
+        slow_case("nodes", "single_leader_per_term", "random_faults", "crashes"),
+        slow_case("nodes", "never_stuck", "given_faults", "recoveries"),
+        slow_case("timing", "single_leader_per_term", "nodes_given_faults", "crashes"),
+        slow_case("timing", "never_stuck", "given_faults", "recoveries"),
+        slow_case("asyncio", "single_leader_per_term", "random_faults", "crashes"),
+    ],
 )
 def test_each_engine_counts_its_runs(style, invariant, scenario, fault):
     made = suite("replicated_log", style, faults=Faults(crashes=1))

@@ -19,7 +19,6 @@ from happysim import (
 )
 from happysim.front.cli import main
 from happysim.suites import Case, Suite
-from properties.support.sizes import sized
 
 MODEL = """
 from happysim import Node, World, action, always, uniform
@@ -123,7 +122,7 @@ def test_the_trace_of_a_handler_that_raises_names_its_own_suite(project, capsys)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("file", ["test_dials.py", "properties/dials.py"][:: sized(2, 1)])
+@pytest.mark.parametrize("file", ["test_dials.py", "properties/dials.py"])
 def test_pytest_makes_a_test_of_each_member(pytester, file):
     pytester.mkdir("properties")
     marked = "import pytest\nlater = dials(3).marked(pytest.mark.skip)\n"

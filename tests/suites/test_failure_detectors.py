@@ -8,11 +8,11 @@ import pytest
 
 from happysim import Faults, PhiAccrualDetector, ProtocolError, ScenarioError, check, suites
 from properties.phi_accrual.bugs import safety as detector_bugs
-from properties.support.sizes import sized
 from properties.swim.bugs import regressions as swim_regressions
 from properties.swim.bugs import safety as swim_bugs
 from tests.quality.bugs import variants
 from tests.support.suites import catches, check_sample
+from tests.support.tables import slow_case
 
 MEMBERS = variants(swim_bugs, swim_regressions)
 DETECTORS = variants(detector_bugs)
@@ -34,16 +34,15 @@ class UsesNaturalLogarithms(PhiAccrualDetector):
         return super().phi(now) * 2.302585
 
 
-@pytest.mark.slow_except("PingsTheDelegate")
 @pytest.mark.parametrize(
     ("variant", "member"),
     [
-        ("TakesTheLastWord", "override_rules[any_gossip]"),
-        ("BuriesAtOnce", "justified_verdicts[5_nodes_crash]"),
-        ("ProbesWhomItHasHeard", "completeness[5_nodes_crash_at_start]"),
+        slow_case("TakesTheLastWord", "override_rules[any_gossip]"),
+        slow_case("BuriesAtOnce", "justified_verdicts[5_nodes_crash]"),
+        slow_case("ProbesWhomItHasHeard", "completeness[5_nodes_crash_at_start]"),
         ("PingsTheDelegate", "accuracy[5_nodes_one_link_cut]"),
-        ("AsksWhileAlone", "converges[4_nodes_split_at_start]"),
-    ][:: sized(3, 1)],
+        slow_case("AsksWhileAlone", "converges[4_nodes_split_at_start]"),
+    ],
 )
 def test_a_broken_member_is_caught(variant: str, member: str) -> None:
     assert check(suites.swim(MEMBERS[variant])[member]).broken

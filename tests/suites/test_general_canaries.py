@@ -119,7 +119,7 @@ SLOW_IN_THREADS = {
 SAMPLE = {("3_nodes_elections", "nodes"), ("random_faults", "timed")}
 
 
-def cases(name_of):
+def cases(name_of, is_quick):
     """Return each canary in each `Style` as parameters, but only one for each name.
 
     If several of its `STYLES` have the same `Style`, the canaries take turns with them.
@@ -133,7 +133,9 @@ def cases(name_of):
         turns = [each[number % len(each)] for each in alike.values()]
         for style in (e for e in canary.styles if e in turns or (canary.scenario, e) in SAMPLE):
             name = f"{canary.scenario}-{name_of(canary)}-{style}"
-            marks = () if (canary.scenario, style) in SAMPLE else pytest.mark.slow
+            marks = (
+                () if (canary.scenario, style) in SAMPLE and is_quick(canary) else pytest.mark.slow
+            )
             found.setdefault(name, pytest.param(canary, style, id=name, marks=marks))
     return pytest.mark.parametrize(("canary", "style"), found.values())
 
@@ -144,8 +146,10 @@ def test_every_scenario_has_a_canary_in_each_style(scenario):
     assert covered == {*styles_of(scenario)} != set()
 
 
-@pytest.mark.slow_except("LeadsAfterRestart")
-@cases(lambda canary: f"{canary.kind.__name__}-{canary.invariant}")
+@cases(
+    lambda canary: f"{canary.kind.__name__}-{canary.invariant}",
+    is_quick=lambda canary: canary.kind is servers.LeadsAfterRestart,
+)
 def test_a_canary_is_caught(canary, style):
     # A slow start leaves the quick effort about a dozen runs, which find this for 4 seeds in 5.
     needs_more_runs = style == "slow" and canary.kind is servers.LeadsAfterRestart
@@ -154,8 +158,7 @@ def test_a_canary_is_caught(canary, style):
     assert explore(member.scenario, member).verdicts[member].broken
 
 
-@pytest.mark.slow_except("random_faults")
-@cases(lambda canary: canary.suite)
+@cases(lambda canary: canary.suite, is_quick=lambda canary: canary.scenario == "random_faults")
 def test_its_twin_passes_without_a_warning(canary, style):
     member = canary.member(OWN_TWINS.get(canary.scenario, TWINS[canary.suite]), style)
     limits = {} if style == "nodes" else less_work(member.scenario, 12)

@@ -18,6 +18,7 @@ from happysim import (
 )
 from happysim.front.cli import main
 from happysim.protocols.lock import AcquireLock
+from tests.support.tables import slow_case
 
 slow = pytest.mark.slow
 
@@ -77,7 +78,7 @@ class RetryIsANewHold(DistributedLock):
         return super().ask(AcquireLock(command.lock) if is_acquire else command, timeout, to)
 
 
-@pytest.mark.parametrize("kind", [RetryIsANewHold, pytest.param(DistributedLock, marks=slow)])
+@pytest.mark.parametrize("kind", [RetryIsANewHold, slow_case(DistributedLock)])
 def test_a_retried_acquire_must_be_one_hold(kind: type) -> None:
     verdict = check(suites.lock(kind)["retry_is_one_hold[retries]"])
     assert verdict.broken == (kind is RetryIsANewHold)

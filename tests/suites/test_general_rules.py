@@ -24,8 +24,10 @@ from happysim.model.network import causal
 from happysim.notes import NoteKind
 from happysim.sans_io import connect
 from happysim.spec.suite import may_oversleep
+from properties.support.sizes import sized
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import suite
+from tests.support.tables import slow_case
 
 LOG, ELECTION, LOCK = "replicated_log", "leader_election", "fenced_lock"
 STYLES = "nodes", "tick", "timing", "timed", "asyncio", "threads"
@@ -85,8 +87,7 @@ def test_a_log_that_repeats_only_some_commands_gets_a_hint():
 # -- leaders -------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow_except("nodes")
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", sized(["nodes"], STYLES))
 def test_a_founder_is_not_an_election(style):
     made = suite(ELECTION, servers.OnlyFounded, style, faults=Faults(partitions=1))
     member = made["single_leader_per_term[random_faults]"]
@@ -103,8 +104,7 @@ def test_a_suite_is_inconclusive_if_only_its_founder_ever_leads(kind):
     assert bool(fails_strict(verdict)) == (kind is servers.OnlyFounded)
 
 
-@pytest.mark.slow_except("nodes")
-@pytest.mark.parametrize("style", STYLES)
+@pytest.mark.parametrize("style", sized(["nodes"], STYLES))
 @pytest.mark.parametrize("kind", [servers.Resigns, servers.Log])
 def test_a_hint_names_the_keyword_if_leaders_keep_changing(kind, style):
     verdict = check(suite(ELECTION, kind, style)["never_stuck[steady_state]"])
@@ -183,9 +183,8 @@ def test_a_bug_in_submit_is_one_warning_with_its_traceback():
     assert 'raise self.error("not here")' in warning
 
 
-@pytest.mark.slow_except("options1")
 @pytest.mark.parametrize(
-    ("error", "options"), [(Busy, {}), (AttributeError, {"start": 2, "nodes": 1})]
+    ("error", "options"), [slow_case(Busy, {}), (AttributeError, {"start": 2, "nodes": 1})]
 )
 def test_an_exception_that_may_be_a_refusal_is_a_hint(error, options):
     verdict = store_verdict(error, **options)
@@ -249,9 +248,8 @@ class Impatient:
         await asyncio.Event().wait()
 
 
-@pytest.mark.slow_except("3_nodes-leads")
-@pytest.mark.parametrize("late", ["raises", "leads", "always"])
-@pytest.mark.parametrize("scenario", ["3_nodes", "random_faults"])
+@pytest.mark.parametrize("late", [slow_case("raises"), "leads", slow_case("always")])
+@pytest.mark.parametrize("scenario", ["3_nodes", slow_case("random_faults")])
 def test_a_violation_counts_only_if_it_also_happens_with_exact_sleeps(scenario, late):
     def server(name, peers):
         made = Impatient("always" if name == "n1" else late)

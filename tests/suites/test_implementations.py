@@ -41,6 +41,7 @@ from happysim.suites import Suite
 from happysim.suites.implementations.clients import Client, Failure, Interface, reads_and_writes
 from properties.support.samples import divide_runs
 from tests.support.own_servers import Central, Elsewhere, Log, ask, log_server
+from tests.support.tables import slow_case
 
 slow = pytest.mark.slow
 ALL_RESTART = Faults(crashes=2, unsynced_loss=True, drops=2)
@@ -127,38 +128,34 @@ def hasty(suffix: str = "") -> Suite:
 
 FIGURE_2 = {"no_op": False, "pre_vote": False, "check_quorum": False}
 BUGS = [
-    (partial(log, "forgets"), "logs_agree[3_nodes_given_faults]"),
-    (partial(log, "skips_a_peer"), "replicas_catch_up[given_faults]"),
+    slow_case(partial(log, "forgets"), "logs_agree[3_nodes_given_faults]"),
+    slow_case(partial(log, "skips_a_peer"), "replicas_catch_up[given_faults]"),
     (partial(store, "denies_a_write"), "linearizable[3_nodes]"),
-    (partial(store_on_log, "reads_locally"), "linearizable[3_nodes]"),
+    slow_case(partial(store_on_log, "reads_locally"), "linearizable[3_nodes]"),
     (partial(lock, "loses_tokens"), "fencing_monotonic[3_nodes_given_faults]"),
-    (partial(lock, "loses_holder"), "mutual_exclusion[3_nodes_given_faults]"),
-    (partial(lock, "refuses_its_holder"), "never_stuck[given_faults]"),
+    slow_case(partial(lock, "loses_holder"), "mutual_exclusion[3_nodes_given_faults]"),
+    slow_case(partial(lock, "refuses_its_holder"), "never_stuck[given_faults]"),
     (hasty, "agreement[3_nodes]"),
-    (partial(hasty, "!"), "validity[3_nodes]"),
-    (partial(election, term=lambda node: 0), "single_leader_per_term[3_nodes]"),
-    (partial(election, leader=lambda node: node.name), "followers_agree[transient_faults]"),
+    slow_case(partial(hasty, "!"), "validity[3_nodes]"),
+    slow_case(partial(election, term=lambda node: 0), "single_leader_per_term[3_nodes]"),
+    slow_case(
+        partial(election, leader=lambda node: node.name), "followers_agree[transient_faults]"
+    ),
     # A fixed leader or a central server may be the one that stays down.
-    (partial(log, faults=None), "never_stuck[permanent_crashes]"),
-    (partial(store, faults=None), "never_stuck[permanent_crashes]"),
-    (
+    slow_case(partial(log, faults=None), "never_stuck[permanent_crashes]"),
+    slow_case(partial(store, faults=None), "never_stuck[permanent_crashes]"),
+    slow_case(
         partial(raft_log, CountsOldEntries, FIGURE_2, effort="thorough"),
         "leader_completeness[3_nodes]",
     ),
-    (
+    slow_case(
         partial(raft_log, RaftNode, FIGURE_2, effort="thorough", progress_under_cuts=True),
         "never_stuck[permanent_cuts]",
     ),
 ]
 
 
-@pytest.mark.slow_except(
-    "linearizable[3_nodes]", "fencing_monotonic[3_nodes_given_faults]", "hasty"
-)
-@pytest.mark.parametrize(
-    ("make", "member"),
-    [pytest.param(*each, marks=[] if at in (0, 2, 4, 7) else slow) for at, each in enumerate(BUGS)],
-)
+@pytest.mark.parametrize(("make", "member"), BUGS)
 def test_a_planted_bug_breaks_its_member(make: Callable[[], Suite], member: str) -> None:
     verdict = check(make()[member])
     assert verdict.broken
@@ -186,9 +183,7 @@ CORRECT = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
-)
+@pytest.mark.parametrize("name", [name if name == "store" else slow_case(name) for name in CORRECT])
 def test_a_correct_implementation_raises_no_alarm(name: str) -> None:
     assert check(divide_runs(CORRECT[name](), 40)).unknown
 
@@ -243,13 +238,12 @@ class Lone:
         self.results.setdefault(operation.id, self.reply(found))
 
 
-@pytest.mark.slow_except("value-Reply", "value-<lambda>-<lambda>", "token-Plain")
 @pytest.mark.parametrize(
     ("reply", "accessor"),
     [
         (Reply, "value"),
         (Plain, "value"),
-        (lambda value: {"value": value}, "value"),
+        slow_case(lambda value: {"value": value}, "value"),
         (lambda value: ("ok", [value]), lambda response: response[1][0]),
     ],
 )

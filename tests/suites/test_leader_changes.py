@@ -9,6 +9,7 @@ import pytest
 from happysim import ClientRequest, Faults, RaftNode, check, ordered, replay, suites
 from happysim.protocols.raft import elections
 from properties.support.samples import divide_runs
+from tests.support.tables import slow_case
 
 MEMBER = "never_stuck[leader_changes]"
 
@@ -41,9 +42,14 @@ def test_two_survivors_must_be_able_to_elect_one(seed: int, monkeypatch: Any) ->
     assert check(raft_log()[MEMBER], by=replay(verdict.schedule)).unknown
 
 
-@pytest.mark.slow_except("options1")
 @pytest.mark.parametrize(
-    "options", [{}, {"network": ordered()}, {"faults": Faults()}, {"nodes": 5}]
+    "options",
+    [
+        slow_case({}),
+        {"network": ordered()},
+        slow_case({"faults": Faults()}),
+        slow_case({"nodes": 5}),
+    ],
 )
 def test_leader_changes_pass_a_correct_raft(options: dict[str, Any]) -> None:
     verdict = check(divide_runs(raft_log(**options), 20)[MEMBER])

@@ -11,8 +11,8 @@ from happysim import Faults, LockServer, MultiPaxosNode, ScenarioError, check, e
 from properties.lock.bugs import safety as replicated
 from properties.lock.bugs import single_server as single
 from properties.lock.bugs.regressions import OnlySaysRenewed
-from properties.support.sizes import sized
 from tests.support.suites import catches
+from tests.support.tables import slow_case
 
 
 def test_classes_sizes_and_faults_are_those_given() -> None:
@@ -45,8 +45,7 @@ def test_a_bad_argument_is_an_error(kinds: Any, arguments: dict[str, Any], said:
         suites.lock(*kinds, **arguments)
 
 
-@pytest.mark.slow_except("kinds1")
-@pytest.mark.parametrize("kinds", [(), (LockServer,)])
+@pytest.mark.parametrize("kinds", [slow_case(()), (LockServer,)])
 def test_the_shipped_locks_pass_a_few_runs(kinds: tuple[type, ...]) -> None:
     members = [each for each in suites.lock(*kinds) if each.name.endswith("[random_faults]")]
     scenario = members[0].scenario
@@ -58,10 +57,10 @@ def test_the_shipped_locks_pass_a_few_runs(kinds: tuple[type, ...]) -> None:
     ("kind", "member"),
     [
         (single.RepeatsTokens, "fencing_monotonic[guided]"),
-        (OnlySaysRenewed, "mutual_exclusion[random_faults]"),
+        slow_case(OnlySaysRenewed, "mutual_exclusion[random_faults]"),
         (replicated.LastComeFirstServed, "first_come_first_served[queue]"),
-        (replicated.TrustsStaleWriters, "store_token_monotonic[two_holders]"),
-    ][:: sized(2, 1)],
+        slow_case(replicated.TrustsStaleWriters, "store_token_monotonic[two_holders]"),
+    ],
 )
 def test_a_bug_breaks_its_invariant(kind: type, member: str) -> None:
     assert check(suites.lock(kind)[member]).broken

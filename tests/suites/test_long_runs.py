@@ -12,6 +12,7 @@ from happysim.sans_io import connect
 from properties.support.samples import divide_runs
 from properties.support.sizes import sized
 from tests.support.compacting_servers import Raft, abd, lease, raft_log, raft_store
+from tests.support.tables import slow_case
 
 slow = pytest.mark.slow
 SCENARIOS = ("3_nodes_roaming", "dead_holder", "long_run", "long_outages")
@@ -59,24 +60,25 @@ def snapshots(keys: int) -> suites.Suite:
 
 
 BUGS = [
-    (partial(lease, "anyone releases", lease=3), "mutual_exclusion[long_run]"),
+    slow_case(partial(lease, "anyone releases", lease=3), "mutual_exclusion[long_run]"),
     (partial(snapshots, 3), "linearizable[long_run]"),
-    (partial(abd, "joins a running read"), "linearizable[3_nodes_roaming]"),
-    (partial(abd, "one stamp for two writes", effort="thorough"), "linearizable[3_nodes_roaming]"),
-    (partial(raft_log, "keeps a stale log"), "logs_agree[long_outages]"),
-    (partial(raft_log, "window stays full"), "never_stuck[long_run]"),
-    (partial(raft_store, "snapshot has no value", effort="thorough"), "linearizable[long_outages]"),
-    (partial(lease, "mixes clocks"), "never_stuck[dead_holder]"),
-    (partial(lease, "restart forgets the deadline"), "never_stuck[dead_holder]"),
-    (compacted, "never_stuck[long_run]"),
+    slow_case(partial(abd, "joins a running read"), "linearizable[3_nodes_roaming]"),
+    slow_case(
+        partial(abd, "one stamp for two writes", effort="thorough"), "linearizable[3_nodes_roaming]"
+    ),
+    slow_case(partial(raft_log, "keeps a stale log"), "logs_agree[long_outages]"),
+    slow_case(partial(raft_log, "window stays full"), "never_stuck[long_run]"),
+    slow_case(
+        partial(raft_store, "snapshot has no value", effort="thorough"),
+        "linearizable[long_outages]",
+    ),
+    slow_case(partial(lease, "mixes clocks"), "never_stuck[dead_holder]"),
+    slow_case(partial(lease, "restart forgets the deadline"), "never_stuck[dead_holder]"),
+    slow_case(compacted, "never_stuck[long_run]"),
 ]
 
 
-@pytest.mark.slow_except("linearizable[long_run]")
-@pytest.mark.parametrize(
-    ("make", "member"),
-    [pytest.param(*each, marks=slow if at > 1 else []) for at, each in enumerate(BUGS)],
-)
+@pytest.mark.parametrize(("make", "member"), BUGS)
 def test_a_planted_bug_breaks_its_member(make: Any, member: str) -> None:
     prop = make()[member]
     assert explore(prop.scenario, prop).verdicts[prop].broken
@@ -96,7 +98,7 @@ CORRECT = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "name", [pytest.param(each, marks=slow if at else []) for at, each in enumerate(CORRECT)]
+    "name", [name if name == "a lease" else slow_case(name) for name in CORRECT]
 )
 def test_a_correct_implementation_is_not_accused(name: str) -> None:
     suite = divide_runs(CORRECT[name](), sized(16, 12))

@@ -6,10 +6,11 @@ from happysim import Faults, check
 from happysim.suites import Suite
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import suite
+from tests.support.tables import slow_case
 
 STORE, LOCK = "linearizable_store", "fenced_lock"
 slow = pytest.mark.slow
-STYLES = ["nodes", *(pytest.param(e, marks=slow) for e in ("tick", "timing", "asyncio", "threads"))]
+STYLES = ["nodes", *(slow_case(e) for e in ("tick", "timing", "asyncio", "threads"))]
 
 
 class SnapshotOmitsSessions(servers.Store):

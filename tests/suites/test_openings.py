@@ -15,6 +15,7 @@ from happysim.suites.implementations.openings.table import FAILOVERS, OPENINGS
 from tests.suites import general_canaries as general
 from tests.suites import opening_canaries as servers
 from tests.suites.canary_styles import suite
+from tests.support.tables import slow_case
 
 LOG = "replicated_log"
 ELECTION = "leader_election"
@@ -46,7 +47,7 @@ CANARIES = {
 OPTIONS = {"pauses": {"faults": Faults(pauses=1)}, "lease ends": {"lease": 1.2}}
 # These canaries need a partition to lose a heartbeat. Between programs, it only delays packets.
 NEED_LOSS = "before anyone hears", "missed two elections"
-STYLES = ["nodes", *(pytest.param(name, marks=pytest.mark.slow) for name in ("tick", "asyncio"))]
+STYLES = ["nodes", *(slow_case(name) for name in ("tick", "asyncio"))]
 
 
 def runs_of(made, words="", seeds=1):

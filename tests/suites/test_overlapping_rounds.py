@@ -23,9 +23,9 @@ from happysim import (
 from happysim.protocols.paxos import Propose
 from happysim.suites import Suite
 from properties.support.samples import divide_runs
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
-SEEDS = [1, pytest.param(2, marks=pytest.mark.slow), pytest.param(3, marks=pytest.mark.slow)]
+SEEDS = [1, slow_case(2), slow_case(3)]
 
 
 @message
@@ -144,8 +144,7 @@ def consensus(has_bug: bool, **options: Any) -> Suite:
     return suites.consensus(factory, request=partial(call, "propose"), decided="decided", **options)
 
 
-@pytest.mark.slow_except("True")
-@pytest.mark.parametrize("has_bug", [True, False])
+@pytest.mark.parametrize("has_bug", [True, slow_case(False)])
 def test_a_vote_of_an_earlier_term_is_found_without_luck(has_bug: bool) -> None:
     suite = suites.leader_election(partial(Voter, has_bug=has_bug), leads="leads", term="term")
     verdict = check(suite["single_leader_per_term[3_nodes_first_elections]"])
@@ -176,9 +175,7 @@ def test_neither_must_a_log_that_takes_commands_only_as_the_leader(seed: int) ->
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
-    [{}, {"network": ordered()}, {"faults": Faults()}, {"faults": Faults(crashes=1, restarts=0)}][
-        : sized(1, None)
-    ],
+    [{}, {"network": ordered()}, {"faults": Faults()}, {"faults": Faults(crashes=1, restarts=0)}],
 )
 def test_interrupted_rounds_pass_a_correct_proposer(options: dict[str, Any]) -> None:
     suite = divide_runs(consensus(False, **options), 25)

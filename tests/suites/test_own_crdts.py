@@ -8,8 +8,8 @@ from hypothesis import find, given, settings
 from happysim import HappysimError, ScenarioError, check, explore, suites
 from happysim.protocols import crdt as shipped
 from happysim.suites.crdts import sample
-from properties.support.sizes import sized
 from tests.support import own_crdts as own
+from tests.support.tables import slow_case
 
 SMALL = {"replicas": 2, "operations": 2}
 WRITES = [lambda it: it.set("x"), lambda it: it.set("y")]
@@ -37,25 +37,24 @@ def violations(suite):
     return found
 
 
-@pytest.mark.slow_except("deltas", "merges_replicas")
 @pytest.mark.parametrize(
     ("kind", "arguments"),
     [
-        (own.GCounter, {"updates": own.GCounter.increment, "replicas": 3}),
-        (own.Register, {"updates": WRITES, "value": lambda it: it.value}),
-        (own.TaggedSet, {"updates": ADD_REMOVE, "state": "state", "value": own.TaggedSet.value}),
+        slow_case(own.GCounter, {"updates": own.GCounter.increment, "replicas": 3}),
+        slow_case(own.Register, {"updates": WRITES, "value": lambda it: it.value}),
+        slow_case(
+            own.TaggedSet, {"updates": ADD_REMOVE, "state": "state", "value": own.TaggedSet.value}
+        ),
         (own.GCounter, {"updates": [own.GCounter.increment], "state": lambda it: it.counts}),
-        (own.FrozenMax, {"updates": lambda it, choose: it.raised(choose({1, 2}))}),
+        slow_case(own.FrozenMax, {"updates": lambda it, choose: it.raised(choose({1, 2}))}),
         (own.DeltaSet, {"updates": [lambda it: it.add(1), lambda it: it.add(2)]}),
-        (shipped.GCounter, {"updates": [lambda it: it.increment()], "state": "state"}),
-        (
+        slow_case(shipped.GCounter, {"updates": [lambda it: it.increment()], "state": "state"}),
+        slow_case(
             lambda name: frozenset(),
             {"updates": [lambda it: it | {1}], "merge": lambda a, b: a | b, "value": sorted},
         ),
-    ][sized(1, 0) :: sized(2, 1)],
-    ids=["counter", "clock", "uuids", "merges_replicas", "frozen", "deltas", "shipped", "builtin"][
-        sized(1, 0) :: sized(2, 1)
     ],
+    ids=["counter", "clock", "uuids", "merges_replicas", "frozen", "deltas", "shipped", "builtin"],
 )
 def test_a_correct_state_based_crdt_passes(kind, arguments):
     suite = suites.state_crdt(kind, **{**SMALL, **arguments})
@@ -88,11 +87,10 @@ def test_an_average_is_not_associative():
     assert "commutative" not in found
 
 
-@pytest.mark.slow_except("SetWithoutTombstones")
 @pytest.mark.parametrize(
     ("kind", "arguments", "reason"),
     [
-        (
+        slow_case(
             own.SignedCounter,
             {"updates": [own.SignedCounter.increment, own.SignedCounter.decrement]},
             "a has 0 after an update, but merging its own earlier state gives 1",
@@ -144,14 +142,13 @@ def test_an_exception_that_is_not_a_precondition_is_a_violation():
 
 
 # Each needs its delivery guarantee, and fails under the next weaker one.
-@pytest.mark.slow_except("OpSet")
 @pytest.mark.parametrize(
     ("kind", "updates", "enough", "too_weak"),
     [
         (own.OpSet, [own.OpSet.add, own.OpSet.remove], "causal", "fifo"),
-        (own.Slots, [own.Slots.write], "fifo", "any"),
-        (own.OpCounter, [own.OpCounter.add], "any", "at_least_once"),
-    ][:: sized(2, 1)],
+        slow_case(own.Slots, [own.Slots.write], "fifo", "any"),
+        slow_case(own.OpCounter, [own.OpCounter.add], "any", "at_least_once"),
+    ],
 )
 def test_each_delivery_allows_more_orders(kind, updates, enough, too_weak):
     arguments = {"updates": updates, "operations": 2}

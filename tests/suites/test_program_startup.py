@@ -19,7 +19,7 @@ from happysim.sim.adversary.healthy_run import probe_of
 from happysim.sim.adversary.program_runs import Adversarial
 from happysim.sim.single_run import run_once
 from happysim.suites.implementations.first_run import FirstRun
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 NS = 10**9
 
@@ -70,17 +70,16 @@ def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariant
     assert not [note for note in verdict.notes if note.kind is NoteKind.ASSUMPTION]
 
 
-@pytest.mark.slow_except("1_nodes", "random_faults")
 @pytest.mark.parametrize(
     ("options", "name", "oversleeps"),
     [
         ({}, "1_nodes", True),
         ({}, "random_faults", True),
-        ({}, "transient_faults", False),
-        ({"timing": Timing()}, "1_nodes", False),
-        ({"timed": True}, "random_faults", False),
-        ({"exclusive": True}, "1_nodes", False),
-    ][: sized(3, None)],
+        slow_case({}, "transient_faults", False),
+        slow_case({"timing": Timing()}, "1_nodes", False),
+        slow_case({"timed": True}, "random_faults", False),
+        slow_case({"exclusive": True}, "1_nodes", False),
+    ],
 )
 def test_polls_oversleep_only_where_time_does_not_matter(options, name, oversleeps):
     run = Simulation(world_of(scenario_of(election(nodes=1, **options), name))).run(1.005)

@@ -30,6 +30,7 @@ from happysim.search.check import group_by_scenario
 from happysim.suites.implementations import first_run
 from happysim.suites.implementations.clients import Failure, Interface
 from tests.support.suites import less_work
+from tests.support.tables import slow_case
 from tests.support.waiting_servers import (
     NotLeader,
     Paxos,
@@ -228,22 +229,20 @@ def test_threaded_servers_get_long_runs_only_on_request():
     ("target", "how"),
     [
         (on_a_loop, {"submit": apply_later}),
-        pytest.param(on_a_thread, {"submit": apply_blocking}, marks=slow),
-        pytest.param(on_a_loop, {"submit": lambda op: apply(op.kind, op.value)}, marks=slow),
-        pytest.param(on_a_thread, {"submit": apply_later}, marks=slow),
-        pytest.param(on_its_own_loop, {"submit": apply_later}, marks=slow),
-        pytest.param(
+        slow_case(on_a_thread, {"submit": apply_blocking}),
+        slow_case(on_a_loop, {"submit": lambda op: apply(op.kind, op.value)}),
+        slow_case(on_a_thread, {"submit": apply_later}),
+        slow_case(on_its_own_loop, {"submit": apply_later}),
+        slow_case(
             on_http,
             {"request": lambda op: HttpRequest("POST", "/", asked(op)), "value": "json.value"},
-            marks=slow,
         ),
-        pytest.param(
+        slow_case(
             on_tcp,
             {
                 "request": lambda op: TcpRequest(asked(op).encode() + b"\n"),
                 "value": lambda response: json.loads(response.data)["value"],
             },
-            marks=slow,
         ),
     ],
 )
@@ -309,9 +308,7 @@ def lonely(*arguments, **accessors):
         (lambda: lonely(term="app.raft.trem"), "term= raised AttributeError.*trem"),
         (lambda: lonely(False), "the program n1 has ended"),
         (lambda: register(on_a_loop, submit=apply, results="app.done"), "remove results="),
-        pytest.param(
-            lambda: register(on_a_loop, submit="aply"), "submit= never returned.*aply", marks=slow
-        ),
+        slow_case(lambda: register(on_a_loop, submit="aply"), "submit= never returned.*aply"),
     ],
 )
 def test_a_bug_in_the_glue_is_an_error(make, error):

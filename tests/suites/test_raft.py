@@ -24,9 +24,9 @@ from happysim.search.schedule import initial_world
 from happysim.sim.scripted import replay_in_time
 from happysim.suites.protocols.raft import cluster, elect, max_term
 from properties.raft.bugs import reads
-from properties.support.sizes import sized
 from tests.support import raft_variants as variants
 from tests.support.suites import catches, check_sample
+from tests.support.tables import slow_case
 
 
 def runs_of(suite: suites.Suite, count: int) -> list[tuple[Any, Any]]:
@@ -101,17 +101,16 @@ class ErasesVote(RaftNode):
             self.persist(host)
 
 
-@pytest.mark.slow_except("ErasesVote")
 @pytest.mark.parametrize(
     ("kind", "case", "invariant"),
     [
         (ErasesVote, "first_term", "single_leader_per_term"),
-        (variants.VoteNotSynced, "crashes", "elected_by_quorum"),
-        (variants.DeduplicatesOnlyOnArrival, "random_faults", "linearizable"),
-        (variants.PreVoteRaisesTerm, "one_faulty_server", "stable_leader"),
-        (variants.TransferUsesPreVote, "one_faulty_server", "progress"),
-        (reads.TrustsItself, "random_faults", "confirmed_by_quorum"),
-    ][:: sized(3, 1)],
+        slow_case(variants.VoteNotSynced, "crashes", "elected_by_quorum"),
+        slow_case(variants.DeduplicatesOnlyOnArrival, "random_faults", "linearizable"),
+        slow_case(variants.PreVoteRaisesTerm, "one_faulty_server", "stable_leader"),
+        slow_case(variants.TransferUsesPreVote, "one_faulty_server", "progress"),
+        slow_case(reads.TrustsItself, "random_faults", "confirmed_by_quorum"),
+    ],
 )
 def test_a_bug_breaks_its_invariant(kind: type[RaftNode], case: str, invariant: str) -> None:
     assert check(suites.raft(kind)[f"{invariant}[{case}]"]).broken
@@ -144,9 +143,7 @@ class ResumesLeaseAfterTransfer(RaftNode):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "case"),
-    [(VotesAtOnceAfterRestart, "random_faults"), (ResumesLeaseAfterTransfer, "one_faulty_server")][
-        sized(1, 0) :: sized(2, 1)
-    ],
+    [(VotesAtOnceAfterRestart, "random_faults"), (ResumesLeaseAfterTransfer, "one_faulty_server")],
 )
 def test_a_lease_must_survive_restarts_and_transfers(kind: type[RaftNode], case: str) -> None:
     assert check(suites.raft(kind, lease_reads=True)[f"lease_safety[{case}]"]).broken

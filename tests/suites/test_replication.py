@@ -26,9 +26,9 @@ from properties.chain.bugs import regressions as chain_regressions
 from properties.chain.bugs import safety as chain_bugs
 from properties.primary_backup.bugs import regressions as backup_regressions
 from properties.primary_backup.bugs import safety as backup_bugs
-from properties.support.sizes import sized
 from tests.quality.bugs import variants
 from tests.support.suites import catches, check_sample
+from tests.support.tables import slow_case
 
 CHAINS = variants(chain_bugs, chain_regressions, chain_links, craq)
 BACKUPS = variants(backup_bugs, backup_regressions)
@@ -81,25 +81,24 @@ def first_world(suite: Suite, member: str) -> World:
     ("variant", "member"),
     [
         ("PassesOnWhatACrashCanTake", "update_propagation[2_nodes_crash]"),
-        ("TakesAnyGreeting", "removed_servers_are_silent[2_nodes_removal]"),
-        ("TakesAnyJoining", "state_transfer[2_nodes_no_clients]"),
+        slow_case("TakesAnyGreeting", "removed_servers_are_silent[2_nodes_removal]"),
+        slow_case("TakesAnyJoining", "state_transfer[2_nodes_no_clients]"),
         ("LooksForOneKey", "clean_keys_are_committed[2_nodes]"),
-        ("NeverComplains", "progress[3_nodes_one_link_cut]"),
-    ][:: sized(3, 1)],
+        slow_case("NeverComplains", "progress[3_nodes_one_link_cut]"),
+    ],
 )
 def test_a_broken_chain_is_caught(variant: str, member: str) -> None:
     assert check(suites.chain(CHAINS[variant])[member]).broken
 
 
-@pytest.mark.slow_except("AnswersAtOnce")
 @pytest.mark.parametrize(
     ("variant", "member"),
     [
         ("AnswersAtOnce", "replication_quorum[2_nodes]"),
-        ("SettlesAnyView", "state_transfer[2_nodes_many_views]"),
-        ("KeepsConfirmations", "sound_confirmations[3_nodes_churn]"),
-        ("NeverComplains", "progress[3_nodes_one_link_cut]"),
-    ][:: sized(2, 1)],
+        slow_case("SettlesAnyView", "state_transfer[2_nodes_many_views]"),
+        slow_case("KeepsConfirmations", "sound_confirmations[3_nodes_churn]"),
+        slow_case("NeverComplains", "progress[3_nodes_one_link_cut]"),
+    ],
 )
 def test_a_broken_primary_backup_is_caught(variant: str, member: str) -> None:
     assert check(suites.primary_backup(BACKUPS[variant])[member]).broken

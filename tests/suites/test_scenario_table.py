@@ -11,6 +11,7 @@ from happysim.front.cli import main
 from happysim.model.network import causal
 from happysim.suites.implementations.options import Style
 from happysim.suites.implementations.scenarios import ROWS
+from tests.support.tables import slow_case
 
 slow = pytest.mark.slow
 NO_DISK = Faults(crashes=1, restarts=0)
@@ -130,8 +131,8 @@ def test_the_command_names_what_is_left_out_in_one_line_and_in_json(tmp_path, mo
         lambda: fixed(timed=True),
         lambda: fixed(timed=True, faults=NO_DISK),
         lambda: fixed(timing=Timing(latency=(0, 0.05), loses=False)),
-        pytest.param(lambda: bullies(1000, True), marks=slow),
-        pytest.param(lambda: bullies(1000, True, faults=NO_DISK), marks=slow),
+        slow_case(lambda: bullies(1000, True)),
+        slow_case(lambda: bullies(1000, True, faults=NO_DISK)),
     ],
 )
 def test_a_dead_leader_that_is_never_replaced_is_caught(make):

@@ -10,6 +10,7 @@ from happysim.model.note import NoteKind
 from happysim.suites import Suite
 from properties.support.sizes import sized
 from tests.support.redis import needs_redis
+from tests.support.tables import slow_case
 
 pytest.importorskip("fcntl")  # Real servers need Unix.
 locks = pytest.importorskip("tests.suites.lock_canaries")
@@ -143,7 +144,7 @@ def test_a_search_of_two_clients_that_does_not_end_says_so_and_does_not_warn() -
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("kind", "has_handovers"), [(locks.Lease, True), (locks.NeverGranted, False)][: sized(1, None)]
+    ("kind", "has_handovers"), [(locks.Lease, True), (locks.NeverGranted, False)]
 )
 def test_runs_count_their_handovers(kind, has_handovers) -> None:
     member = locks.suite(kind, "sync")["mutual_exclusion[late_release]"]
@@ -152,10 +153,10 @@ def test_runs_count_their_handovers(kind, has_handovers) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=slow) for each in (2, 3, 4))])
+@pytest.mark.parametrize("seed", [1, *(slow_case(each) for each in (2, 3, 4))])
 @pytest.mark.parametrize(
     ("scenario", "wanted"),
-    [("dead_holder", "takeovers"), ("lost_replies", "drops")][: sized(1, None)],
+    [("dead_holder", "takeovers"), ("lost_replies", "drops")],
 )
 def test_the_first_run_shows_what_a_scenario_with_a_fault_is_for(scenario, wanted, seed) -> None:
     member = locks.suite(locks.Lease, "sync")[f"never_stuck[{scenario}]"]

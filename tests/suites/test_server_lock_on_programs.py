@@ -15,6 +15,7 @@ from happysim.errors import HappysimError
 from happysim.model.note import NoteKind
 from happysim.spec.judging.errors import PropertyError
 from happysim.suites import Suite
+from tests.support.tables import slow_case
 
 LEASE, PORT = 4, 7000
 slow = pytest.mark.slow
@@ -197,7 +198,7 @@ def test_a_late_release_is_found_whenever_the_server_starts(server, clients, del
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("delay", [0, pytest.param(3, marks=slow)])
+@pytest.mark.parametrize("delay", [0, slow_case(3)])
 def test_an_idle_timeout_that_frees_a_held_lock_is_found(delay):
     clients = SESSIONS | {"acquire": partial(open_session, QuietSession)}
     assert check(
@@ -299,7 +300,7 @@ def test_a_majority_of_several_servers_grants_the_lock():
     assert check(lock(2)).unknown
 
 
-@pytest.mark.parametrize("delay", [0, pytest.param(3, marks=slow)])
+@pytest.mark.parametrize("delay", [0, slow_case(3)])
 def test_a_leader_that_waits_for_ever_when_it_is_cut_off_is_found(delay):
     election = suite(Sessions(delay=delay), WORKERS, worker=Hangs)
     verdict = check(election["mutual_exclusion[cut_off_holder]"])

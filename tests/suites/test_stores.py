@@ -15,8 +15,8 @@ from properties.crdt.bugs import regressions as stale_stores
 from properties.crdt.bugs import safety as wrong_stores
 from properties.multi_leader.bugs import regressions as stale_leaders
 from properties.multi_leader.bugs import safety as wrong_leaders
-from properties.support.sizes import sized
 from tests.support.suites import catches, check_sample
+from tests.support.tables import slow_case
 
 SUITES = {CRDTStore: suites.crdt_store, MultiLeaderNode: suites.multi_leader}
 
@@ -73,19 +73,18 @@ def test_two_leaders_converge_in_an_exhaustive_search():
     assert check(suites.multi_leader(nodes=2, faults=Faults())["converges[2_nodes]"]).holds
 
 
-@pytest.mark.slow_except("ReadsNothing", "OverwritesWhatItHasNotRead")
 @pytest.mark.parametrize(
     ("kind", "member"),
     [
-        (wrong_stores.GossipsOnce, "converges[3_stores]"),
-        (wrong_stores.StoreOfTiedRegisters, "commutative[register_type]"),
-        (StoreOfLazySets, "updates_take_effect[3_stores_sets]"),
+        slow_case(wrong_stores.GossipsOnce, "converges[3_stores]"),
+        slow_case(wrong_stores.StoreOfTiedRegisters, "commutative[register_type]"),
+        slow_case(StoreOfLazySets, "updates_take_effect[3_stores_sets]"),
         (ReadsNothing, "read_your_writes[3_stores_simulated]"),
-        (ComparesLeftSubtrees, "converges[3_nodes_repair]"),
-        (wrong_leaders.ComparesOnce, "converges[3_nodes]"),
+        slow_case(ComparesLeftSubtrees, "converges[3_nodes_repair]"),
+        slow_case(wrong_leaders.ComparesOnce, "converges[3_nodes]"),
         (wrong_leaders.OverwritesWhatItHasNotRead, "no_lost_updates[3_nodes_siblings]"),
-        (wrong_leaders.ShowsTheWriteAlone, "reads_show_siblings[3_nodes_siblings]"),
-    ][:: sized(3, 1)],
+        slow_case(wrong_leaders.ShowsTheWriteAlone, "reads_show_siblings[3_nodes_siblings]"),
+    ],
 )
 def test_a_member_catches_its_bug(kind, member):
     assert check(suite_of(kind)[member]).broken

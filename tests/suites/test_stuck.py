@@ -37,7 +37,6 @@ from properties.paxos.bugs.safety import TriesOnce
 from properties.primary_backup.bugs.regressions import SendsNoSnapshot
 from properties.raft.bugs.safety import WaitsAfterARestart
 from properties.support.samples import divide_runs, fewer_runs
-from properties.support.sizes import sized
 from properties.swim.bugs.safety import SuspectsForEver
 
 
@@ -124,9 +123,7 @@ def test_a_member_is_one_uninterrupted_sample() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", ["never_stuck[transient_faults]", "never_stuck[leader_changes]"][sized(1, 0) :]
-)
+@pytest.mark.parametrize("name", ["never_stuck[transient_faults]", "never_stuck[leader_changes]"])
 def test_it_is_one_with_another_seed_too(name: str) -> None:
     suite = suites.consensus(PaxosNode, request=Propose, decided="chosen")
     member = replace(divide_runs(suite, 20)[name], is_in_suite=True)

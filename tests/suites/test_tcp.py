@@ -10,6 +10,7 @@ from happysim.networks import tcp
 from properties.support.samples import divide_runs
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import suite
+from tests.support.tables import slow_case
 
 LOG = "replicated_log"
 STORE = "linearizable_store"
@@ -52,9 +53,10 @@ def test_a_scenario_has_resets_if_it_would_lose_messages():
         assert tables.faults.resets == member.scenario.tables.faults.drops
 
 
-@pytest.mark.slow_except("random_faults")
 @pytest.mark.parametrize("style", ["nodes", "timing"])
-@pytest.mark.parametrize("scenario", ["random_faults", "long_outages", "reconnections"])
+@pytest.mark.parametrize(
+    "scenario", ["random_faults", slow_case("long_outages"), slow_case("reconnections")]
+)
 def test_correct_servers_pass_with_evidence_of_resets(scenario, style):
     made = divide_runs(suite(STORE, servers.Mirror, style, network=tcp()), 10)
     member = made[f"linearizable[{scenario}]"]

@@ -17,6 +17,7 @@ from properties.raft.bugs.timing import HasNoMargin
 from properties.support.sizes import sized
 from tests.models.leased_servers import CountsFromThePromise, Elector, election, lock, register
 from tests.suites.test_declarations import SHIPPED
+from tests.support.tables import slow_case
 
 BOUNDED = Timing(latency=(0.001, 0.02), drift=0.01)
 TAKE_TIMING = [name for name in SHIPPED if name != "phi_accrual"]
@@ -36,12 +37,12 @@ def pausing(seconds):
     "make",
     [
         lambda: [election()["single_leader[3_nodes_crashes]"]],
-        pytest.param(election, marks=slow),
-        pytest.param(register, marks=slow),
-        pytest.param(lock, marks=slow),
+        slow_case(election),
+        slow_case(register),
+        slow_case(lock),
         # The leader's margin is 0.2 s, and the grant of a counting one takes at most 0.04 s.
-        pytest.param(lambda: election(timing=Timing(), faults=pausing(0.15)), marks=slow),
-        pytest.param(lambda: election(CountsFromThePromise, BOUNDED), marks=slow),
+        slow_case(lambda: election(timing=Timing(), faults=pausing(0.15))),
+        slow_case(lambda: election(CountsFromThePromise, BOUNDED)),
     ],
 )
 def test_a_correct_lease_is_checked_and_not_accused(make) -> None:
@@ -58,20 +59,19 @@ def test_a_correct_lease_is_checked_and_not_accused(make) -> None:
     ("make", "invariant"),
     [
         (lambda: election(hold=3), "single_leader"),
-        pytest.param(lambda: election(forgets=True), "single_leader", marks=slow),
-        pytest.param(lambda: election(CountsFromThePromise), "single_leader", marks=slow),
-        pytest.param(lambda: election(faults=pausing(2)), "single_leader", marks=slow),
-        pytest.param(lambda: register(hold=1.0), "linearizable", marks=slow),
-        pytest.param(lambda: lock(guard=0.5), "fencing_monotonic", marks=slow),
-        pytest.param(lambda: suites.raft(HasNoMargin, timing=BOUNDED), "lease_safety", marks=slow),
+        slow_case(lambda: election(forgets=True), "single_leader"),
+        slow_case(lambda: election(CountsFromThePromise), "single_leader"),
+        slow_case(lambda: election(faults=pausing(2)), "single_leader"),
+        slow_case(lambda: register(hold=1.0), "linearizable"),
+        slow_case(lambda: lock(guard=0.5), "fencing_monotonic"),
+        slow_case(lambda: suites.raft(HasNoMargin, timing=BOUNDED), "lease_safety"),
     ],
 )
 def test_a_lease_bug_is_found(make, invariant) -> None:
     assert check(getattr(make(), invariant)).broken
 
 
-@pytest.mark.slow_except("election")
-@pytest.mark.parametrize("name", sized(["raft", "election"], TAKE_TIMING))
+@pytest.mark.parametrize("name", sized(["election"], TAKE_TIMING))
 def test_every_scenario_of_a_shipped_suite_obeys_the_timing(name) -> None:
     for label, scenario in scenarios(getattr(suites, name)(timing=BOUNDED)).items():
         for world in () if label.endswith("_type") else scenario.worlds.values():
@@ -121,8 +121,8 @@ STAMPED = Timing(latency=(0.002, 0.02))
     "make",
     [
         lambda: election(with_stopwatch(Elector), STAMPED),
-        pytest.param(lambda: suites.raft(with_stopwatch(RaftNode), timing=STAMPED), marks=slow),
-        pytest.param(lambda: suites.paxos(with_stopwatch(PaxosNode), timing=STAMPED), marks=slow),
+        slow_case(lambda: suites.raft(with_stopwatch(RaftNode), timing=STAMPED)),
+        slow_case(lambda: suites.paxos(with_stopwatch(PaxosNode), timing=STAMPED)),
     ],
 )
 def test_simulated_messages_and_timers_are_punctual(make) -> None:

@@ -26,7 +26,7 @@ from happysim.protocols.lock.grant import Grant
 from happysim.protocols.multi_paxos import Entry
 from happysim.protocols.primary_backup import PrimaryBackupServer
 from happysim.suites import Suite
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 # -- locks -----------------------------------------------------------------------------------------
 
@@ -159,23 +159,22 @@ class DeletesForEmptyValues(MultiLeaderNode):
 
 BUGS = [
     (suites.lock, ReleasesAllLocksOfAClient, "locks_are_independent[two_locks_held]"),
-    (suites.lock, FreesOnlyForWaiters, "free_after_last_release[two_locks_held]"),
+    slow_case(suites.lock, FreesOnlyForWaiters, "free_after_last_release[two_locks_held]"),
     (suites.lock, RenewsAllLocksOfAClient, "locks_are_independent[two_locks_held]"),
-    (suites.lock, IsBusyIfAnyLockIs, "responses_match_holders[several_locks]"),
+    slow_case(suites.lock, IsBusyIfAnyLockIs, "responses_match_holders[several_locks]"),
     (suites.multi_paxos, FillsOneGap, "leaders_fill_gaps[open_slots]"),
-    (suites.multi_paxos, ReadsPromisesUpToAHole, "leader_has_unlearned_slots[open_slots]"),
-    (suites.multi_paxos, TakesEqualCommandsForRetries, "linearizable[equal_commands]"),
-    (suites.raft, RaftForgetsNone, "linearizable[equal_commands]"),
-    (suites.chain, ChainForgetsNone, "linearizable[equal_commands]"),
-    (suites.primary_backup, PrimaryForgetsNone, "linearizable[equal_commands]"),
+    slow_case(suites.multi_paxos, ReadsPromisesUpToAHole, "leader_has_unlearned_slots[open_slots]"),
+    slow_case(suites.multi_paxos, TakesEqualCommandsForRetries, "linearizable[equal_commands]"),
+    slow_case(suites.raft, RaftForgetsNone, "linearizable[equal_commands]"),
+    slow_case(suites.chain, ChainForgetsNone, "linearizable[equal_commands]"),
+    slow_case(suites.primary_backup, PrimaryForgetsNone, "linearizable[equal_commands]"),
     (suites.crdt_store, SkipsFalsyPuts, "updates_take_effect[3_stores_falsy_values]"),
-    (suites.multi_leader, DeletesForEmptyValues, "no_lost_updates[chosen_requests]"),
+    slow_case(suites.multi_leader, DeletesForEmptyValues, "no_lost_updates[chosen_requests]"),
     (suites.lock, CountsReleases, "stale_release_is_ignored[two_locks_held]"),
 ]
 
 
-@pytest.mark.slow_except("lock", "FillsOneGap", "crdt_store")
-@pytest.mark.parametrize(("make", "kind", "member"), BUGS[:: sized(2, 1)])
+@pytest.mark.parametrize(("make", "kind", "member"), BUGS)
 def test_a_workload_catches_its_bug(make: Callable[..., Suite], kind: type, member: str) -> None:
     # A thorough search has many times the runs that it needs, and ends at the violation.
     assert check(make(kind, effort="thorough")[member]).broken

@@ -14,15 +14,20 @@ NATIVE_IS_BUILT = find_spec("happysim.kernel._native") is not None
 needs_native = pytest.mark.skipif(not NATIVE_IS_BUILT, reason="the native kernel is not built")
 
 
-@pytest.fixture(
-    scope="module", autouse=True, params=["reference", pytest.param("native", marks=needs_native)]
-)
-def kernel(request: pytest.FixtureRequest) -> Iterator[str]:
+def _selected(request: pytest.FixtureRequest) -> Iterator[str]:
     """Select each kernel in turn, and yield its name."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv(VARIABLE, request.param)
         yield request.param
 
+
+def kernel_fixture(reference: object) -> object:
+    """Return the fixture `kernel`, with `reference` as the parameter of the reference kernel."""
+    kernels = [reference, pytest.param("native", marks=needs_native)]
+    return pytest.fixture(_selected, name="kernel", scope="module", autouse=True, params=kernels)
+
+
+kernel = kernel_fixture("reference")
 
 # Marks a test in such a folder that does not depend on the kernel, or compares both itself.
 one_kernel = pytest.mark.parametrize(

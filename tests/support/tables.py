@@ -1,7 +1,5 @@
 """Tables of test cases with a small size for `make test` and a full size for `make soak`."""
 
-import re
-from collections import defaultdict
 from collections.abc import Iterable
 from itertools import combinations as subsets
 from itertools import product
@@ -31,17 +29,6 @@ def with_all_pairs(rows: Iterable[tuple[Any, ...]]) -> list[tuple[Any, ...]]:
     return [row for row in pairs if row in taken]
 
 
-def slow_cases(items: Iterable[pytest.Item]) -> list[pytest.Item]:
-    """Return the `items` that a mark `slow_except` leaves to the soak.
-
-    If none of a test's cases has one of the words, all stay, so that a rename cannot hide the test.
-    """
-    others, has_quick_case = defaultdict[str, list[pytest.Item]](list), set()
-    for each in items:
-        if mark := each.get_closest_marker("slow_except"):
-            test, _, case = each.nodeid.partition("[")
-            if any(re.search(rf"(?<!\w){re.escape(word)}(?!\w)", case) for word in mark.args):
-                has_quick_case.add(test)
-            else:
-                others[test].append(each)
-    return [each for test in others if test in has_quick_case for each in others[test]]
+def slow_case(*values: Any, id: str | None = None) -> Any:
+    """Return a `pytest.param` with the mark `slow`."""
+    return pytest.param(*values, id=id, marks=pytest.mark.slow)

@@ -11,6 +11,7 @@ from happysim.front.reporting.replay_text import warning_of
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import Effort, replay
 from tests.support.project import fresh_imports
+from tests.support.tables import slow_case
 from tests.trace.test_replay import Project
 
 LOCK = """
@@ -76,7 +77,7 @@ def warning_after(root, source, old, new, accepted=None, is_older=False):
         return warning_of(replayed)
 
 
-@pytest.mark.parametrize("step", ["0", pytest.param("1", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("step", ["0", slow_case("1")])
 def test_a_change_that_leaves_nothing_to_check_is_not_a_fix(tmp_path, step):
     source = LOCK.replace("STEP", step)
     assert "no node ever held the lock" in warning_after(tmp_path, source, "True", "False")

@@ -13,6 +13,7 @@ from happysim.trace.file.parser import loads
 from happysim.trace.replay import replay
 from tests.support.postgres import needs_postgres
 from tests.support.redis import needs_redis
+from tests.support.tables import slow_case
 
 pytest.importorskip("asyncpg")
 pytest.importorskip("psycopg")
@@ -21,8 +22,9 @@ pytestmark = [needs_postgres, needs_redis, pytest.mark.filterwarnings("ignore::R
 SAVED = Path(__file__).with_name("saved_servers")
 
 
-@pytest.mark.slow_except("two_jobs_are_done")
-@pytest.mark.parametrize("name", ["both_are_counted", "billed_once", "two_jobs_are_done"])
+@pytest.mark.parametrize(
+    "name", [slow_case("both_are_counted"), slow_case("billed_once"), "two_jobs_are_done"]
+)
 def test_the_saved_steps_still_lead_to_the_bug(name) -> None:
     trace = loads((SAVED / f"{name}.txt").read_text())
     again = replay(trace, SAVED.parents[2])

@@ -53,6 +53,7 @@ from happysim.trace.timed.shrink import shrink_in_time
 from happysim.worlds.tables.rows import FAIL, IGNORED
 from properties.support.sizes import sized
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 
 NAMES = ("a", "b", "c")
 LINKS = frozenset(permutations(NAMES, 2))
@@ -180,8 +181,9 @@ def test_recovers_counts_a_mend_as_a_repair() -> None:
     assert check(recovers(pair, mends=0)(all_hear.function), by=bfs()).broken
 
 
-@pytest.mark.slow_except("None", "Uniform(seed=1, runs=2000, steps=100)")
-@pytest.mark.parametrize("by", [None, dfs(), uniform(1, 2000), pct(1, 2000), guided(1)], ids=str)
+@pytest.mark.parametrize(
+    "by", [None, slow_case(dfs()), uniform(1, 2000), slow_case(pct(1, 2000)), guided(1)], ids=str
+)
 def test_each_strategy_finds_cuts_and_shrinking_keeps_those_that_matter(by: Any) -> None:
     verdict = check(no_node_turns_deaf.over(greeters, cuts=4), by=by)
     assert isinstance(verdict, Broken)

@@ -30,7 +30,7 @@ from happysim import (
 from happysim.kernel.switch import native
 from happysim.search.checkpoint import SearchIdentity
 from happysim.spec.scenario import scenario_of
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 @message
@@ -66,10 +66,17 @@ def each_kernel(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setenv("HAPPYSIM_KERNEL", request.param)
 
 
-@pytest.mark.slow_except("Bfs")
 @pytest.mark.usefixtures("each_kernel")
 @pytest.mark.parametrize(
-    "by", [bfs(), bfs(reduce=True), dfs(), uniform(1, 30), pct(1, 30)][:: sized(4, 1)], ids=str
+    "by",
+    [
+        bfs(),
+        slow_case(bfs(reduce=True)),
+        slow_case(dfs()),
+        slow_case(uniform(1, 30)),
+        slow_case(pct(1, 30)),
+    ],
+    ids=str,
 )
 @pytest.mark.parametrize("sort", [quiescent, eventually])
 def test_only_messages_with_both_ends_listed_are_lost(by: Any, sort: Any) -> None:

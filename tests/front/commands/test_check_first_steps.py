@@ -5,6 +5,7 @@ import json
 import pytest
 
 from happysim import check
+from tests.support.tables import slow_case
 
 LIBRARY = """
 class Pinger:
@@ -38,8 +39,7 @@ def write(project, method):
     project.write("glue.py", GLUE)
 
 
-@pytest.mark.slow_except("submit")
-@pytest.mark.parametrize("method", ["receive", "submit"])
+@pytest.mark.parametrize("method", [slow_case("receive"), "submit"])
 def test_an_exception_in_the_first_steps_is_one_violation_with_a_script(project, method):
     write(project, method)
     said = project.run("check", "glue.py", "--json")

@@ -12,6 +12,7 @@ from happysim.front.reporting import failure_group, reporter, search_listener
 from happysim.runner import turns
 from happysim.spec.report import Report
 from tests.front.test_cli import interrupted
+from tests.support.tables import slow_case
 
 SUITE = """
 from happysim.suites.suite import Case, Suite
@@ -71,8 +72,7 @@ def test_a_violation_counts_although_its_search_has_no_report(project, monkeypat
     assert said.code == 1
 
 
-@pytest.mark.slow_except("interrupted")
-@pytest.mark.parametrize("second", [finds_nothing, interrupted])
+@pytest.mark.parametrize("second", [slow_case(finds_nothing), interrupted])
 def test_a_violation_counts_although_the_next_turn_has_not_found_it_yet(
     project, monkeypatch, second
 ):
@@ -82,8 +82,7 @@ def test_a_violation_counts_although_the_next_turn_has_not_found_it_yet(
     assert "0 passed, 2 failed, 0 inconclusive; interrupted" in said.out
 
 
-@pytest.mark.slow_except("drawing")
-@pytest.mark.parametrize("name", ["drawing", "saved_trace"])
+@pytest.mark.parametrize("name", ["drawing", slow_case("saved_trace")])
 def test_ctrl_c_while_a_counterexample_is_presented_does_not_lose_it(project, monkeypatch, name):
     monkeypatch.setattr(reporter, name, in_order(interrupted, getattr(reporter, name)))
     project.count("p.py", SUITE)

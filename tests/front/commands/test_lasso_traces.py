@@ -15,6 +15,7 @@ from tests.models import livelocks
 from tests.models.broken import livelocks as broken
 from tests.search.liveness import test_piled_messages, test_timer_resets
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 STATED = """
 from happysim import action, uniform
@@ -58,7 +59,7 @@ def test_the_diagram_links_the_end_of_the_cycle_to_its_start() -> None:
         ("outbidding", "cycle: 8"),
         ("stuck", "cycle: 0"),
         ("hot", "hot: 1000"),
-    ][:: sized(4, 1)],
+    ],
 )
 def test_a_saved_lasso_replays_and_shrinks_to_itself(
     project: Project, name: str, header: str
@@ -91,7 +92,7 @@ def test_the_page_and_the_plot_show_the_cycle(project: Project) -> None:
             1,
             "diverged",
         ),
-    ][:: sized(2, 1)],
+    ],
 )
 def test_a_replay_follows_the_code(
     project: Project, change: tuple[str, str], code: int, said: str
@@ -107,11 +108,11 @@ def test_a_replay_follows_the_code(
     ("header", "said"),
     [
         ("cycle: 6", "these steps are not a cycle"),
-        ("cycle: 8", "from 0 to 7"),
+        slow_case("cycle: 8", "from 0 to 7"),
         ("cycle: -1", "from 0 to 7"),
-        ("hot: 99999999", "from 1 to"),
+        slow_case("hot: 99999999", "from 1 to"),
         ("cycle: 7\nhot: 5", "remove one"),
-    ][:: sized(2, 1)],
+    ],
 )
 def test_a_wrong_header_is_rejected(project: Project, header: str, said: str) -> None:
     path = saved(project)

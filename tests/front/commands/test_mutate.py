@@ -15,6 +15,7 @@ from happysim.front.commands.mutate.selection import PRAGMA
 from happysim.sandbox.forking import can_fork
 from properties.support.sizes import sized
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 PROTOCOL = """from happysim import Node, action
 
@@ -54,7 +55,7 @@ def lamp(project: Project) -> Project:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workers", ["1", "3"][sized(1, 0) :: sized(2, 1)])
+@pytest.mark.parametrize("workers", ["1", "3"])
 def test_mutants_are_reported_in_source_order(lamp: Project, workers: str) -> None:
     before = lamp.files()
     said = lamp.run("mutate", "lamp.py", "--show", "--workers", workers)
@@ -292,14 +293,14 @@ if "switched" not in lamp.Lamp.switch.__code__.co_consts:
     ("file", "change", "wanted"),
     [
         ("nope.py", ("", ""), "nope.py: No such file"),
-        ("properties", ("", ""), "name one Python file"),
-        ("bad.py", ("", ""), "bad.py: is not valid Python"),
+        slow_case("properties", ("", ""), "name one Python file"),
+        slow_case("bad.py", ("", ""), "bad.py: is not valid Python"),
         ("other.py", ("", ""), "none of these properties imports other.py"),
-        ("properties/room.py", ("", ""), "nothing to mutate"),
-        ("lamp.py", ('"on"', '"red"'), "without mutation, shines: Broken"),
+        slow_case("properties/room.py", ("", ""), "nothing to mutate"),
+        slow_case("lamp.py", ('"on"', '"red"'), "without mutation, shines: Broken"),
         ("lamp.py", ("import Lamp", "import Lump"), "cannot be imported"),
-        ("lamp.py", ('Lamp("a")', "1 / 0"), "ZeroDivisionError"),
-    ][:: sized(3, 1)],
+        slow_case("lamp.py", ('Lamp("a")', "1 / 0"), "ZeroDivisionError"),
+    ],
 )
 def test_bad_input_is_named(lamp: Project, file: str, change: tuple[str, str], wanted: str) -> None:
     lamp.write("bad.py", "def")

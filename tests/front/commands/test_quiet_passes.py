@@ -16,9 +16,11 @@ from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read
 from happysim.trace.whole_scenario_search import CALLS_MAX
+from properties.support.sizes import sized
 from tests.support.json_output import document_of
 from tests.support.project import Project
 from tests.support.saved_failures import FAILURES
+from tests.support.tables import slow_case
 
 pytestmark = pytest.mark.usefixtures("short_replays")
 
@@ -122,11 +124,11 @@ def set_size(path: Path, size: SearchSize | None) -> None:
     path.write_text(dumps(replace(read(path), search_size=size)))
 
 
-@pytest.mark.slow_except("bfs", "uniform", "dfs")
-@pytest.mark.parametrize(("strategy", "unit"), STRATEGIES.items(), ids=STRATEGIES)
-def test_a_fix_passes_quietly_with_each_strategy(
-    project: Project, strategy: str, unit: Unit
-) -> None:
+@pytest.mark.parametrize(
+    "strategy", sized(["bfs()", "dfs(), max_depth=6", "uniform(runs=50, steps=20)"], STRATEGIES)
+)
+def test_a_fix_passes_quietly_with_each_strategy(project: Project, strategy: str) -> None:
+    unit = STRATEGIES[strategy]
     path = saved(project, by(strategy))
     size = read(path).search_size
     assert size is not None
@@ -181,8 +183,7 @@ def test_the_size_does_not_depend_on_the_workers(project: Project, strategy: str
     assert len(texts) == 1
 
 
-@pytest.mark.slow_except("Unit.STATES")
-@pytest.mark.parametrize("unit", Unit)
+@pytest.mark.parametrize("unit", sized([Unit.STATES], Unit))
 def test_a_smaller_search_warns(project: Project, unit: Unit) -> None:
     path = saved(project)
     set_size(path, SearchSize(10**7, unit))
@@ -218,14 +219,13 @@ def test_that_larger_search_can_fail_the_trace(
     assert project.run("replay", str(path)).code == 1
 
 
-@pytest.mark.slow_except("bounds")
 @pytest.mark.parametrize(
     ("change", "part"),
     [
-        (("drops=1", "drops=0"), "faults"),
-        (("drops=1)", "drops=1), network=ordered()"), "network"),
-        (("BUYERS = 2", "BUYERS = 3"), "number of nodes"),
-        (("wanted=1", "wanted=2"), "function"),
+        slow_case(("drops=1", "drops=0"), "faults"),
+        slow_case(("drops=1)", "drops=1), network=ordered()"), "network"),
+        slow_case(("BUYERS = 2", "BUYERS = 3"), "number of nodes"),
+        slow_case(("wanted=1", "wanted=2"), "function"),
         (("unknown_passes=True", "unknown_passes=True, max_depth=200"), "bounds"),
     ],
 )

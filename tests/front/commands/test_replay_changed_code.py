@@ -20,6 +20,7 @@ from happysim.trace.replayed import Replayed
 from properties.support.sizes import sized
 from tests.support.project import COUNTER, Project, fresh_imports
 from tests.support.saved_failures import COMBINATION_LOCK, FAILURES
+from tests.support.tables import slow_case
 
 EVIDENCE = re.compile(r"the schedule was .*followed.*; searched \d.* near it.*: (not )?exhaustive")
 
@@ -73,8 +74,7 @@ def combination(project: Project, monkeypatch: pytest.MonkeyPatch) -> str:
         return str(save(trace_of(verdict), Path("traces")))
 
 
-@pytest.mark.slow_except("rename")
-@pytest.mark.parametrize("refactoring", [*FAILURES["lost update"].refactorings][:: sized(3, 1)])
+@pytest.mark.parametrize("refactoring", sized(["rename"], [*FAILURES["lost update"].refactorings]))
 def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenario_s(
     project: Project, combination: str, refactoring: str
 ) -> None:
@@ -99,9 +99,7 @@ def test_a_pass_in_a_large_scenario_gives_the_same_counts_each_time(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", ["double booking", "failed assertion", "beside a node"][:: sized(3, 1)]
-)
+@pytest.mark.parametrize("name", ["double booking", "failed assertion", "beside a node"])
 def test_the_captions_of_a_program_s_events_do_not_matter(project: Project, name: str) -> None:
     path = saved(project, FAILURES[name].source)
     project.edit(path, ("0.01 s are over, in", "timer of"))
@@ -123,9 +121,8 @@ def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
 PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "amount", "wake", "server"]
 
 
-@pytest.mark.slow_except("Request")
 @pytest.mark.parametrize(
-    ("name", "old"), sized([*zip(PAID * 2, GONE, strict=True)], [*product(PAID, GONE)])
+    ("name", "old"), sized([("paid twice", "Request")], [*product(PAID, GONE)])
 )
 def test_a_name_that_is_gone_is_an_error_if_no_violation_is_found(
     project: Project, name: str, old: str
@@ -158,9 +155,8 @@ def test_a_bug_one_step_beyond_a_schedule_that_is_followed_exactly_fails(
     assert "is violated in 3 steps, on a schedule near the saved one" in said.out
 
 
-@pytest.mark.slow_except("paid twice")
 @pytest.mark.parametrize(
-    "name", ["paid twice", "paid twice, timed", "no retry, timed"][:: sized(2, 1)]
+    "name", ["paid twice", slow_case("paid twice, timed"), slow_case("no retry, timed")]
 )
 def test_a_handler_that_now_raises_before_the_bug_is_not_a_fix(project: Project, name: str) -> None:
     path = saved(project, FAILURES[name].source)
@@ -216,7 +212,7 @@ twin = calm.over(bell, most=2)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["hasty", "twin"][:: sized(2, 1)])
+@pytest.mark.parametrize("name", ["hasty", "twin"])
 def test_a_timed_trace_is_saved_under_the_property_that_broke(project: Project, name: str) -> None:
     project.write("system.py", VARIANTS)
     path = project.trace(f"system.py::{name}")

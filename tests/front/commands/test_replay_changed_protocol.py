@@ -22,8 +22,7 @@ def replayed(project: Project, path: Path) -> Replayed:
         return replay(read(path), project.root, Effort.NEARBY)
 
 
-@pytest.mark.slow_except("a round trip")
-@pytest.mark.parametrize("change", [*CHANGES][:: sized(2, 1)])
+@pytest.mark.parametrize("change", sized(["a round trip", "new names and a round trip"], CHANGES))
 def test_a_change_that_keeps_the_bug_keeps_the_trace_failing(project: Project, change: str) -> None:
     path = saved_trace(project)
     project.edit("store.py", *CHANGES[change])

@@ -110,9 +110,9 @@ CHANGES = {
 }
 
 
-@pytest.mark.slow_except("enough patience")
 @pytest.mark.parametrize(
-    ("change", "how"), [*product(CHANGES, ["new", "timed", "untimed"])][:: sized(8, 1)]
+    ("change", "how"),
+    sized([("enough patience", "untimed")], [*product(CHANGES, ["new", "timed", "untimed"])]),
 )
 def test_a_trace_fails_until_the_bug_is_fixed(project: Project, change: str, how: str) -> None:
     project.write("yard.py", WATCHDOG)

@@ -382,7 +382,7 @@ DEPENDS_ON_HAPPYSIM = "self.bag.grow(lambda: int(__import__('sys').modules['happ
         ("None", "", "no node holds a connected or adopted object"),
         ("adopt(Bag())", "self.bag.grow(eval('lambda: 1'))", "<lambda> cannot be copied"),
         ("adopt(Bag())", DEPENDS_ON_HAPPYSIM, "a.size ends as 1, and not as 0"),
-    ][: sized(2, 3)],
+    ],
 )
 def test_a_run_that_no_script_repeats_is_an_error(project, field, call, error):
     said = script_of(project, PLAIN.replace("FIELD", field).replace("CALL", call))

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from properties.support.sizes import sized
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 SENDER = """
 from happysim import Node, World, action, eventually
@@ -98,11 +98,11 @@ def prop(world):
     ("source", "bug", "fix", "said"),
     [
         (REFINES, "world['m'].minutes == 2", "0", "tick: h.hour = 1"),
-        (REFINES, "1", "0", "does not map to an initial state"),
-        (STAYS.replace("SCENARIO", "clock"), "4", "9", "false after step 4"),
-        (STAYS.replace("SCENARIO", "timed_clock"), "4", "9", "second half"),
-    ][:: sized(4, 1)],
-    ids=["step", "initial state", "lasso", "simulation"][:: sized(4, 1)],
+        slow_case(REFINES, "1", "0", "does not map to an initial state"),
+        slow_case(STAYS.replace("SCENARIO", "clock"), "4", "9", "false after step 4"),
+        slow_case(STAYS.replace("SCENARIO", "timed_clock"), "4", "9", "second half"),
+    ],
+    ids=["step", "initial state", "lasso", "simulation"],
 )
 def test_a_failure_is_saved_and_replays_until_it_is_fixed(
     project: Project, source: str, bug: str, fix: str, said: str

@@ -13,25 +13,23 @@ import pytest
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.patching import PATCHES
-from properties.support.sizes import sized
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 Typed = Callable[..., None]
 
 
-@pytest.mark.slow_except("shop.py")
 @pytest.mark.parametrize(
     ("target", "step", "function", "commands", "answer"),
     [
         ("shop.py", 0, "on_start", ["p self.sold + 500"], "500"),
-        ("shop.py", 3, "buyer", ["p sold * 100"], "1100"),
-        ("shop.py", 5, "order", ["n", "p (self.sold, extra)"], "(11, 10)"),
-        ("sums.py::with_tasks", 2, "add", ["n", "p [seen, total]"], "[0, 1]"),
-        pytest.param(
+        slow_case("shop.py", 3, "buyer", ["p sold * 100"], "1100"),
+        slow_case("shop.py", 5, "order", ["n", "p (self.sold, extra)"], "(11, 10)"),
+        slow_case("sums.py::with_tasks", 2, "add", ["n", "p [seen, total]"], "[0, 1]"),
+        slow_case(
             *("sums.py::with_threads", 1, "threads", ["b bump", "c", "p name*3", "cl 1"], "'aaa'"),
-            marks=pytest.mark.slow,
         ),
-    ][:: sized(3, 1)],
+    ],
 )
 def test_replay_stops_in_the_code_of_a_step(
     shop: Project,
@@ -55,9 +53,9 @@ def test_replay_stops_in_the_code_of_a_step(
     ("step", "message"),
     [
         ("6", "this run has 5 steps"),
-        ("1", "none of your code runs in step 1"),
+        slow_case("1", "none of your code runs in step 1"),
         ("two", "'two' is not the number of a step"),
-    ][:: sized(2, 1)],
+    ],
 )
 def test_a_bad_step_is_an_error(shop: Project, step: str, message: str) -> None:
     said = shop.run("replay", str(shop.trace("shop.py")), "--pdb", step)
@@ -65,16 +63,15 @@ def test_a_bad_step_is_an_error(shop: Project, step: str, message: str) -> None:
     assert message in said.err
 
 
-@pytest.mark.slow_except("shop.py")
 @pytest.mark.parametrize("command", ["check", "replay"])
 @pytest.mark.parametrize(
     ("target", "line"),
     [
         ("shop.py", "host.reply(self.sold)"),
-        ("shop.py", "limit = 23"),
-        ("shop.py", 'print("got", sold)'),
-        ("sums.py::with_tasks", 'print("read", name, seen)'),
-    ][:: sized(3, 1)],
+        slow_case("shop.py", "limit = 23"),
+        slow_case("shop.py", 'print("got", sold)'),
+        slow_case("sums.py::with_tasks", 'print("read", name, seen)'),
+    ],
 )
 def test_q_at_a_breakpoint_quits(
     shop: Project, typed: Typed, command: str, target: str, line: str

@@ -4,6 +4,8 @@ import os
 
 import pytest
 
+from tests.support.tables import slow_case
+
 USES = """
 from limits import LIMIT
 
@@ -13,8 +15,7 @@ def small(world):
 """
 
 
-@pytest.mark.slow_except("checks/")
-@pytest.mark.parametrize("folder", ["", "checks/", "some/checks/", "other-checks/"])
+@pytest.mark.parametrize("folder", [slow_case(""), "checks/", "some/checks/", "other-checks/"])
 def test_a_file_imports_its_sibling_wherever_it_is(project, folder):
     project.count(f"{folder}p.py", USES)
     project.write(f"{folder}limits.py", "from deeper.more import LIMIT")

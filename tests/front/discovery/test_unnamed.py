@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from happysim.front.discovery.property_files import collect_properties, expectations, parse_target
-from properties.support.sizes import sized
 from tests.support.project import Project, fresh_imports
+from tests.support.tables import slow_case
 
 HEAD = """
 import pytest
@@ -74,8 +74,9 @@ def test_marks_above_stacked_decorators_apply_to_all(project: Project) -> None:
     assert [prop.name for prop in collected(project, text)[1]] == ["p", "p[other]"]
 
 
-@pytest.mark.slow_except("a class")
-@pytest.mark.parametrize("case", ["a loop", "stacked", "a class", "a suite"][:: sized(2, 1)])
+@pytest.mark.parametrize(
+    "case", [slow_case("a loop"), slow_case("stacked"), "a class", slow_case("a suite")]
+)
 def test_a_trace_replays_the_property_that_it_was_saved_for(project: Project, case: str) -> None:
     text, (*_, name) = NAMES[case]
     project.count("p.py", HEAD + text)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.front.plugin.conftest import Runner
+from tests.support.tables import slow_case
 
 MODEL = """
 import signal
@@ -63,15 +64,14 @@ def run_first(run: Runner, body: str, *options: str) -> tuple[int, bool]:
     return result.ret, (run.pytester.path / "next").exists()
 
 
-@pytest.mark.slow_except("rest of the test")
 @pytest.mark.parametrize(
     "body",
     [
-        "check(calling(ctrl_c))",
-        "explore(counting, calling(ctrl_c))",
+        slow_case("check(calling(ctrl_c))"),
+        slow_case("explore(counting, calling(ctrl_c))"),
         "check(calling(ctrl_c)); Path('next').touch()",
-        "check(calling(lambda: Dying() and None))",
-        pytest.param("prove(calling(ctrl_c))", marks=pytest.mark.slow),
+        slow_case("check(calling(lambda: Dying() and None))"),
+        slow_case("prove(calling(ctrl_c))"),
     ],
     ids=["check", "explore", "rest of the test", "finalizer", "prove"],
 )

@@ -8,17 +8,17 @@ from happysim.front.reporting import search_listener
 from happysim.runner import turns
 from happysim.search.shrinking.deadline import Deadline
 from happysim.trace import minimize
-from properties.support.sizes import sized
 from tests.front.commands.test_check_early_output import AFTER, BESIDE, ENDLESS, explore_by_worlds
 from tests.front.plugin.conftest import Runner
 from tests.front.plugin.test_long_summaries import DIALS, SUITE
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("_no_hurry")
-@pytest.mark.parametrize("more", [AFTER, BESIDE][:: sized(2, 1)])
+@pytest.mark.parametrize("more", [AFTER, BESIDE])
 def test_a_counterexample_does_not_wait_for_its_turn(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, more: str
 ) -> None:
@@ -48,8 +48,8 @@ def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
 @pytest.mark.usefixtures("_in_a_hurry")
 @pytest.mark.parametrize(
     "more",
-    [AFTER, BESIDE][sized(1, 0) :: sized(2, 1)],
-    ids=["after", "beside"][sized(1, 0) :: sized(2, 1)],
+    [AFTER, BESIDE],
+    ids=["after", "beside"],
 )
 def test_exitfirst_stops_at_the_first_counterexample(project: Project, run: Runner, more: str):
     project.write("properties/p.py", ENDLESS + more)
@@ -60,11 +60,13 @@ def test_exitfirst_stops_at_the_first_counterexample(project: Project, run: Runn
         assert result.stdout.str().count("saved: ") == 1
 
 
-@pytest.mark.slow_except("filterwarnings('default')")
 @pytest.mark.usefixtures("_in_a_hurry")
 @pytest.mark.parametrize(
     ("mark", "option", "outcomes"),
-    [("xfail", "-x", {"failed": 1}), ("filterwarnings('default')", "--maxfail=2", {"failed": 2})],
+    [
+        slow_case("xfail", "-x", {"failed": 1}),
+        ("filterwarnings('default')", "--maxfail=2", {"failed": 2}),
+    ],
 )
 def test_a_violation_that_does_not_end_the_session_skips_nothing(
     project: Project, run: Runner, mark: str, option: str, outcomes: dict[str, int]

@@ -5,12 +5,13 @@ from itertools import product
 import pytest
 
 from tests.support.json_output import document_of
-from tests.support.tables import with_all_pairs
+from tests.support.tables import slow_case, with_all_pairs
 from tests.support.useless_servers import FLAWS, STYLES
 
 SUITES = "replicated_log", "consensus", "leader_election", "linearizable_store", "fenced_lock"
 SMALL = "--runs", "3", "--max-worlds", "600", "--workers", "1"
-SAMPLE = [("consensus", "tick", "does nothing"), ("consensus", "timing", "never elects")]
+QUICK = ("consensus", "timing", "never elects")
+SAMPLE = [("consensus", "tick", "does nothing"), QUICK]
 
 
 def write(project, *arguments):
@@ -25,12 +26,11 @@ def useless_servers():
             yield name, style, flaw
 
 
-@pytest.mark.slow_except("timing")
 @pytest.mark.parametrize(
     ("name", "style", "flaw"),
     [
-        pytest.param(*each, marks=() if each in SAMPLE else pytest.mark.slow)
-        for each in dict.fromkeys([*SAMPLE, *with_all_pairs(useless_servers())])
+        case if case == QUICK else slow_case(*case)
+        for case in dict.fromkeys([*SAMPLE, *with_all_pairs(useless_servers())])
     ],
 )
 def test_a_useless_server_never_passes_even_without_the_goals(project, name, style, flaw):

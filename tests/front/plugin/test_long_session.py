@@ -10,6 +10,7 @@ from happysim.cluster import job_pool
 from happysim.runner import seeded_jobs, worker_searches
 from happysim.runner.long_check import LongCheck
 from tests.front.commands.test_check_for import DICE, SUITE
+from tests.support.tables import slow_case
 
 
 @pytest.fixture(autouse=True)
@@ -58,8 +59,7 @@ patched = pytest.mark.usefixtures("bad")(plain.over(three_rolls))
     result.stdout.fnmatch_lines(["FAILED dice.py::patched*"])
 
 
-@pytest.mark.slow_except("function")
-@pytest.mark.parametrize("scope", ["module", "function"])
+@pytest.mark.parametrize("scope", [slow_case("module"), "function"])
 def test_workers_make_a_suite_unless_they_would_outlast_a_fixture(project, run, monkeypatch, scope):
     started, start = [], job_pool.JobPool._start
     monkeypatch.setattr(job_pool.JobPool, "_start", lambda *given: started.append(start(*given)))

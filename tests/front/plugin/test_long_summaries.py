@@ -5,6 +5,7 @@ import json
 import pytest
 
 from tests.front.commands.test_check_findings import MODEL, TWO_BUGS
+from tests.support.tables import slow_case
 
 # A file, so that it also applies to the workers of xdist.
 ONE_JOB = """
@@ -97,7 +98,7 @@ def test_the_terminal_the_json_and_the_page_agree(night):
         assert f"| {why} | <code>dials.py::{name}" in page
 
 
-@pytest.mark.parametrize("options", [[], pytest.param(["-n2"], marks=pytest.mark.slow)])
+@pytest.mark.parametrize("options", [[], slow_case(["-n2"])])
 def test_pytest_has_the_same_summary(project, run, options):
     project.write("conftest.py", ONE_JOB)
     project.write("dials.py", DIALS.replace("VERDICT", TWO_BUGS) + TROUBLES + SKIPPED)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, Project
+from tests.support.tables import slow_case
 
 # Three properties of a counter that goes to three: the first holds, the others are broken.
 MARKED = f"""
@@ -48,7 +48,7 @@ def marked(mark: str) -> str:
         ("@pytest.mark.xfail(raises=AssertionError)", {"passed": 1, "xfailed": 2}),
         ("@pytest.mark.xfail(raises=KeyError)", {"passed": 1, "failed": 2}),
         ("@pytest.mark.xfail(run=False)", {"passed": 1, "xfailed": 2}),
-    ][:: sized(4, 1)],
+    ],
 )
 def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     project: Project, run: Runner, mark: str, outcomes: dict[str, int]
@@ -64,15 +64,16 @@ def test_a_mark_does_to_a_property_what_it_does_to_a_test(
     assert ("2 failed as expected" in checked.out) == (not fails and not is_skipped)
 
 
-@pytest.mark.slow_except("skip('later')", "xfail(strict=True)", "skipif('config.option.x')")
 @pytest.mark.parametrize(
     ("mark", "code", "said"),
     [
         ("skip('later')", 0, "skipped (later)"),
-        ("xfail", 0, "\n    expected to fail\n  two "),
+        slow_case("xfail", 0, "\n    expected to fail\n  two "),
         ("xfail(strict=True)", 1, "2 failed as expected, 1 passed unexpectedly"),
-        ("xfail(False, reason='elsewhere')", 1, "2 failed"),
-        ("parametrize('name', ['a', pytest.param('b', marks=pytest.mark.skip)])", 1, "3 skipped"),
+        slow_case("xfail(False, reason='elsewhere')", 1, "2 failed"),
+        slow_case(
+            "parametrize('name', ['a', pytest.param('b', marks=pytest.mark.skip)])", 1, "3 skipped"
+        ),
         ("skipif('config.option.x')", 2, "small: the condition of skipif raised NameError"),
     ],
 )

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 HEAD = """
 import sys
@@ -25,9 +26,8 @@ def names(run, *options):
     return [each.partition("::")[2] for each in run.collected(*options) if "test_other" not in each]
 
 
-@pytest.mark.slow_except("options0")
 @pytest.mark.parametrize(
-    "options", [(), ("tests/test_p.py",), ("--import-mode=importlib",)][:: sized(2, 1)]
+    "options", [(), slow_case(("tests/test_p.py",)), slow_case(("--import-mode=importlib",))]
 )
 def test_a_broken_property_fails_the_run(project, run, options):
     project.count("tests/test_p.py", HEAD + BROKEN)
@@ -79,11 +79,9 @@ COLLECTED = {
 }  # fmt: skip
 
 
-@pytest.mark.slow_except("a local variable of its name", "a monitor")
-@pytest.mark.parametrize(
-    ("rest", "wanted"), [*COLLECTED.values()][:: sized(5, 1)], ids=[*COLLECTED][:: sized(5, 1)]
-)
-def test_what_is_collected(project, run, rest, wanted):
+@pytest.mark.parametrize("name", sized(["a local variable of its name", "a monitor"], COLLECTED))
+def test_what_is_collected(project, run, name):
+    rest, wanted = COLLECTED[name]
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
     # Running them adds little to the cases above, so only `make soak` does.
     options = sized(["--collect-only"], [])
@@ -109,9 +107,9 @@ USES = {
 }  # fmt: skip
 
 
-@pytest.mark.slow_except("a test")
-@pytest.mark.parametrize("rest", [*USES.values()][:: sized(5, 1)], ids=[*USES][:: sized(5, 1)])
-def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, rest):
+@pytest.mark.parametrize("name", sized(["a test"], USES))
+def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, name):
+    rest = USES[name]
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
     result = run("-v")
     result.assert_outcomes(passed=2)
@@ -134,17 +132,18 @@ def test_marks_and_fixtures_apply(project, run):
     run().assert_outcomes(passed=1, failed=1, skipped=1)
 
 
-@pytest.mark.slow_except("*bare: a property needs a*")
 @pytest.mark.parametrize(
     ("text", "said"),
     [
         ("@always\ndef bare(world):\n    return False", "*bare: a property needs a*"),
-        (
+        slow_case(
             f"import unittest{BROKEN}class Case(unittest.TestCase):\n    b = small.over(counting)",
             "Case.b: pytest cannot collect a property from a unittest.TestCase*",
         ),
-        ("@pytest.mark.happysim" + BROKEN, "small: write @pytest.mark.happysim(collect=True)*"),
-    ][:: sized(2, 1)],
+        slow_case(
+            "@pytest.mark.happysim" + BROKEN, "small: write @pytest.mark.happysim(collect=True)*"
+        ),
+    ],
 )
 def test_a_property_that_cannot_be_collected_is_an_error(project, run, text, said):
     project.count("test_p.py", HEAD + text)

@@ -7,7 +7,6 @@ import pytest
 from happysim.front.commands.explore import subject_of
 from happysim.front.discovery.property_files import cases_in
 from happysim.front.options import UsageError
-from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project, fresh_imports
 
@@ -65,7 +64,7 @@ def test_check_runs_every_case_or_the_named_one(project: Project) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("case", ["(4, Counter)", "(0, Raising)"][:: sized(2, 1)])
+@pytest.mark.parametrize("case", ["(4, Counter)", "(0, Raising)"])
 def test_the_trace_of_a_case_replays(project: Project, run: Runner, case: str) -> None:
     project.count("base.py", HEAD)
     project.write(

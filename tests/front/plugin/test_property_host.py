@@ -12,6 +12,7 @@ import pytest
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project, Said
+from tests.support.tables import slow_case
 
 SHOP = """
 import os, pytest
@@ -111,8 +112,7 @@ def failing(project: Project, run: Runner, name: str) -> str:
     return command
 
 
-@pytest.mark.slow_except("usefixtures")
-@pytest.mark.parametrize("name", [*PROJECTS][:: sized(4, 1)])
+@pytest.mark.parametrize("name", sized(["usefixtures"], PROJECTS))
 def test_the_printed_command_fails_as_the_test_did(
     project: Project, run: Runner, name: str
 ) -> None:
@@ -227,9 +227,14 @@ def test_the_trace_of_a_skipped_test_does_not_pass(project: Project, run: Runner
     run().assert_outcomes(skipped=2)
 
 
-@pytest.mark.slow_except("../test_above.py")
 @pytest.mark.parametrize(
-    "file", ["script.py", "odd.name.py", "../test_above.py", "{}/test_above.py"][:: sized(2, 1)]
+    "file",
+    [
+        slow_case("script.py"),
+        slow_case("odd.name.py"),
+        "../test_above.py",
+        slow_case("{}/test_above.py"),
+    ],
 )
 def test_a_trace_cannot_have_pytest_import_any_file(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, file: str

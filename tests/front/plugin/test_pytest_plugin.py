@@ -10,9 +10,9 @@ import pytest
 from happysim.front.cli import main
 from happysim.kernel.contract import Exploration
 from happysim.runner import turns
-from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import COUNTER, LOCK, Project, fresh_imports
+from tests.support.tables import slow_case
 
 HOLDS = "\n@always(counting)\ndef small(world):\n    return world['a'].n < 4\n"
 BREAKS = "\n@always(counting)\ndef tiny(world):\n    return world['a'].n < 2 or 'it is 2'\n"
@@ -28,20 +28,19 @@ LOCK_IDS = [
 # -- what is collected ---------------------------------------------------------------------------
 
 
-@pytest.mark.slow_except("options0")
 @pytest.mark.parametrize(
     ("options", "wanted"),
     [
         ((), LOCK_IDS),
-        (("properties",), LOCK_IDS),
-        (("properties/lock.py",), LOCK_IDS),
-        (("properties/lock.py", "properties"), LOCK_IDS),
-        (("properties/lock.py::unfenced",), LOCK_IDS[2:3]),
-        (("-k", "clients or caught"), [LOCK_IDS[1], LOCK_IDS[3]]),
-        (("-o", "python_files=*.py"), LOCK_IDS),
-        (("-o", "python_files=lock.py", "properties/lock.py"), LOCK_IDS),
-        (("--import-mode=importlib",), LOCK_IDS),
-    ][:: sized(3, 1)],
+        slow_case(("properties",), LOCK_IDS),
+        slow_case(("properties/lock.py",), LOCK_IDS),
+        slow_case(("properties/lock.py", "properties"), LOCK_IDS),
+        slow_case(("properties/lock.py::unfenced",), LOCK_IDS[2:3]),
+        slow_case(("-k", "clients or caught"), [LOCK_IDS[1], LOCK_IDS[3]]),
+        slow_case(("-o", "python_files=*.py"), LOCK_IDS),
+        slow_case(("-o", "python_files=lock.py", "properties/lock.py"), LOCK_IDS),
+        slow_case(("--import-mode=importlib",), LOCK_IDS),
+    ],
 )
 def test_a_test_id_names_the_property_and_each_is_collected_once(
     project: Project, run: Runner, options: tuple[str, ...], wanted: list[str]
@@ -85,11 +84,11 @@ def test_a_project_without_properties_is_left_alone(project: Project, run: Runne
     ("text", "said"),
     [
         ("import happysim, nothing_here", "ModuleNotFoundError: No module named 'nothing_here'"),
-        ("import happysim\nx = 1 / 0", "  at properties/p.py:2, in <module>"),
-        ("import happysim\ndef f(:", "SyntaxError: "),
-        ("import happysim\nraise SystemExit(0)", "SystemExit: 0"),
-        (f"{COUNTER}\n@always\ndef p(world):\n    return True", "write @always(scenario)"),
-    ][:: sized(6, 1)],
+        slow_case("import happysim\nx = 1 / 0", "  at properties/p.py:2, in <module>"),
+        slow_case("import happysim\ndef f(:", "SyntaxError: "),
+        slow_case("import happysim\nraise SystemExit(0)", "SystemExit: 0"),
+        slow_case(f"{COUNTER}\n@always\ndef p(world):\n    return True", "write @always(scenario)"),
+    ],
 )
 def test_a_file_that_cannot_be_read_is_an_error_with_its_place(
     project: Project, run: Runner, text: str, said: str
@@ -353,7 +352,7 @@ def test_a_trace_is_a_test_that_its_property_holds_now(
         (("    n: int = 0", "    n: float = 0.0"), "tiny is violated, but not as recorded"),
         (("def go", "def went"), "a no longer has the action go; it has went"),
         (("def tiny", "def huge"), "no longer has a property 'tiny'; it has huge"),
-    ][:: sized(4, 1)],
+    ],
 )
 def test_the_trace_of_an_expected_violation_must_break_as_recorded(
     project: Project, run: Runner, trace: Path, change: tuple[str, str], said: str

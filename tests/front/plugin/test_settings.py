@@ -7,10 +7,10 @@ import pytest
 from happysim.front.cli import parser
 from happysim.front.plugin.options import SETTINGS
 from happysim.front.policy_options import _PARAMETERS
-from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.front.test_policy_options import EFFECTIVE, MODEL
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 PROPERTIES = """
 @always(counting)
@@ -75,13 +75,15 @@ def test_ci_has_settings_of_its_own(
     run("-c", "pytest.ini").assert_outcomes(passed=2)
 
 
-@pytest.mark.slow_except("happysim_seconds=soon")
 @pytest.mark.parametrize(
     ("setting", "said"),
     [
         ("happysim_seconds=soon", "argument --seconds: 'soon' is not a positive number"),
-        ("happysim_by=guess", "--by guess: no such policy; choose from bfs, *"),
-        ("happysim_ci=pace = 7", "happysim_ci: 'pace = 7': write NAME = VALUE, with one of *by, *"),
+        slow_case("happysim_by=guess", "--by guess: no such policy; choose from bfs, *"),
+        slow_case(
+            "happysim_ci=pace = 7",
+            "happysim_ci: 'pace = 7': write NAME = VALUE, with one of *by, *",
+        ),
     ],
 )
 def test_an_invalid_setting_is_rejected(
@@ -95,7 +97,7 @@ def test_an_invalid_setting_is_rejected(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("more", [(), ("-o", "happysim_by=simulated")][: sized(1, 2)])
+@pytest.mark.parametrize("more", [(), ("-o", "happysim_by=simulated")])
 def test_a_setting_changes_one_field_of_a_scenarios_policy(project, run, more):
     project.count("properties/p.py", MODEL)
     result = run("-o", "happysim_runs=5", "-k", "once", *more)
@@ -138,15 +140,18 @@ fine = always(World.of(Starter("a"), faults=Faults(crashes=1)))(lambda world: Tr
 _NATIVE = pytest.mark.skipif(pytest.version_tuple < (9,), reason="pytest 9 added native TOML")
 
 
-@pytest.mark.slow_except("pyproject.toml")
 @pytest.mark.parametrize(
     ("file", "text"),
     [
         pytest.param("pyproject.toml", "[tool.pytest]\nhappysim_max_worlds = 2", marks=_NATIVE),
-        pytest.param("pytest.toml", "[pytest]\nhappysim_ci = { max_worlds = 2 }", marks=_NATIVE),
-        ("pyproject.toml", "[tool.pytest.ini_options]\nhappysim_ci = { max_worlds = 2 }"),
-        ("pytest.ini", "[pytest]\nhappysim_ci =\n  max_worlds = 0_2\n  by = 'bfs'"),
-    ][:: sized(3, 1)],
+        pytest.param(
+            "pytest.toml",
+            "[pytest]\nhappysim_ci = { max_worlds = 2 }",
+            marks=[_NATIVE, pytest.mark.slow],
+        ),
+        slow_case("pyproject.toml", "[tool.pytest.ini_options]\nhappysim_ci = { max_worlds = 2 }"),
+        slow_case("pytest.ini", "[pytest]\nhappysim_ci =\n  max_worlds = 0_2\n  by = 'bfs'"),
+    ],
 )
 def test_a_setting_may_be_written_as_in_toml(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, file: str, text: str
@@ -157,14 +162,13 @@ def test_a_setting_may_be_written_as_in_toml(
     run("-c", file, "-k", "small").stdout.fnmatch_lines(["*state budget ran out after 2 states"])
 
 
-@pytest.mark.slow_except("max_worlds = 1.5")
 @_NATIVE
 @pytest.mark.parametrize(
     ("line", "error"),
     [
         ("max_worlds = 1.5", "happysim_max_worlds = 1.5: *not a whole number*"),
-        ("reduce = 'flase'", "happysim_reduce = 'flase': write true or false"),
-        ("disk = true", "happysim_disk = True: write a string"),
+        slow_case("reduce = 'flase'", "happysim_reduce = 'flase': write true or false"),
+        slow_case("disk = true", "happysim_disk = True: write a string"),
     ],
 )
 def test_a_value_of_the_wrong_type_is_named(

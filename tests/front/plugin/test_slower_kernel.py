@@ -9,16 +9,18 @@ from happysim.front.commands import check_results
 from happysim.front.plugin import session_summary
 from happysim.kernel import switch
 from happysim.spec import budget
-from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import LOCK, Project
+from tests.support.tables import slow_case
 
 
-@pytest.mark.slow_except("1")
 @pytest.mark.parametrize(
     ("built", "chosen", "long", "times"),
-    [(None, "", 0, 1), (None, "", 600, 0), (None, "reference", 0, 0), (object(), "", 0, 0)][
-        :: sized(2, 1)
+    [
+        (None, "", 0, 1),
+        slow_case(None, "", 600, 0),
+        slow_case(None, "reference", 0, 0),
+        slow_case(object(), "", 0, 0),
     ],
 )
 def test_a_missing_kernel_is_named_after_a_long_search(

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.tables import slow_case
+
 P = "def p(world): return world.nodes()[0].n < 2\n"
 DECLARED = f"""
 import pytest
@@ -26,13 +28,12 @@ for n in "fg":
 ALWAYS = {"p", "p[counting-a]", "Group[p]", "p[counting-d]"}
 
 
-@pytest.mark.slow_except("test_p.py")
 @pytest.mark.parametrize(
     ("file", "options", "of_class"),
     [
         ("test_p.py", (), "TestGroup::p"),
-        ("properties/p.py", (), "TestGroup[p]"),
-        ("properties/p.py", ("properties/p.py",), "TestGroup::p"),
+        slow_case("properties/p.py", (), "TestGroup[p]"),
+        slow_case("properties/p.py", ("properties/p.py",), "TestGroup::p"),
     ],
 )
 def test_each_is_collected_once(project, run, file, options, of_class):

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from happysim.trace.file import record
+from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.front.plugin.test_property_host import typed
 from tests.support.project import Project
@@ -109,8 +110,7 @@ def commands_in(result: pytest.RunResult) -> list[str]:
     return re.findall(r"^E +replay: (.*)", result.stdout.str(), re.MULTILINE)
 
 
-@pytest.mark.slow_except("an expected failure first")
-@pytest.mark.parametrize("kind", FAILING)
+@pytest.mark.parametrize("kind", sized(["an expected failure first"], FAILING))
 def test_the_trace_fails_until_the_bug_is_fixed(project: Project, run: Runner, kind: str) -> None:
     write(project, FAILING[kind])
     result = run("--happysim-save=traces")

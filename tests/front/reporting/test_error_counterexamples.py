@@ -8,6 +8,7 @@ import pytest
 
 from properties.support.sizes import sized
 from tests.support.project import Project
+from tests.support.tables import slow_case
 
 # The third of three steps of `a` has a bug; `b` is irrelevant to it.
 WRONG = """
@@ -47,7 +48,7 @@ WAY = """
         ("host.set_timer('t', seconds=1)", "host.set_timer: no handler for the timer 't'"),
         ("self.m = 1", "a.m is not a declared field of Counter"),
         ("import time; time.time()", "Counter.go on a calls time.time()"),
-    ][:: sized(4, 1)],
+    ],
 )
 @pytest.mark.parametrize("by", sized(["bfs", "pct"], ["bfs", "dfs", "uniform", "pct"]))
 def test_a_handler_error_is_a_counterexample(
@@ -75,7 +76,7 @@ def test_a_handler_error_is_a_counterexample(
             "@always(counting)\ndef p(world):\n    return 1 // (3 - world['a'].n) < 9\n",
             "raised Zero",
         ),
-        (
+        slow_case(
             "@always(counting)\ndef p(world):\n    return world['a'].n < 3 or None\n",
             "returned None",
         ),
@@ -83,12 +84,12 @@ def test_a_handler_error_is_a_counterexample(
             "@reachable(counting)\ndef p(world):\n    return 1 // (3 - world['a'].n) > 9\n",
             "raised Zero",
         ),
-        (
+        slow_case(
             "@step_always(counting)\ndef p(a, b):\n    return 1 // (3 - b['a'].n) < 9\n",
             "raised Zero",
         ),
         ("p = must_break(always(counting)(lambda w: 1 // (3 - w['a'].n) < 9))\n", "raised Zero"),
-    ][:: sized(2, 1)],
+    ],
 )
 def test_a_property_error_is_a_counterexample(project: Project, judged: str, said: str) -> None:
     project.write("p.py", WRONG.format(handler="pass") + judged)
@@ -101,7 +102,7 @@ def test_a_property_error_is_a_counterexample(project: Project, judged: str, sai
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("by", "steps"),
-    [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)][:: sized(6, 1)],
+    [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)],
 )
 def test_a_guard_that_raises_is_a_counterexample(project: Project, by: str, steps: int) -> None:
     guard = f"self.n < 3 and (not self.wrong or 1 / ({steps} - self.n))"
@@ -186,28 +187,27 @@ RAISES = "lambda *worlds: 1 // (3 - worlds[-1]['a'].n) < 9"
 NEVER = RAISES.replace("<", ">")
 
 
-@pytest.mark.slow_except("host.choose([1, 2]); host.respond(1)")
 @pytest.mark.parametrize("by", sized(["swarm"], ["simulated", "swarm"]))
 @pytest.mark.parametrize(
     ("handler", "judged", "said"),
     [
         ("host.choose([1, 2]); host.respond(1)", TRUE, "no client operation is being handled"),
-        ("host.send('nobody', request)", TRUE, "nobody"),
-        ("host.respond(host.now)", TRUE, "no client operation is being handled"),
-        ("return 1", TRUE, "returned a int"),
-        ("self.m = 1", TRUE, "a.m is not a declared field"),  # which a live run sees later
-        ("import time; time.time()", TRUE, "calls time.time()"),
-        ("pass", f"p = must_break(always(counting)({RAISES}))", "raised Zero"),
-        ("pass", f"p = step_always(counting)({RAISES})", "raised Zero"),
-        ("pass", f"p = reachable(counting)({NEVER})", "raised Zero"),
-        ("pass", f"p = together(counting, always(counting)({RAISES}))", "raised Zero"),
-        (
+        slow_case("host.send('nobody', request)", TRUE, "nobody"),
+        slow_case("host.respond(host.now)", TRUE, "no client operation is being handled"),
+        slow_case("return 1", TRUE, "returned a int"),
+        slow_case("self.m = 1", TRUE, "a.m is not a declared field"),  # which a live run sees later
+        slow_case("import time; time.time()", TRUE, "calls time.time()"),
+        slow_case("pass", f"p = must_break(always(counting)({RAISES}))", "raised Zero"),
+        slow_case("pass", f"p = step_always(counting)({RAISES})", "raised Zero"),
+        slow_case("pass", f"p = reachable(counting)({NEVER})", "raised Zero"),
+        slow_case("pass", f"p = together(counting, always(counting)({RAISES}))", "raised Zero"),
+        slow_case(
             "pass",
             "@monitor(counting)\nclass p:\n"
             "    def __call__(self, world, name): return world['a'].n < 3 or None",
             "returned None",
         ),
-    ][:: sized(8, 1)],
+    ],
 )
 def test_a_timed_error_is_a_counterexample_without_needless_faults(
     project: Project, handler: str, judged: str, said: str, by: str
@@ -225,10 +225,9 @@ def test_a_timed_error_is_a_counterexample_without_needless_faults(
     assert said in replayed.out + replayed.err
 
 
-@pytest.mark.slow_except("7-bfs", "post('nobody', Add())-simulated")
 @pytest.mark.parametrize("by", ["bfs", "simulated"])
 @pytest.mark.parametrize(
-    "wrong", ["7", "call('nobody', Add())", "post('nobody', Add())"][:: sized(2, 1)]
+    "wrong", ["7", slow_case("call('nobody', Add())"), "post('nobody', Add())"]
 )
 def test_a_client_script_error_is_a_counterexample(project: Project, wrong: str, by: str) -> None:
     script = f"def user():\n    yield sleep(0.5)\n    yield {wrong}\n"
@@ -248,9 +247,7 @@ def test_an_error_in_one_of_several_properties_is_not_an_expected_violation(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("handler", "code"), [("host.choose([])", 2), ("raise KeyError(7)", 1)][:: sized(2, 1)]
-)
+@pytest.mark.parametrize(("handler", "code"), [("host.choose([])", 2), ("raise KeyError(7)", 1)])
 def test_a_timed_run_is_shown(project: Project, handler: str, code: int) -> None:
     project.write("p.py", IN_TIME.format(handler=handler) + TRUE)
     checked = project.run("check", "p.py", "--by", "simulated")

@@ -10,7 +10,7 @@ import pytest
 
 from happysim.front.commands import check_results
 from happysim.front.reporting import reporter, search_listener
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 DIALS = """
 from happysim import Node, World, action, always, eventually, simulated, at, on, bfs, bounded
@@ -134,13 +134,12 @@ second = eventually(idle, {fair})(lambda world: world["a"].ticks == 3)
 """
 
 
-@pytest.mark.slow_except("lasso")
 @pytest.mark.parametrize(
     ("by", "fair"),
     [
         ("", ""),
-        pytest.param("max_worlds=100", "fair=eventual_synchrony()", marks=pytest.mark.slow),
-        ("by=simulated(until=5)", ""),
+        slow_case("max_worlds=100", "fair=eventual_synchrony()"),
+        slow_case("by=simulated(until=5)", ""),
     ],
     ids=["lasso", "stall", "simulated"],
 )
@@ -219,15 +218,14 @@ CHECKS = dict(
 """
 
 
-@pytest.mark.slow_except("grows")
 @pytest.mark.parametrize(
     ("name", "fact", "advice"),
     [
         ("grows", "Clock.ticks has grown to", "@bounded"),
-        ("timed", "when the run ended", "calm="),
-        ("fair", "no restart has to happen", "fair="),
-        ("is_up", "true from the start", "leads_to"),
-    ][:: sized(2, 1)],
+        slow_case("timed", "when the run ended", "calm="),
+        slow_case("fair", "no restart has to happen", "fair="),
+        slow_case("is_up", "true from the start", "leads_to"),
+    ],
 )
 def test_a_suite_gives_no_advice_to_change_its_scenarios_or_properties(
     project, monkeypatch, name, fact, advice
@@ -268,8 +266,9 @@ ends = no_deadlock(stuck)
 """
 
 
-@pytest.mark.slow_except("full',)")
-@pytest.mark.parametrize("options", [(), ("--full",), ("--by", "uniform", "--runs", "3")], ids=str)
+@pytest.mark.parametrize(
+    "options", [slow_case(()), ("--full",), slow_case(("--by", "uniform", "--runs", "3"))], ids=str
+)
 def test_the_deadlock_of_a_program_is_reported_once_and_names_its_task(project, options):
     project.write("stuck.py", DEADLOCKED)
     said = project.run("check", "stuck.py", "--save", "traces", *options)

@@ -14,7 +14,6 @@ from happysim import shrink
 from happysim.front.cli import parser
 from happysim.front.commands.try_app import time_budget
 from happysim.trace import minimize
-from properties.support.sizes import sized
 from tests.support.json_output import document_of, strict_json
 from tests.support.project import Project
 
@@ -219,7 +218,7 @@ def test_a_deadlock_is_called_a_deadlock(project: Project) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("policy", ["bfs", "uniform", "simulated"][:: sized(2, 1)])
+@pytest.mark.parametrize("policy", ["bfs", "uniform", "simulated"])
 def test_a_witness_is_drawn_and_saved_on_request(lock: Project, policy: str) -> None:
     words = "check", "properties/lock.py::both_clients_write", "--by", policy
     if policy == "simulated":

@@ -18,6 +18,7 @@ from happysim.search.shrinking.deadline import Deadline
 from happysim.trace import minimize
 from tests.front.commands.test_check_early_output import AFTER, ENDLESS
 from tests.front.test_cli import BREAKS, HOLDS, interrupted
+from tests.support.tables import slow_case
 
 AT_RANDOM = "check", "properties/lock.py::unfenced", "--by", "uniform", "--seed", "3"
 
@@ -118,8 +119,7 @@ class Counter(Node):
         self.n += 1
 
 
-@pytest.mark.slow_except("100")
-@pytest.mark.parametrize("steps", [100, 400])
+@pytest.mark.parametrize("steps", [100, slow_case(400)])
 def test_a_shortest_run_is_shrunk_in_linear_time(monkeypatch, steps):
     found = check(always(World.of(Counter("c")))(lambda world: world["c"].n < steps))
     replayed, follow = [], delta_debugger.follow

@@ -31,7 +31,7 @@ from happysim.front.reporting.state_growth import growth_in, proved_bound_in
 from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.scenario import scenario_of
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 class Clock(Node):
@@ -97,7 +97,7 @@ def why(scenario: Any, worlds: int = 2000) -> str:
 
 @pytest.mark.parametrize(
     ("scenario", "what"),
-    [(clocks, "Clock.ticks has grown to "), (log, "Log.lines has reached length ")][:: sized(2, 1)],
+    [(clocks, "Clock.ticks has grown to "), slow_case(log, "Log.lines has reached length ")],
 )
 def test_a_field_that_grows_is_named_and_its_bound_ends_the_search(
     scenario: Any, what: str

@@ -90,10 +90,8 @@ def test_set_agrees_with_its_definition() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("name", "f"), [("set-full", "add"), ("broadcast", "broadcast")][:: sized(2, 1)]
-)
-@pytest.mark.parametrize("is_strict", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize(("name", "f"), [("set-full", "add"), ("broadcast", "broadcast")])
+@pytest.mark.parametrize("is_strict", [False, True])
 def test_set_full_agrees_with_its_definition(name: str, f: str, is_strict: bool) -> None:
     verdicts = set()
     for seed in SEEDS:
@@ -158,8 +156,7 @@ BANK_FAULTS: dict[str, Callable[[dict[int, Any]], dict[int, Any]]] = {
 }
 
 
-@pytest.mark.slow_except("negative balance")
-@pytest.mark.parametrize("fault", BANK_FAULTS)
+@pytest.mark.parametrize("fault", sized(["negative balance"], BANK_FAULTS))
 def test_a_fault_planted_in_a_bank_is_found_in_its_read(fault: str) -> None:
     for seed in range(sized(4, 50)):
         random, held, calls, states = Random(seed), {0: 10, 1: 0, 2: 0}, list[Op](), {}

@@ -240,9 +240,10 @@ def searched(function):
     return found
 
 
-@pytest.mark.slow_except("continue_once_the_app_reads", "pipelined_requests")
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
-@pytest.mark.parametrize("function", [*as_parameters(PROBES)][:: sized(2, 1)])
+@pytest.mark.parametrize(
+    "function", sized([continue_once_the_app_reads, pipelined_requests], [*as_parameters(PROBES)])
+)
 def test_a_probe_has_the_outcomes_of_uvicorn(function) -> None:
     def stock(patience):
         return asyncio.run(under_uvicorn(function, PAUSE * patience))

@@ -89,8 +89,7 @@ def compare(family, actors, tally):
     tally.update(programs=1, racy=len(stock) > 1)
 
 
-@pytest.mark.slow_except("one task", "threads")
-@pytest.mark.parametrize("family", [*FAMILIES][:: sized(2, 1)])
+@pytest.mark.parametrize("family", sized(["one task", "threads"], FAMILIES))
 def test_the_search_finds_every_outcome_of_stock_python(family) -> None:
     tally = Counter()
 

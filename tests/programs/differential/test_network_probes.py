@@ -562,17 +562,22 @@ async def sockets_of_anyio(pause):
             return await served.receive()
 
 
-@pytest.mark.slow_except(
-    "half_close",
-    "closed_listener",
-    "free_ports_differ",
-    "shutdown_wakes_a_blocked_thread",
-    "datagram_limits",
-    "unix_datagrams",
-    "tls_to_a_plain_server",
-    "readers_of_the_loop",
+@pytest.mark.parametrize(
+    "function",
+    sized(
+        [
+            half_close,
+            closed_listener,
+            free_ports_differ,
+            shutdown_wakes_a_blocked_thread,
+            datagram_limits,
+            unix_datagrams,
+            tls_to_a_plain_server,
+            readers_of_the_loop,
+        ],
+        [*as_parameters(PROBES)],
+    ),
 )
-@pytest.mark.parametrize("function", [*as_parameters(PROBES)][:: sized(3, 1)])
 def test_a_probe_has_the_outcomes_of_stock_python(function) -> None:
     found = outcomes_of(runner_of(function), function, PAUSE, latency=LATENCY)
     assert_agrees(function, lambda patience: on_stock(function, PAUSE * patience), found)

@@ -17,6 +17,7 @@ from properties.support.sizes import sized
 from tests.support.approximations import searched
 from tests.support.plain_servers import plain_redis
 from tests.support.redis import needs_redis
+from tests.support.tables import slow_case
 
 pytestmark = needs_redis
 SHA = hashlib.sha1(b"return 7", usedforsecurity=False).hexdigest()
@@ -101,15 +102,14 @@ def last_reply(address, script):
     return replies(address, script)[-1][1]
 
 
-@pytest.mark.parametrize("protocol", [2, 3][:: sized(2, 1)])
+@pytest.mark.parametrize("protocol", [2, slow_case(3)])
 def test_exact_commands_reply_as_on_a_plain_server(plain, protocol):
     ann = program("ann", replies, ("db", 6379), EXACT, protocol)
     assert run_programs(redis_server("db"), ann)["ann"] == replies(plain, EXACT, protocol)
 
 
-@pytest.mark.slow_except("SSCAN s 0")
 @pytest.mark.parametrize(
-    "script", [*UNORDERED][:: sized(6, 1)], ids=lambda script: lines_of(script)[-1]
+    "script", sized(["SSCAN s 0"], UNORDERED), ids=lambda script: lines_of(script)[-1]
 )
 def test_the_search_finds_the_reply_of_a_plain_server(plain, script):
     ann = program("ann", last_reply, ("db", 6379), f"{FILL}; {script}")

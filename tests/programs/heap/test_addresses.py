@@ -74,9 +74,10 @@ KINDS = {
 }
 
 
-@pytest.mark.slow_except("library")
-@pytest.mark.parametrize("kind", [*KINDS.values()][:: sized(3, 1)], ids=[*KINDS][:: sized(3, 1)])
-def test_a_set_of_objects_has_one_order(kind) -> None:
+@pytest.mark.parametrize("name", sized(["library"], KINDS))
+def test_a_set_of_objects_has_one_order(name) -> None:
+    kind = KINDS[name]
+
     async def main():
         make = kind()
         made = [make() for _ in range(9)]

@@ -28,6 +28,7 @@ from happysim import (
 from happysim.notes import NoteKind
 from happysim.sandbox import entropy_log
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 HEADER = "import base64, os, random, secrets, uuid\n"
 NUMBERS = itertools.count()
@@ -96,8 +97,7 @@ OWN = {
 }
 
 
-@pytest.mark.slow_except("attribute", "global")
-@pytest.mark.parametrize("how", [*OWN][:: sized(3, 1)])
+@pytest.mark.parametrize("how", sized(["attribute", "global"], OWN))
 def test_an_id_of_a_library_differs_between_programs(imported, how):
     library, read = OWN[how]
     module = imported(library, "node = library.Node()", read)
@@ -206,8 +206,10 @@ def test_an_id_of_a_library_differs_after_a_restart(imported):
     assert check(no_deadlock(world), by=bfs()).holds
 
 
-@pytest.mark.slow_except("attribute", "shortened")
-@pytest.mark.parametrize("how", ["attribute", "object", "shortened", "global", "default"])
+@pytest.mark.parametrize(
+    "how",
+    ["attribute", slow_case("object"), "shortened", slow_case("global"), slow_case("default")],
+)
 def test_an_id_whose_draw_was_not_logged_differs_or_is_named(imported, monkeypatch, how):
     monkeypatch.setattr(entropy_log, "log", lambda *args: None)
     library, read = OWN[how]

@@ -76,9 +76,10 @@ async def last_write(write, read):
     return before, read()
 
 
-@pytest.mark.slow_except("weak set", "subclass")
-@pytest.mark.parametrize("box", BOXES.values(), ids=BOXES)
-def test_both_orders_of_two_writes_are_found(box) -> None:
+@pytest.mark.parametrize("name", sized(["weak set", "subclass"], BOXES))
+def test_both_orders_of_two_writes_are_found(name) -> None:
+    box = BOXES[name]
+
     def write(number):
         box().value = number
 
@@ -106,7 +107,7 @@ def test_the_bases_of_a_class_are_restored() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("make", [mock.MagicMock, mock.AsyncMock][:: sized(2, 1)])
+@pytest.mark.parametrize("make", [mock.MagicMock, mock.AsyncMock])
 def test_magic_methods_of_a_mock_are_isolated(make) -> None:
     async def main(client):
         def write(number):

@@ -12,6 +12,7 @@ import pytest
 from happysim import program
 from properties.support.sizes import sized
 from tests.support.programs import assert_holds, verdict_on
+from tests.support.tables import slow_case
 
 
 def assign(new, _):
@@ -100,9 +101,8 @@ async def takes_turns(wrong):
     assert answers != wrong, answers
 
 
-@pytest.mark.slow_except("new")
-@pytest.mark.parametrize("path", [PATH, "textwrap.dedent"][:: sized(2, 1)])
-@pytest.mark.parametrize("way", ["new", "side_effect", "autospec"])
+@pytest.mark.parametrize("path", [PATH, slow_case("textwrap.dedent")])
+@pytest.mark.parametrize("way", ["new", slow_case("side_effect"), slow_case("autospec")])
 def test_an_existing_fake_is_reset_in_each_run(path, way) -> None:
     left = [2, 1]
     how = {"new": lambda *_: left.pop()} if way == "new" else {"side_effect": [1, 2]}

@@ -8,6 +8,7 @@ from happysim import World, program
 from happysim.spec.exception_rule import ExceptionRule
 from happysim.spec.judging.skipped_failures import skipping
 from happysim.spec.seen_states import HASHES
+from tests.support.tables import slow_case
 
 
 async def sleeps_twice():
@@ -38,7 +39,7 @@ def states_of(main):
     return [*world.tables.programs.known]
 
 
-@pytest.mark.parametrize("main", [sleeps_twice, pytest.param(serves, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("main", [sleeps_twice, slow_case(serves)])
 def test_a_job_names_states_as_a_replay_does(main):
     states_of_replay = states_of(main)
     token = HASHES.set({1})

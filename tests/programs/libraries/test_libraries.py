@@ -8,7 +8,6 @@ import contextlib
 import pytest
 
 from happysim import Faults, World, always, check, program, quiescent
-from properties.support.sizes import sized
 from tests.support.programs import assert_holds, verdict_on
 
 aiohttp, aiosqlite, fastapi, httpx = map(
@@ -176,7 +175,7 @@ async def moves_money(commits_early, mode):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("mode", ["delete", "wal"][:: sized(2, 1)])
+@pytest.mark.parametrize("mode", ["delete", "wal"])
 def test_a_crash_leaves_what_sqlite_has_committed(mode) -> None:
     def crashing(early):
         bank = program("bank", moves_money, early, mode, folder="bank.db", **QUICK)

@@ -21,8 +21,7 @@ MOVES = {
 }
 
 
-@pytest.mark.slow_except("move_to")
-@pytest.mark.parametrize("how", [*MOVES][sized(1, 0) :: sized(2, 1)])
+@pytest.mark.parametrize("how", sized(["move_to"], MOVES))
 def test_moving_a_mocked_clock_is_rejected(how):
     mock, move = MOVES[how]
     with mock() as clock, pytest.raises(ProgramError, match="already virtual"):

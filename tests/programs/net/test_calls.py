@@ -25,6 +25,7 @@ from happysim import (
 from happysim.errors import HappysimError, ProtocolError
 from happysim.faults import Crash
 from tests.support.programs import assert_holds, verdict_on
+from tests.support.tables import slow_case
 
 
 @dataclass
@@ -126,7 +127,6 @@ async def copies(asks):
     return back["both"] == ([1], [1]), tuple(back["odd"][0].items), back["odd"][1].data
 
 
-@pytest.mark.slow_except("tasks")
 @STYLES
 def test_arguments_and_results_are_copied(store, asks) -> None:
     assert results(copies, asks, store=store) == {(True, (3,), b"x")}
@@ -151,7 +151,6 @@ async def adds(asks):
         return "timeout"
 
 
-@pytest.mark.slow_except("drop-tasks", "duplicate-threads", "partition-tasks", "crash-tasks")
 @STYLES
 @pytest.mark.parametrize(
     ("faults", "expected"),
@@ -248,8 +247,7 @@ def script():
     assert (yield call("store", rpc.Request("refuse"))) == rpc.Failed("RefusedError", "ask n2")
 
 
-@pytest.mark.slow_except("ThreadedStore")
-@pytest.mark.parametrize("store", [Store, ThreadedStore])
+@pytest.mark.parametrize("store", [slow_case(Store), ThreadedStore])
 def test_a_script_calls_a_server(store) -> None:
     def parts():
         return program("store", store()), Script("ann", script)

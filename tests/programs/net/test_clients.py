@@ -18,6 +18,7 @@ from happysim.model.script import Request
 from happysim.programs.net.socket_api import Socket
 from tests.programs.libraries.test_libraries import QUICK, small_redis
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
+from tests.support.tables import slow_case
 
 aiohttp, fastapi, httpx, redis, requests = map(
     pytest.importorskip, ("aiohttp", "fastapi", "httpx", "redis", "requests")
@@ -144,9 +145,7 @@ async def with_compressed_websockets():
         assert await talker.recv() == "A"
 
 
-@pytest.mark.parametrize(
-    "main", [with_test_utilities, pytest.param(with_compressed_websockets, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("main", [with_test_utilities, slow_case(with_compressed_websockets)])
 def test_a_library_serves_itself(main) -> None:
     assert_holds(verdict_on(program("main", main, **QUICK)))
 

@@ -38,6 +38,7 @@ from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.states import fingerprinter
 from properties.support.sizes import sized
 from tests.support.programs import arrival, assert_holds, verdict_on
+from tests.support.tables import slow_case
 
 
 class Store:
@@ -160,8 +161,7 @@ async def overlapping():
     return most
 
 
-@pytest.mark.slow_except("0")
-@pytest.mark.parametrize(("overlaps", "most"), [(0, 1), (1, 2), (unlimited, 3)][:: sized(2, 1)])
+@pytest.mark.parametrize(("overlaps", "most"), [(0, 1), slow_case(1, 2), slow_case(unlimited, 3)])
 def test_overlaps_limits_the_overlapping_arrivals(overlaps, most) -> None:
     assert max(results_of(overlapping, overlaps=overlaps)) == most
 
@@ -174,8 +174,7 @@ async def writes_and_reads():
     await recorded(Read(), ask(""))
 
 
-@pytest.mark.slow_except("1")
-@pytest.mark.parametrize(("lag", "holds"), [(0, True), (1, False)])
+@pytest.mark.parametrize(("lag", "holds"), [slow_case(0, True), (1, False)])
 def test_recorded_calls_are_a_history(lag, holds) -> None:
     def scenario():
         return World.of(program("store", Store(lag)), program("ann", writes_and_reads))
@@ -195,7 +194,7 @@ async def asks_in_time(host="store"):
         (Faults(crashes=1, crashable=("store",)), "program ann raised Connection"),
         (Faults(drops=1), "ConnectionResetError"),
         (Faults(partitions=1), "TimeoutError"),
-    ][sized(1, 0) :: sized(2, 1)],
+    ],
 )
 def test_nothing_is_lost_or_late_without_a_budget(faults, error) -> None:
     programs = program("store", Store()), program("ann", asks_in_time)

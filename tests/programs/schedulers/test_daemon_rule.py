@@ -36,6 +36,8 @@ from happysim import (
 from happysim.errors import ProtocolError
 from happysim.programs.horizon import Horizon, Progress
 from happysim.programs.schedulers.search.daemon_cycles import DaemonCycles, Successor
+from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 STRATEGIES = {
     "default": None,
@@ -133,8 +135,7 @@ def is_unsent(world):
     return not world["mailer"].app.sent
 
 
-@pytest.mark.slow_except("bfs")
-@pytest.mark.parametrize("strategy", [*STRATEGIES, "timed", "simulated"])
+@pytest.mark.parametrize("strategy", sized(["bfs"], [*STRATEGIES, "timed", "simulated"]))
 @pytest.mark.parametrize("kind", [Mailer, ThreadedMailer])
 def test_work_after_the_last_answer_is_explored(kind, strategy) -> None:
     timing = Timing(latency=(0.01, 0.1), loses=False) if strategy == "timed" else None
@@ -148,8 +149,7 @@ def test_a_long_sleep_is_one_timer() -> None:
     assert verdict.exhaustive
 
 
-@pytest.mark.slow_except("bfs")
-@pytest.mark.parametrize("strategy", STRATEGIES)
+@pytest.mark.parametrize("strategy", sized(["bfs"], STRATEGIES))
 @pytest.mark.parametrize("kind", [Mailer, ThreadedMailer])
 def test_a_poller_is_accused_only_if_it_loses_its_job(kind, strategy) -> None:
     by = STRATEGIES[strategy]
@@ -166,15 +166,13 @@ def test_a_heartbeat_that_repeats_beside_a_pending_job_does_not_end_the_run() ->
     assert check(quiescent(mail(delay=9, horizon=16))(is_sent), by=bfs()).exhaustive
 
 
-@pytest.mark.slow_except("counts")
-@pytest.mark.parametrize("quirk", ["counts", "reads the clock"])
+@pytest.mark.parametrize("quirk", ["counts", slow_case("reads the clock")])
 def test_a_pass_names_the_horizon_that_cut_a_run(quirk) -> None:
     for claim in always(mail(quirk))(lambda world: True), quiescent(mail(quirk))(is_sent):
         assert str(check(claim, by=bfs())) == "Holds (exhaustive within a horizon of 4 timers)"
 
 
-@pytest.mark.slow_except("bfs")
-@pytest.mark.parametrize("strategy", STRATEGIES)
+@pytest.mark.parametrize("strategy", sized(["bfs"], STRATEGIES))
 def test_a_run_that_is_cut_has_not_ended(strategy) -> None:
     verdict = check(quiescent(mail(delay=9))(is_sent), by=STRATEGIES[strategy])
     assert verdict.unknown
@@ -227,8 +225,7 @@ class Reminder(Node):
         host.send("mailer", Reminded())
 
 
-@pytest.mark.slow_except("True")
-@pytest.mark.parametrize("loses", [False, True])
+@pytest.mark.parametrize("loses", [slow_case(False), True])
 def test_a_message_of_a_node_takes_a_daemon_out_of_its_cycle(loses) -> None:
     class Inbox(Mailer):
         async def run(self):

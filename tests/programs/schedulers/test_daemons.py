@@ -32,9 +32,10 @@ from happysim import (
     uniform,
 )
 from happysim.trace.minimize import shrink_and_prove
+from properties.support.sizes import sized
 from tests.support.commands import commands
 from tests.support.redis import connect, needs_redis
-from tests.support.tables import combinations
+from tests.support.tables import combinations, slow_case
 
 seen = []
 
@@ -109,8 +110,13 @@ def over(kind, then):
     return [daemon(reads, kind, then), program("client", writes, kind)]
 
 
-@pytest.mark.slow_except("rpc", "passed on")
-@pytest.mark.parametrize(("how", "search"), combinations(PROGRAMS, ["search", "random", "timed"]))
+@pytest.mark.parametrize(
+    ("how", "search"),
+    sized(
+        [("rpc", "search"), ("passed on", "random")],
+        combinations(PROGRAMS, ["search", "random", "timed"]),
+    ),
+)
 def test_a_daemon_works_on_the_last_request_of_a_run(how, search) -> None:
     by = {"search": bfs(), "random": uniform(runs=3), "timed": None}[search]
     timing = Timing(latency=(0.01, 0.1), loses=False) if search == "timed" else None
@@ -229,10 +235,9 @@ def queue(loses):
     return World.of(redis_server("db"), daemon(takes_jobs, loses), client)
 
 
-@pytest.mark.slow_except("True")
 @needs_redis
-@pytest.mark.parametrize("kind", [eventually, pytest.param(quiescent, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("loses", [False, True])
+@pytest.mark.parametrize("kind", [eventually, slow_case(quiescent)])
+@pytest.mark.parametrize("loses", [slow_case(False), True])
 def test_a_worker_is_accused_only_if_it_loses_its_job(kind, loses) -> None:
     done = kind(queue, loses=loses)(lambda world: world["db"].query("EXISTS", "done") == 1)
     verdict = check(done, max_worlds=2000)

@@ -148,17 +148,16 @@ class Idle(Node):
     pass
 
 
-@pytest.mark.slow_except("ended server", "datagrams")
 @pytest.mark.parametrize(
-    ("case", "beside"), combinations([*CASES][:: sized(2, 1)], [(), (Idle("idle"),)])
+    ("case", "beside"),
+    combinations(sized(["ended server", "datagrams"], CASES), [(), (Idle("idle"),)]),
 )
 def test_in_a_search(case, beside) -> None:
     assert_holds(verdict_on(*CASES[case](), *beside))
 
 
-@pytest.mark.slow_except("port owner", "close at exit", "window", "clock")
 @pytest.mark.parametrize("seed", range(3)[:: sized(3, 1)])
-@pytest.mark.parametrize("case", CASES)
+@pytest.mark.parametrize("case", sized(["port owner", "close at exit", "window", "clock"], CASES))
 def test_in_a_simulation(case, seed) -> None:
     programs = CASES[case]()
     run = simulate(lambda: World.of(*programs), seed=seed, until=20)

@@ -46,6 +46,7 @@ from properties.support.sizes import sized
 from tests.programs.net.test_network import Store, ask
 from tests.programs.schedulers.search.test_search_with_nodes import adding
 from tests.programs.test_program import borrows, both_wait, polls_for_jobs
+from tests.support.tables import slow_case
 
 
 async def asks_late(host="store"):
@@ -59,16 +60,15 @@ def asking(**world) -> World:
     return World.of(program("store", Store()), *clients, **world)
 
 
-@pytest.mark.slow_except("Pause(node='ann')")
 @pytest.mark.parametrize(
     "fault",
     [
-        Partition(["ann"], ["store"]),
-        Clog("store", "ann"),
+        slow_case(Partition(["ann"], ["store"])),
+        slow_case(Clog("store", "ann")),
         Pause("ann"),
-        Crash("ann"),
-        Drift("ann", -0.9),
-    ][:: sized(2, 1)],
+        slow_case(Crash("ann")),
+        slow_case(Drift("ann", -0.9)),
+    ],
     ids=str,
 )
 def test_a_fault_hits_one_program_and_not_the_other(fault) -> None:
@@ -108,8 +108,7 @@ async def counts():
             await asyncio.sleep(0.1)
 
 
-@pytest.mark.slow_except("0")
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", sized([0], range(3)))
 def test_bytes_arrive_once_and_in_order_over_a_bad_link(seed) -> None:
     bad = Network(default=Link(uniform_latency(0, 0.5), loss=0.3, duplicate=0.3))
     programs = program("sink", collects, cuts=2), program("source", counts, window=5)

@@ -55,8 +55,7 @@ def served():
     return World.of(redis_server("cache"), postgres_server("db"), program("idle", lambda: None))
 
 
-@pytest.mark.slow_except("redis")
-@pytest.mark.parametrize("driver", [*DRIVERS][:: sized(2, 1)])
+@pytest.mark.parametrize("driver", sized(["redis"], DRIVERS))
 def test_in_a_property(decoy, driver):
     prop = quiescent(served)(lambda world: bool(DRIVERS[driver](decoy.getsockname()[1])))
     with pytest.raises(HappysimError, match=r"in a property.*world\[\"(cache|db)\"\]\.run"):

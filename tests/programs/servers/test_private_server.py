@@ -21,7 +21,6 @@ from happysim.programs.server_engine import Request
 from happysim.programs.servers import machine, virtual_clock
 from happysim.programs.servers.redis import resp
 from happysim.programs.servers.redis.engine import Redis
-from properties.support.sizes import sized
 from tests.support.commands import Command, commands
 from tests.support.redis import connect, needs_redis, redis
 
@@ -170,7 +169,7 @@ def processes_in(folder: Path) -> list[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("how", ["SIGKILL", "SIGINT"][:: sized(2, 1)])
+@pytest.mark.parametrize("how", ["SIGKILL", "SIGINT"])
 def test_the_server_and_its_folder_go_with_the_process(how: str) -> None:
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
     with subprocess.Popen([sys.executable, "-c", STARTS], text=True, **pipes) as child:

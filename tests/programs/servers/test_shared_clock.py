@@ -17,7 +17,6 @@ from happysim import (
     redis_server,
     run_programs,
 )
-from properties.support.sizes import sized
 from tests.support.postgres import URL, needs_postgres, outcomes
 from tests.support.redis import connect, needs_redis, redis
 
@@ -54,7 +53,7 @@ def reads_all_clocks():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("real_clocks", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize("real_clocks", [False, True])
 def test_readings_of_any_clocks_increase(real_clocks):
     def parts():
         ann = program("ann", reads_all_clocks, real_clocks=real_clocks)
@@ -77,9 +76,7 @@ def stamps_in_python():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "setup", [f"{JOBS}; insert into job default values", stamps_in_python][: sized(1, None)]
-)
+@pytest.mark.parametrize("setup", [f"{JOBS}; insert into job default values", stamps_in_python])
 def test_the_setup_is_in_the_past(setup):
     def compares():
         began = python_now()
@@ -225,7 +222,7 @@ def stamps_its_write():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("reader", [stamps_its_read, stamps_its_read_in_a_task][:: sized(2, 1)])
+@pytest.mark.parametrize("reader", [stamps_its_read, stamps_its_read_in_a_task])
 def test_others_can_run_between_a_reply_and_a_reading(reader):
     found = results_of(lambda read, at: (read[0], read[1] > at), reader, stamps_its_write)
     assert found == {(value, is_later) for value in (None, b"1") for is_later in (False, True)}

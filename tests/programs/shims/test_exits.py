@@ -15,7 +15,9 @@ from os import _exit
 import pytest
 
 from happysim import World, always, bfs, check, program, run_programs, simulated, uniform
+from properties.support.sizes import sized
 from tests.support.programs import verdict_on
+from tests.support.tables import slow_case
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="needs SIGKILL and virtual files")
 
@@ -68,8 +70,8 @@ def peer():
 @pytest.mark.parametrize(
     "by",
     [
-        pytest.param(bfs(), id="search", marks=pytest.mark.slow),
-        pytest.param(uniform(1, runs=2), id="random", marks=pytest.mark.slow),
+        slow_case(bfs(), id="search"),
+        slow_case(uniform(1, runs=2), id="random"),
         pytest.param(simulated(runs=1, until=5, workers=1), id="simulation"),
     ],
 )
@@ -126,8 +128,7 @@ FAILURES = {
 }
 
 
-@pytest.mark.slow_except("kill")
-@pytest.mark.parametrize("call", FAILURES)
+@pytest.mark.parametrize("call", sized(["kill"], FAILURES))
 def test_a_status_other_than_zero_is_a_violation_at_its_line(call):
     verdict = verdict_on(program("app", FAILURES[call]))
     assert "it ends by SystemExit" in verdict.reason

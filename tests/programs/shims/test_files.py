@@ -15,6 +15,7 @@ import pytest
 from happysim import Faults, Node, World, check, program, quiescent, run_programs
 from happysim.errors import DeterminismError, HandlerRaised
 from tests.support.programs import assert_holds, verdict_on
+from tests.support.tables import slow_case
 
 
 async def saves(folder, syncs):
@@ -54,15 +55,14 @@ async def logs():
             await asyncio.sleep(1)
 
 
-@pytest.mark.slow_except("faults1", "faults2")
 @pytest.mark.parametrize(
     ("faults", "more"),
     [
-        ({}, set()),
+        slow_case({}, set()),
         ({"unsynced_loss": True}, {b"aa"}),
         ({"tears": 1}, {b"aa", b"aab"}),
-        ({"lies": 1}, {b""}),
-        ({"rots": 1}, {b"aacb"}),
+        slow_case({"lies": 1}, {b""}),
+        slow_case({"rots": 1}, {b"aacb"}),
     ],
 )
 def test_what_a_crash_leaves_of_a_file(faults, more) -> None:

@@ -26,6 +26,7 @@ from happysim.programs.servers.machine import stop_servers
 from properties.support.sizes import sized
 from tests.support.programs import outcomes_of, verdict_on
 from tests.support.redis import connect, needs_redis
+from tests.support.tables import slow_case
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
 SECONDS = f"59.{os.getpid()}"
@@ -64,9 +65,8 @@ STARTS = {
 }
 
 
-@pytest.mark.slow_except("Popen")
 @pytest.mark.filterwarnings("ignore:.*fork:DeprecationWarning")
-@pytest.mark.parametrize("how", STARTS)
+@pytest.mark.parametrize("how", sized(["Popen"], STARTS))
 def test_a_child_ends_with_its_run(how) -> None:
     def main():
         STARTS[how]()
@@ -206,9 +206,8 @@ def test_a_stream_that_was_bound_early_is_muted(capfd) -> None:
     assert not capfd.readouterr().out
 
 
-@pytest.mark.slow_except("True")
 @needs_redis
-@pytest.mark.parametrize("is_interrupted", [False, True])
+@pytest.mark.parametrize("is_interrupted", [slow_case(False), True])
 def test_a_private_server_ends_with_its_check(is_interrupted) -> None:
     @always(lambda: World.of(redis_server("db"), program("a", lambda: connect().incr("n"))))
     def counts(world):

@@ -15,6 +15,7 @@ from happysim.programs.states import late_imports
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.intercept import here
 from tests.support.programs import assert_holds, verdict_on
+from tests.support.tables import slow_case
 
 LOCK = threading.Lock()
 
@@ -65,8 +66,9 @@ async def sleeps():
     await asyncio.gather(asyncio.sleep(1), asyncio.sleep(1))
 
 
-@pytest.mark.slow_except("in_a_task")
-@pytest.mark.parametrize("main", [in_a_task, in_a_task_that_catches_all, in_a_thread])
+@pytest.mark.parametrize(
+    "main", [in_a_task, slow_case(in_a_task_that_catches_all), slow_case(in_a_thread)]
+)
 def test_while_the_program_runs(seen, main) -> None:
     with pytest.raises(pytest.fail.Exception, match="Timeout"):
         verdict_on(program("main", main))

@@ -16,6 +16,7 @@ import pytest
 from happysim import HappysimError, program, run_programs
 from happysim.programs.errors import ProgramError
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
+from tests.support.tables import slow_case
 
 
 def made(path, **how):
@@ -159,8 +160,7 @@ async def uses_what_was_open(kept):
     return tuple(db.execute(asked).fetchone())
 
 
-@pytest.mark.slow_except("memory", "wal")
-@pytest.mark.parametrize("journal", ["memory", "delete", "wal"])
+@pytest.mark.parametrize("journal", ["memory", slow_case("delete"), "wal"])
 def test_each_run_gets_a_copy_of_a_connection_that_was_open(tmp_path, monkeypatch, journal) -> None:
     monkeypatch.setitem(sqlite3.converters, "LOUD", bytes.upper)
     path = ":memory:" if journal == "memory" else tmp_path / "a.db"

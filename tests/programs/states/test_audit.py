@@ -15,6 +15,7 @@ from happysim.sandbox import watchdog
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.spec.stop_reason import stop_in
 from tests.support.programs import arrival, verdict_on
+from tests.support.tables import slow_case
 
 
 def fine(*programs):
@@ -62,8 +63,7 @@ async def hides_an_order(forbidden):
     return order.text * (not forbidden)
 
 
-@pytest.mark.slow_except("ab")
-@pytest.mark.parametrize("forbidden", ["ab", "ba"])
+@pytest.mark.parametrize("forbidden", ["ab", slow_case("ba")])
 def test_a_bug_behind_a_wrong_merge_is_found(forbidden):
     verdict = verdict_on(program("p", hides_an_order, forbidden))
     assert verdict.broken, verdict

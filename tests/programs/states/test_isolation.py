@@ -185,9 +185,7 @@ class Computed(property):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "wrap",
-    [property, Computed, classmethod, staticmethod, "method", "partial", "default", "dunder"][
-        :: sized(4, 1)
-    ],
+    [property, Computed, classmethod, staticmethod, "method", "partial", "default", "dunder"],
 )
 def test_a_cache_under_a_descriptor_is_isolated(wrap) -> None:
     calls = []

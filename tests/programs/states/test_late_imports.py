@@ -21,6 +21,7 @@ import pytest
 from happysim import World, check, no_deadlock, program, run_programs
 from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
+from tests.support.tables import slow_case
 
 FILES = {
     "__init__": "plugins = []\n\ndef take():\n    from .late import take\n    return take()\n",
@@ -155,7 +156,7 @@ def by_name_and_modules(name):
     return sys.modules.get(name) or importlib.import_module(name)
 
 
-@pytest.mark.parametrize("name", ["late", "subclassed", "aliased"][: sized(1, None)])
+@pytest.mark.parametrize("name", ["late", slow_case("subclassed"), slow_case("aliased")])
 def test_a_module_that_a_loader_imports_is_isolated(shop, name) -> None:
     async def main(name):
         return await takes_twice(by_name_and_modules(name).take)
@@ -188,8 +189,7 @@ def test_what_a_late_module_changes_in_python_is_undone(shop) -> None:
     assert (sys.stdout, sys.excepthook, pickle.DEFAULT_PROTOCOL) == before
 
 
-@pytest.mark.slow_except("False")
-@pytest.mark.parametrize("is_computed", [False, True])
+@pytest.mark.parametrize("is_computed", [False, slow_case(True)])
 def test_a_stream_that_a_late_import_replaces_is_put_back(shop, is_computed) -> None:
     def by_statement(name):
         import late_shop.quiet  # noqa: F401, PLC0415
@@ -222,7 +222,6 @@ def test_the_target_of_a_lazy_proxy_is_not_created_outside_a_run() -> None:
     assert (created, proxy.uses) == ([], 0)
 
 
-@pytest.mark.slow_except("None")
 @pytest.mark.parametrize("real_clocks", [None, True])
 def test_a_first_step_keeps_its_choices_if_it_imports_a_clock_reading(shop, real_clocks) -> None:
     def main(package="late_shop"):
@@ -274,8 +273,9 @@ def imported_again(path):
     importlib.import_module("made_settings")
 
 
-@pytest.mark.slow_except("by_hand", "from_path")
-@pytest.mark.parametrize("make", [from_path, by_hand, as_mock, imported_again])
+@pytest.mark.parametrize(
+    "make", [from_path, by_hand, slow_case(as_mock), slow_case(imported_again)]
+)
 def test_a_module_that_a_run_makes_is_part_of_its_state(make, tmp_path, monkeypatch):
     async def append(name):
         await asyncio.sleep(1)

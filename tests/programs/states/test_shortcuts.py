@@ -12,7 +12,6 @@ from happysim.programs.packets import End
 from happysim.programs.states import fingerprinter, instance_pool, transition_cache
 from happysim.programs.states.instance import Instance
 from happysim.search.programs.until_raised import until_raised
-from properties.support.sizes import sized
 from tests.support.programs import arrival, assert_holds, verdict_on
 
 ACTS = "ask", "post", "hurry", "sleep", "job", "race"
@@ -155,7 +154,7 @@ async def compares_addresses(asks_early):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("asks_early", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize("asks_early", [False, True])
 def test_both_ends_agree_on_a_port_of_their_own_whenever_they_ask(asks_early):
     assert_holds(verdict_on(program("p", compares_addresses, asks_early, overlaps=0)))
 

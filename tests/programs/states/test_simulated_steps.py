@@ -9,7 +9,6 @@ from happysim import Simulation, World, always, program
 from happysim.invariants import monotonic, mutual_exclusion
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.simulated_steps import SimulatedSteps
-from properties.support.sizes import sized
 
 
 class Worker:
@@ -47,7 +46,7 @@ def test_idle_steps_evaluate_no_invariant():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("second", [48, 52][: sized(1, None)])
+@pytest.mark.parametrize("second", [48, 52])
 def test_a_brief_violation_ends_the_run_at_the_same_step_as_without_accessors(second):
     @always(workers)
     def plain(world):

@@ -19,6 +19,7 @@ from happysim.programs.threads import locks
 from happysim.sandbox.stacks import is_iterated_next
 from properties.support.sizes import sized
 from tests.support.programs import outcomes_of
+from tests.support.tables import slow_case
 
 
 def maps():
@@ -204,8 +205,7 @@ def test_workers_that_were_wrongly_taken_to_be_alike_rule_out_holds() -> None:
     assert "not every worker was tried" in str(verdict)
 
 
-@pytest.mark.slow_except("kombu.utils")
-@pytest.mark.parametrize(("module", "is_switch"), [("kombu.utils", False), ("shop", True)])
+@pytest.mark.parametrize(("module", "is_switch"), [("kombu.utils", False), slow_case("shop", True)])
 def test_the_lock_of_a_declared_cache_is_not_a_switch_point(module, is_switch) -> None:
     space = {"__name__": module}
     exec("def look_up(lock):\n    with lock:\n        pass", space)

@@ -18,6 +18,7 @@ from happysim import Simulation, World, program, simulate
 from happysim.programs.errors import ProgramError
 from properties.support.sizes import sized
 from tests.support.programs import verdict_on
+from tests.support.tables import slow_case
 
 errors = []
 
@@ -200,11 +201,8 @@ def retries(ask):
     assert answer == 42
 
 
-@pytest.mark.slow_except("threaded")
-@pytest.mark.parametrize(
-    "kind", ["plain", "threaded", pytest.param("flask", marks=pytest.mark.slow)]
-)
-@pytest.mark.parametrize("how", ["simulation", pytest.param("search", marks=pytest.mark.slow)])
+@pytest.mark.parametrize("kind", [slow_case("plain"), "threaded", slow_case("flask")])
+@pytest.mark.parametrize("how", ["simulation", slow_case("search")])
 def test_a_threaded_server_answers(kind, how) -> None:
     if kind == "flask":
         serve, argument, ask = serves_flask, pytest.importorskip("flask"), asks_flask

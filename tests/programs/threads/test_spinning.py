@@ -9,6 +9,7 @@ import pytest
 from happysim import World, always, check, program, simulate, simulated, suites
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
+from tests.support.tables import slow_case
 
 
 class Server:
@@ -71,10 +72,14 @@ def world_of(*bodies):
     return World.of(program("n1", Server(*bodies), preemptions=1))
 
 
-@pytest.mark.slow_except("bodies0", "bodies2")
 @pytest.mark.parametrize(
     ("bodies", "steps"),
-    [([on_field], 30), ([on_function], 30), ([on_event], 200), ([on_field, on_event], 600)],
+    [
+        ([on_field], 30),
+        slow_case([on_function], 30),
+        ([on_event], 200),
+        slow_case([on_field, on_event], 600),
+    ],
 )
 def test_a_spinning_thread_takes_few_steps_and_sees_the_change_at_once(bodies, steps):
     run = simulate(world_of(*bodies), until=4.5)
@@ -84,8 +89,7 @@ def test_a_spinning_thread_takes_few_steps_and_sees_the_change_at_once(bodies, s
     assert all(3 <= each < 3.2 for each in woke_at)
 
 
-@pytest.mark.slow_except("counts")
-@pytest.mark.parametrize("body", [counts, on_clock])
+@pytest.mark.parametrize("body", [counts, slow_case(on_clock)])
 def test_a_thread_that_computes_or_reads_the_clock_goes_on(body):
     (woke_at,) = simulate(world_of(body, on_field), until=2.9).world["n1"].app.woke_at
     assert woke_at < 1

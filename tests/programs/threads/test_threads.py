@@ -24,6 +24,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.threads import strand, switching
 from properties.support.sizes import sized
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
+from tests.support.tables import slow_case
 
 
 def together(*functions):
@@ -630,9 +631,9 @@ def forget_a_future():
     futures.ThreadPoolExecutor().submit(fail)
 
 
-@pytest.mark.slow_except("forget_a_thread", "forget_a_future")
 @pytest.mark.parametrize(
-    "function", [forget_a_job, forget_a_thread, forget_a_future, lambda: together(fail)]
+    "function",
+    [slow_case(forget_a_job), forget_a_thread, forget_a_future, slow_case(lambda: together(fail))],
 )
 def test_an_unretrieved_assertion_fails_the_program(function) -> None:
     assert "AssertionError: in a thread" in str(verdict_on(program("main", function)))
@@ -659,8 +660,8 @@ async def like_twice(path, begin):
     ("begin", "expected"),
     [
         ("select 1", [{1, 2}, {1}]),
-        pytest.param("begin", [{1, 2}, {1, "OperationalError"}], marks=pytest.mark.slow),
-        pytest.param("begin immediate", [{1, 2}], marks=pytest.mark.slow),
+        slow_case("begin", [{1, 2}, {1, "OperationalError"}]),
+        slow_case("begin immediate", [{1, 2}]),
     ],
 )
 def test_threads_switch_at_sql_statements(tmp_path, begin, expected) -> None:

@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from happysim import World, bfs, explore, no_deadlock, program
+from tests.support.tables import slow_case
 
 coverage = pytest.importorskip("coverage")
 
@@ -53,9 +54,8 @@ def states(main):
     return report.worlds
 
 
-@pytest.mark.slow_except("ctrace-locks", "sysmon-locks")
-@pytest.mark.parametrize("main", [locks, pool, tasks])
-@pytest.mark.parametrize("core", ["ctrace", "pytrace", "sysmon"])
+@pytest.mark.parametrize("main", [locks, slow_case(pool), slow_case(tasks)])
+@pytest.mark.parametrize("core", ["ctrace", slow_case("pytrace"), "sysmon"])
 def test_a_search_is_the_same_under_each_tracer(core, main, monkeypatch):
     if core == "sysmon" and sys.version_info < (3, 12):
         pytest.skip("sys.monitoring needs Python 3.12")

@@ -46,6 +46,7 @@ from happysim.protocols.machine import apply_command, execute
 from happysim.protocols.multi_leader.resolvers import Merged
 from happysim.protocols.primary_backup import first_view
 from happysim.protocols.requests import Answered
+from properties.support.sizes import sized
 
 NAMES = ("n1", "n2", "n3")
 KINDS = [RaftNode, MultiPaxosNode, FlexiblePaxosNode, PrimaryBackupServer, ChainServer]
@@ -85,8 +86,7 @@ def answers(nodes: list[Node], *requests: Any) -> list[Any]:
     return [each.result for each in run.world.history.of("c")]
 
 
-@pytest.mark.slow_except("RaftNode", "PrimaryBackupServer")
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", sized([RaftNode, PrimaryBackupServer], KINDS))
 def test_all_replicas_keep_their_state_and_the_same_error(kind: Any) -> None:
     script = Script("c", asking, Put("a", 1), *BAD, Get("a"), BAD[0])
     run = simulate(World.of(*servers(kind, KeyValue()), script), until=5)

@@ -216,7 +216,6 @@ def test_leq_agrees_with_merge(run: Run, pick: Any) -> None:
     assert run.of(x).leq(run.join(x, y))
 
 
-@pytest.mark.slow_except("PNCounter", "ORSet")
 @law
 def test_states_delivered_in_any_order_and_twice_converge(run: Run, pick: Any) -> None:
     last = [replica.state() for replica in run.replicas]
@@ -273,8 +272,7 @@ def test_merging_a_delta_equals_merging_the_state(run: Run, pick: Any) -> None:
             assert end.state() == run.join(start, replica.state())
 
 
-@pytest.mark.slow_except("GCounter", "MVRegister")
-@pytest.mark.parametrize("kind", CRDTS)
+@pytest.mark.parametrize("kind", sized(["GCounter", "MVRegister"], CRDTS))
 @settings(max_examples=sized(15, 60), deadline=None, derandomize=True)
 @given(data=st.data())
 def test_deltas_of_single_changes_converge_in_any_order(kind: str, data: st.DataObject) -> None:

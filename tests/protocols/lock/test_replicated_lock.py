@@ -390,8 +390,7 @@ class Holder(ClientNode):
             self.ask(host, AcquireLock("mutex"))
 
 
-@pytest.mark.slow_except("Raft")
-@pytest.mark.parametrize("kind", [*KINDS][:: sized(2, 1)])
+@pytest.mark.parametrize("kind", sized([RaftNode], KINDS))
 def test_nodes_share_a_lock_through_restarts(kind: Kind) -> None:
     names = ("n1", "n2", "n3")
     holders = tuple(Holder(name, names) for name in ("a", "b"))

@@ -30,6 +30,7 @@ from happysim.protocols.multi_leader.records import NOTHING, joined, newest, wri
 from properties.multi_leader.safety import leaders_and_clients
 from properties.support.sizes import sized
 from tests.support.hosts import Noting, noting
+from tests.support.tables import slow_case
 from tests.support.texts import CHARACTERS
 
 # -- records --------------------------------------------------------------------------------------
@@ -74,8 +75,7 @@ def test_a_write_with_two_leaders_contexts_overwrites_both(read: Context) -> Non
     assert written(had, new, read) == Record((("a", 3), ("b", 4)), (new,))
 
 
-@pytest.mark.slow_except("resolver0")
-@pytest.mark.parametrize("resolver", [Siblings(), LastWriterWins()])
+@pytest.mark.parametrize("resolver", [Siblings(), slow_case(LastWriterWins())])
 @settings(max_examples=sized(50, 150), deadline=None, derandomize=True)
 @given(steps=STEPS, order=st.permutations(range(3)))
 def test_leaders_that_have_seen_the_same_writes_converge(

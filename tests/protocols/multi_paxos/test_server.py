@@ -48,6 +48,7 @@ from properties.multi_paxos.safety import cluster, elect, first_leader, gap
 from properties.support.log_clients import ask, client
 from properties.support.sizes import sized
 from tests.support.hosts import noting
+from tests.support.tables import slow_case
 from tests.support.worlds import answers
 
 
@@ -494,8 +495,7 @@ def keeps_asking(*servers: str) -> Iterator[Any]:
         yield sleep(0.01)
 
 
-@pytest.mark.slow_except("1.0")
-@pytest.mark.parametrize("progress_seconds", [1.0, None])
+@pytest.mark.parametrize("progress_seconds", [1.0, slow_case(None)])
 def test_a_leader_that_can_send_but_not_receive_steps_down(progress_seconds: float | None) -> None:
     """Otherwise its heartbeats would prevent elections forever."""
     names = ("n1", "n2", "n3")

@@ -15,6 +15,7 @@ from properties.swim.bugs.safety import (
     PingsTheDelegate,
 )
 from properties.swim.safety import both_ways, every_step, safety
+from tests.support.tables import slow_case
 
 
 def group(
@@ -40,10 +41,7 @@ def refutations(simulation: Simulation) -> int:
     return sum(each.incarnation for each in simulation.world.nodes(MembershipProtocol))
 
 
-@pytest.mark.slow_except("2", "5")
-@pytest.mark.parametrize(
-    "size", [2, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("size", [2, 5, slow_case(10), slow_case(20), slow_case(40)])
 def test_no_member_is_suspected_without_faults(size: int) -> None:
     """A suspicion would end in a refutation or a death, and neither occurs."""
     simulation = group(size).run(sized(60, 120))
@@ -54,11 +52,8 @@ def test_no_member_is_suspected_without_faults(size: int) -> None:
     )
 
 
-@pytest.mark.slow_except("2", "3", "5")
 @pytest.mark.parametrize("seed", sized([1], [1, 2]))
-@pytest.mark.parametrize(
-    "size", [2, 3, 5, 10, *sized([], [20]), pytest.param(40, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("size", [2, 3, 5, slow_case(10), slow_case(20), slow_case(40)])
 def test_a_crash_is_known_to_all_within_the_bound(size: int, seed: int) -> None:
     """The bound is 2n - 1 periods until a probe, plus the suspicion timeout and the gossip."""
     simulation = group(size, seed).run(10)

@@ -95,8 +95,13 @@ USES = {
 }
 
 
-@pytest.mark.slow_except("list", "nested", "dict", "set")
-@pytest.mark.parametrize("use", USES)
+@pytest.mark.parametrize(
+    "use",
+    sized(
+        ["list", "nested", "dict", "dict that shrinks", "set", "set with |=", "set that shrinks"],
+        USES,
+    ),
+)
 def test_code_runs_once_for_each_value_of_the_element_that_it_reads(
     use: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

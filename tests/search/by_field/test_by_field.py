@@ -34,6 +34,7 @@ from happysim.spec.scenario import scenario_of
 from happysim.step.field_steps import FieldSteps
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 Compare = Callable[..., Any]
@@ -201,8 +202,9 @@ def grid() -> World:
     return World.of(Grid("grid"))
 
 
-@pytest.mark.slow_except("bfs")
-@pytest.mark.parametrize("by", [bfs(), Portfolio(head_start=1024)], ids=["bfs", "default"])
+@pytest.mark.parametrize(
+    "by", [bfs(), slow_case(Portfolio(head_start=1024))], ids=["bfs", "default"]
+)
 def test_actions_and_properties_run_once_for_each_value_that_they_read(by: Any) -> None:
     small = always(grid)(lambda world: world["grid"].x < 12)
     steady = step_always(grid)(lambda old, new: new["grid"].y - old["grid"].y in (0, 1))

@@ -13,14 +13,14 @@ from happysim.kernel import by_field
 from properties.support.sizes import sized
 from tests.search.by_field import element_models, random_models
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
 
-@pytest.mark.slow_except("elements")
 @pytest.mark.parametrize(
     ("models", "count"),
-    [(random_models, sized(5, 50)), (element_models, sized(2, 35))],
+    [slow_case(random_models, sized(5, 50)), (element_models, sized(2, 35))],
     ids=["fields", "elements"],
 )
 def test_random_models_give_the_same_counts_verdicts_and_schedules(

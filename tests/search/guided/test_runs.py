@@ -175,9 +175,8 @@ QUICK = ["odd values", "responses"]
 QUICK += ["unordered messages, redeliveries", "monitor, flooding"]
 
 
-@pytest.mark.slow_except("odd values", "unordered messages, redeliveries")
 @needs_native
-@pytest.mark.parametrize("case", sized(QUICK, [*CASES]))
+@pytest.mark.parametrize("case", sized(["odd values", "unordered messages, redeliveries"], CASES))
 @one_kernel
 def test_both_kernels_make_the_same_runs(monkeypatch, case):
     def runs():

@@ -9,6 +9,7 @@ from happysim.search.guided.episode import Limits, Plan
 from happysim.search.guided.stepper import Stepper
 from happysim.spec.scenario import Bounds
 from happysim.specifications import UnorderedDict
+from properties.support.sizes import sized
 
 SEEDS = (1, 2, 3)
 
@@ -109,8 +110,7 @@ class Ticking(Node):
         self.idle, self.alarms = 0, self.alarms + 1
 
 
-@pytest.mark.slow_except("2")
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", sized([2], SEEDS))
 def test_a_timeout_of_many_ticks_is_one_trigger(seed):
     @always(lambda: World.of(*map(Ticking, "abc")))
     def few_alarms(world):

@@ -27,6 +27,7 @@ from happysim.spec.budget import Budget, Outlook
 from happysim.spec.scenario import Bounds
 from tests.models.resending import confirmed_is_stored, writer_and_disk
 from tests.support.kernels import needs_native, one_kernel
+from tests.support.tables import slow_case
 
 EARLY = replace(portfolio(workers=1), head_start=50)
 
@@ -73,12 +74,11 @@ def test_a_property_that_it_declines_does_not_keep_the_others_from_their_proofs(
     assert any("cannot check it, because quiescence" in each for each in report[at_rest].notes)
 
 
-@pytest.mark.slow_except("options2")
 @pytest.mark.parametrize(
     ("options", "outlook"),
     [
-        ({"most": 40}, Outlook.UNCLEAR),
-        ({"most": None}, Outlook.ENDLESS),
+        slow_case({"most": 40}, Outlook.UNCLEAR),
+        slow_case({"most": None}, Outlook.ENDLESS),
         ({"most": None, "network": ordered()}, Outlook.ENDLESS),
     ],
 )

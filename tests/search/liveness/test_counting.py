@@ -20,6 +20,7 @@ from happysim.spec.liveness import dead_states
 from properties.support.sizes import sized
 from tests.models import slow_recoveries as m
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 MODELS = m.DECIDED | m.OTHERS
@@ -84,7 +85,7 @@ def suspicions(verdict):
     "by",
     [
         pytest.param(replay([]), id="replay"),
-        pytest.param(portfolio(workers=1), id="search", marks=pytest.mark.slow),
+        slow_case(portfolio(workers=1), id="search"),
     ],
 )
 def test_a_count_that_cannot_be_moved_gets_a_warning(by):

@@ -25,6 +25,7 @@ from happysim import (
     weakly_fair,
 )
 from happysim.model.note import ENDLESS_ACTIONS
+from tests.support.tables import slow_case
 
 
 @message
@@ -130,8 +131,9 @@ def advice_on(prop, **options):
     return "".join(note.partition(" add ")[2].partition(" to fair=")[0] for note in notes)
 
 
-@pytest.mark.slow_except("untimed", "SendsOnce-1")
-@pytest.mark.parametrize("timing", [None, Timing(latency=(0.001, 0.01))], ids=["untimed", "timed"])
+@pytest.mark.parametrize(
+    "timing", [None, slow_case(Timing(latency=(0.001, 0.01)))], ids=["untimed", "timed"]
+)
 @pytest.mark.parametrize(
     ("office", "drops", "names"),
     [
@@ -143,7 +145,7 @@ def advice_on(prop, **options):
         (ByArticle, 1, ["reprice"]),
         (InTwoSteps, 1, ["reprice"]),
         (Busy, 1, ["discount", "reprice"]),
-        pytest.param(OnlyTicks, 1, ["reprice"], marks=pytest.mark.slow),
+        slow_case(OnlyTicks, 1, ["reprice"]),
     ],
 )
 def test_only_the_actions_that_hide_a_lost_message_are_named(office, drops, names, timing):
@@ -153,8 +155,9 @@ def test_only_the_actions_that_hide_a_lost_message_are_named(office, drops, name
         assert check(follows(unfair(*names), **options), max_worlds=5000).broken
 
 
-@pytest.mark.slow_except("by0")
-@pytest.mark.parametrize("by", [bfs(), guided(runs=2, workers=1), uniform(runs=2, steps=10)])
+@pytest.mark.parametrize(
+    "by", [bfs(), slow_case(guided(runs=2, workers=1)), slow_case(uniform(runs=2, steps=10))]
+)
 def test_each_strategy_names_the_action(by):
     assert advice_on(follows(), by=by) == "unfair('reprice')"
 

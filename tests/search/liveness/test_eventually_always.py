@@ -24,6 +24,7 @@ from happysim import (
 from happysim.notes import NoteKind
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
@@ -79,7 +80,7 @@ def test_a_view_makes_the_graph_finite() -> None:
     assert check(converges.over(lamp, blinks=unlimited, wraps=False)).broken
 
 
-@pytest.mark.parametrize("wraps", [True, False][: sized(1, None)])
+@pytest.mark.parametrize("wraps", [True, slow_case(False)])
 def test_random_runs_report_only_a_condition_that_keeps_becoming_false(wraps: bool) -> None:
     converges = eventually_always(lamp, blinks=20, wraps=wraps)(is_on)
     by = uniform(seed=0, runs=1, steps=10)

@@ -8,11 +8,12 @@ from itertools import combinations
 from random import Random
 from typing import NamedTuple
 
-import pytest
-
 from happysim.search.liveness.explorer import new_graph
 from happysim.search.liveness.graph import ASKED, BEYOND, FAULT, HELD, HOT, OWED, STRONG, Graph
 from properties.support.sizes import sized
+from tests.support.kernels import kernel_fixture
+
+kernel = kernel_fixture("reference")
 
 Edge = tuple[int, int, int]  # from, to, label
 
@@ -126,7 +127,6 @@ def test_a_valid_lasso_is_found_exactly_if_brute_force_finds_one() -> None:
     assert min(seen[each] for each in ("none", "cycle", "end")) > cases / 12
 
 
-@pytest.mark.slow_except("reference")
 def test_both_implementations_find_the_same_paths_in_larger_graphs(kernel: str) -> None:
     for seed in range(sized(300, 1000) if kernel == "native" else 1):
         case = drawn(seed, 40)

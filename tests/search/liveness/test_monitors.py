@@ -31,6 +31,7 @@ from happysim.search.run_checker import KEPT_EVERY, ResumableMonitor
 from properties.support.sizes import sized
 from tests.models.livelocks import workers
 from tests.search.liveness.test_fairness import Hearer, Pinger
+from tests.support.tables import slow_case
 
 
 class Turns:
@@ -61,8 +62,7 @@ class Waits:
         return self.waits and "w1 waits"
 
 
-@pytest.mark.slow_except("None")
-@pytest.mark.parametrize("by", [None, bfs(), uniform(1), pct(1)][:: sized(2, 1)])
+@pytest.mark.parametrize("by", [None, slow_case(bfs()), slow_case(uniform(1)), slow_case(pct(1))])
 def test_a_monitor_can_be_broken_by_its_own_state(by: Any) -> None:
     verdict = shrink(check(monitor(workers, queues=False)(TakeTurns), by=by))
     assert "for the third time" in verdict.reason
@@ -70,8 +70,7 @@ def test_a_monitor_can_be_broken_by_its_own_state(by: Any) -> None:
     assert len(verdict.schedule) == 2 * 4 + 2
 
 
-@pytest.mark.slow_except("None")
-@pytest.mark.parametrize("by", [None, uniform(1, runs=16, steps=30)])
+@pytest.mark.parametrize("by", [None, slow_case(uniform(1, runs=16, steps=30))])
 def test_no_fair_run_may_stay_hot(by: Any) -> None:
     verdict = shrink(check(monitor(workers, queues=False)(Waits), by=by))
     assert (verdict.cycle, verdict.reason[:8]) == (7, "w1 waits")
@@ -120,9 +119,8 @@ HOLDERS = {
 }
 
 
-@pytest.mark.slow_except("Decimal", "history")
-@pytest.mark.parametrize("by", [bfs(), uniform(1)][: sized(1, 2)], ids=lambda by: type(by).__name__)
-@pytest.mark.parametrize("holder", [*HOLDERS][:: sized(2, 1)])
+@pytest.mark.parametrize("by", [bfs(), slow_case(uniform(1))], ids=lambda by: type(by).__name__)
+@pytest.mark.parametrize("holder", sized(["Decimal", "history"], HOLDERS))
 def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) -> None:
     store, load = HOLDERS[holder]
 
@@ -139,8 +137,7 @@ def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) ->
     assert len(shrink(check(monitor(workers, queues=False)(Streak), by=by)).schedule) == 10
 
 
-@pytest.mark.slow_except("UUID", "history")
-@pytest.mark.parametrize("holder", [*HOLDERS][:: sized(2, 1)])
+@pytest.mark.parametrize("holder", sized(["UUID", "history"], HOLDERS))
 def test_monitors_that_hold_equal_values_are_one_state(holder: str) -> None:
     store, load = HOLDERS[holder]
 

@@ -26,7 +26,6 @@ from happysim import (
 )
 from happysim.search.liveness.lassos import lasso_of
 from happysim.search.schedule import follow
-from properties.support.sizes import sized
 
 
 @message
@@ -72,8 +71,8 @@ def are_few(world: World) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", [unordered, ordered][: sized(1, None)])
-@pytest.mark.parametrize("is_cut", [False, True][:: sized(4, 1)])
+@pytest.mark.parametrize("network", [unordered, ordered])
+@pytest.mark.parametrize("is_cut", [False, True])
 def test_retries_go_on_forever_unless_the_fault_has_to_end(is_cut: bool, network: Any) -> None:
     prop = answered.over(pair, is_cut=is_cut, network=network)
     for bounds in {"within": are_few}, {"max_worlds": 5000}:

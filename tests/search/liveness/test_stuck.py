@@ -48,6 +48,7 @@ from happysim.spec.liveness import dead_states
 from properties.support.sizes import sized
 from tests.models import stalls as m
 from tests.support.kernels import needs_native, one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 TIMELY = eventual_synchrony()
@@ -112,7 +113,7 @@ def test_a_lost_grant_is_found_although_no_cycle_closes(kind):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", [unordered, ordered, duplicating][: sized(1, None)])
+@pytest.mark.parametrize("network", [unordered, ordered, duplicating])
 def test_the_counterexample_obeys_patience_and_the_budget(network):
     prop = eventually(lambda: m.retries(network=network()), fair=patient())(m.is_granted)
     verdict = check(prop, by=guided(runs=20))
@@ -138,7 +139,7 @@ def test_a_run_that_leaves_the_constraint_is_not_evidence():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "by",
-    [portfolio(), guided(runs=50), uniform(runs=200)][sized(1, 0) :],
+    [portfolio(), guided(runs=50), uniform(runs=200)],
     ids=lambda by: type(by).__name__,
 )
 def test_each_sampling_strategy_finds_it(by):
@@ -146,7 +147,7 @@ def test_each_sampling_strategy_finds_it(by):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["eventually", "leads_to"][: sized(1, None)])
+@pytest.mark.parametrize("kind", ["eventually", "leads_to"])
 def test_the_replay_strategy_asks_whether_the_last_state_is_dead(kind):
     steps = ["deliver client -> server Ask(attempt=1)", "drop server -> client Grant()"]
     assert check(KINDS[kind](), by=replay(steps)).stall is not None
@@ -190,9 +191,9 @@ def test_no_search_reports_slow_recovery(kind):
     assert not check(prop, max_worlds=4000).broken
 
 
-@pytest.mark.slow_except("None", "0.1")
 @pytest.mark.parametrize(
-    ("beat", "timeout", "is_dead"), [(None, None, False), (0.1, 0.3, False), (1.0, 0.3, True)]
+    ("beat", "timeout", "is_dead"),
+    [(None, None, False), (0.1, 0.3, False), slow_case(1.0, 0.3, True)],
 )
 def test_only_declared_delays_can_make_a_timeout_too_short(beat, timeout, is_dead):
     prop = eventually_always(m.detection, fair=TIMELY, beat=beat, timeout=timeout)(m.trusts)
@@ -209,9 +210,7 @@ def test_a_lasso_with_an_early_timer_names_the_rule():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "by", [portfolio(), bfs()][: sized(1, None)], ids=lambda by: type(by).__name__
-)
+@pytest.mark.parametrize("by", [portfolio(), bfs()], ids=lambda by: type(by).__name__)
 def test_the_rule_dismisses_that_lasso_but_proves_nothing(by):
     rules = [TIMELY, patient()]
     prop = eventually_always(m.detection, fair=rules, beat=0.1, timeout=0.3)(m.trusts)
@@ -360,8 +359,8 @@ def test_a_checkpoint_survives_the_timed_runs_of_recovers(tmp_path):
 
 @pytest.mark.slow
 @needs_native
-@pytest.mark.parametrize("fair", [TIMELY, patient()][: sized(1, None)], ids=str)
-@pytest.mark.parametrize("network", [unordered, ordered, duplicating][:: sized(4, 1)])
+@pytest.mark.parametrize("fair", [TIMELY, patient()], ids=str)
+@pytest.mark.parametrize("network", [unordered, ordered, duplicating])
 def test_both_kernels_make_the_same_runs(fair, network, monkeypatch):
     def scenario():
         return m.retries(False, network=network(), faults=Faults(drops=2, crashes=1, cuts=1))

@@ -26,7 +26,7 @@ from happysim import (
     uniform,
     unordered,
 )
-from tests.support.tables import combinations
+from tests.support.tables import combinations, slow_case
 
 
 @message
@@ -92,8 +92,7 @@ def test_a_fairness_rule_that_names_the_timer_still_makes_it_fire() -> None:
     assert check(stands.assuming(patient("beat"), strongly_fair("election"))).holds
 
 
-@pytest.mark.slow_except("None")
-@pytest.mark.parametrize("view", [None, lambda world: len(world.in_flight)])
+@pytest.mark.parametrize("view", [None, slow_case(lambda world: len(world.in_flight))])
 @pytest.mark.parametrize("by", [bfs(), uniform(1)], ids=["bfs", "uniform"])
 def test_of_two_steps_to_one_state_a_lasso_takes_the_one_that_sets_the_timer(
     view: Any, by: Any

@@ -48,6 +48,7 @@ from happysim.spec.stop_reason import stop_in
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 from tests.support.redis import connect, needs_redis
+from tests.support.tables import slow_case
 
 
 async def overtakes(rounds=6, is_wrong=True):
@@ -293,9 +294,8 @@ def assert_repeats(scenario, names, read, count):
     assert len(set(ends)) > 1
 
 
-@pytest.mark.slow_except("network faults")
 @pytest.mark.parametrize("count", [sized(3, 20)])
-@pytest.mark.parametrize("name", [*WORLDS][:: sized(2, 1)])
+@pytest.mark.parametrize("name", sized(["network faults"], WORLDS))
 @one_kernel
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
@@ -373,7 +373,7 @@ def series(**places):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "place",
-    ["workers", *(pytest.param(each, marks=pytest.mark.slow) for each in ("threads", "processes"))],
+    ["workers", *(slow_case(each) for each in ("threads", "processes"))],
 )
 @one_kernel
 def test_the_runs_do_not_depend_on_where_they_are_made(place, monkeypatch):
@@ -419,8 +419,7 @@ def needs_a_head_start():
     thread.join()
 
 
-@pytest.mark.slow_except("pct")
-@pytest.mark.parametrize("strategy", [pct, delays])
+@pytest.mark.parametrize("strategy", [pct, slow_case(delays)])
 def test_a_thread_can_be_held_back(strategy):
     def scenario():
         return World.of(program("p", needs_a_head_start))

@@ -23,7 +23,7 @@ from happysim import (
     replay,
     uniform,
 )
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 @message
@@ -69,8 +69,8 @@ def both():
     return World.of(program("p", rolls), Cheap("b"), faults=Faults(crashes=1))
 
 
-@pytest.mark.parametrize("kind", [always, quiescent][:: sized(2, 1)])
-@pytest.mark.parametrize("scenario", [nodes, programs, both][sized(2, 0) :])
+@pytest.mark.parametrize("kind", [always, slow_case(quiescent)])
+@pytest.mark.parametrize("scenario", [slow_case(nodes), slow_case(programs), both])
 def test_runs_reach_exactly_the_states_of_a_search(scenario, kind):
     def seen_by(policy):
         seen = set()

@@ -17,6 +17,7 @@ from tests.kernel.test_kernels_agree import drawn
 from tests.oracles.test_naive_agrees import cases
 from tests.search.guided.protocols import dials, gossip
 from tests.support.kernels import needs_native, one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
@@ -53,17 +54,18 @@ def test_each_local_step_counts_once_even_if_it_is_cached():
     assert [measured(prop, [15])[0][0] for _ in range(2)] == [4 * 3, 4 * 3]
 
 
-@pytest.mark.slow_except("faults", "by field", "one node")
 @needs_native
 @pytest.mark.parametrize(
     "prop",
     [
-        raft.vote_lost_in_a_crash,
+        slow_case(raft.vote_lost_in_a_crash),
         always(gossip, crashes=1, partitions=1)(lambda world: world["a"].seen >= 0),
         always(World.of(Pair("p")))(lambda world: world["p"].left >= 0),
         always(World.of(Pair("p"), faults=Faults(crashes=1)))(lambda world: True),
-        always(World.of(*map(Pair, "abc"), symmetric=list("abc")))(
-            lambda world: sum(each.left for each in world.nodes(Pair)) >= 0
+        slow_case(
+            always(World.of(*map(Pair, "abc"), symmetric=list("abc")))(
+                lambda world: sum(each.left for each in world.nodes(Pair)) >= 0
+            )
         ),
     ],
     ids=["raft", "faults", "by field", "one node", "symmetry"],

@@ -8,6 +8,7 @@ import pytest
 from happysim import ScenarioError, always, delays, explore, pct, quiescent, uniform
 from happysim.search.runs import parallel_walks
 from tests.search.guided.protocols import dials, gossip
+from tests.support.tables import slow_case
 
 
 @pytest.fixture
@@ -28,13 +29,12 @@ def below(limit):
     return always(dials, most=9)(lambda world: world["d0"].at < limit)
 
 
-@pytest.mark.slow_except("findings")
 @pytest.mark.parametrize(
     ("strategy", "properties", "bounds"),
     [
         (uniform, [below(7), below(6)], {}),
-        (pct, [below(9), below(99)], {"max_worlds": 301}),
-        (delays, [quiescent(dials, most=2)(lambda world: True)], {}),
+        slow_case(pct, [below(9), below(99)], {"max_worlds": 301}),
+        slow_case(delays, [quiescent(dials, most=2)(lambda world: True)], {}),
     ],
     ids=["findings", "limit", "quiescent states"],
 )

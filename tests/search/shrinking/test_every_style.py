@@ -20,7 +20,6 @@ from happysim import (
 from happysim.search.liveness.lassos import follow_lasso, follow_stall
 from happysim.search.runs.work import call_cost, state_weight
 from happysim.search.schedule import follow, initial_world
-from properties.support.sizes import sized
 from tests.search.shrinking.test_local_search import Ask, Grant, Voter, election, voters
 from tests.support.kernels import one_kernel
 
@@ -122,7 +121,7 @@ class Primary(Node):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("asks_all", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize("asks_all", [False, True])
 def test_a_needless_reconfiguration_goes_although_another_node_then_answers(asks_all):
     world = World.of(Primary("a", asks_all), Voter("b"), Voter("c"))
     prop = always(world)(lambda world: world["a"].answers < 4)

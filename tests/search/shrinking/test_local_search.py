@@ -40,7 +40,6 @@ from happysim.search.shrinking.plans import PlanRun
 from happysim.spec.property import no_handler_raises
 from properties.raft.bugs.safety import CommitsByCountingAlone
 from properties.raft.safety import leader_completeness
-from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
@@ -162,7 +161,7 @@ def test_a_short_counterexample_is_searched_too() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", [unordered, ordered, duplicating][: sized(1, None)])
+@pytest.mark.parametrize("network", [unordered, ordered, duplicating])
 def test_an_election_is_removed_on_every_network(network: Any) -> None:
     prop = always(voters, network=network())(a_wins_at_most_four)
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST
@@ -205,7 +204,7 @@ nothing_raises = no_handler_raises(always(voters, kind=RaisesAtFive)(bool).scena
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "prop",
-    [no_fifth_win, at_most_four_wins_are_seen, nothing_raises][: sized(1, None)],
+    [no_fifth_win, at_most_four_wins_are_seen, nothing_raises],
     ids=lambda prop: prop.name,
 )
 def test_an_election_is_removed_for_other_kinds_of_property(prop: Property) -> None:

@@ -57,6 +57,7 @@ from happysim.search.shrinking.shortest import measure
 from happysim.spec.property import no_handler_raises
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 # -- protocols with every kind of choice ---------------------------------------------------------
 
@@ -232,8 +233,7 @@ def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Prop
         assert schedule_of(shrink(small, prove_worlds=0)) == schedule_of(small)
 
 
-@pytest.mark.slow_except("start")
-@pytest.mark.parametrize("kind", [*NEEDS][:: sized(6, 1)], ids=lambda kind: kind.value)
+@pytest.mark.parametrize("kind", sized([Kind.START], NEEDS), ids=lambda kind: kind.value)
 def test_a_kind_of_choice_that_the_violation_needs_is_kept(kind: Kind) -> None:
     (broken,) = long_ones(never(kind))
     small = schedule_of(shrink(broken, prove_worlds=0))
@@ -331,7 +331,7 @@ def test_an_exception_stays_in_the_same_handler() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]][sized(1, 0) :: sized(2, 1)])
+@pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]])
 @one_kernel
 def test_progress_is_reported_and_never_gets_worse(prop: Property) -> None:
     told: list[tuple[Choice, ...]] = []
@@ -446,8 +446,9 @@ def checked(prop: Property) -> Broken:
     return verdict
 
 
-@pytest.mark.slow_except("is_small", "is_small_and_up", "lambda1")
-@pytest.mark.parametrize("prop", [is_small, is_small_and_up, never(Kind.FIRE), never(Kind.HEAL)])
+@pytest.mark.parametrize(
+    "prop", [is_small, is_small_and_up, slow_case(never(Kind.FIRE)), never(Kind.HEAL)]
+)
 def test_a_schedule_of_bfs_stays_shortest_without_another_search(prop: Property) -> None:
     verdict = checked(prop)
     small = shrink(verdict, prove_worlds=0)
@@ -649,7 +650,7 @@ class never_ten_turns_of_an_iterator:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("every", [1, 7][:: sized(2, 1)])
+@pytest.mark.parametrize("every", [1, 7])
 def test_a_copyable_monitor_gives_the_same_result_with_less_effort(
     monkeypatch: pytest.MonkeyPatch, every: int
 ) -> None:

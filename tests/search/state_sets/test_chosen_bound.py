@@ -14,6 +14,7 @@ from happysim.proofs import bounded_proof_of, state_sets
 from happysim.sans_io import connect
 from happysim.search.interleaved import proof_turns
 from tests.models.resending import Grower, Writer, confirmed_is_stored, writer_and_disk
+from tests.support.tables import slow_case
 
 
 def growers(grows: str) -> World:
@@ -129,8 +130,7 @@ class LateLeader(Node):
         return self.name == "a" and self.term >= self.first_term
 
 
-@pytest.mark.slow_except("1")
-@pytest.mark.parametrize(("first_term", "is_said"), [(1, True), (20, False)])
+@pytest.mark.parametrize(("first_term", "is_said"), [(1, True), slow_case(20, False)])
 def test_a_bound_in_which_the_invariant_checks_nothing_is_not_reported(
     first_term, is_said, monkeypatch
 ) -> None:

@@ -39,6 +39,7 @@ from tests.search.guided.protocols import (
     leader_completeness,
 )
 from tests.support.kernels import needs_native, one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
@@ -206,7 +207,7 @@ def test_unknown_says_whether_new_states_were_still_turning_up():
     "limits",
     [
         {"runs": 150},
-        *(pytest.param({"max_worlds": n}, marks=pytest.mark.slow) for n in (800, 1500)),
+        *(slow_case({"max_worlds": n}) for n in (800, 1500)),
     ],
 )
 def test_no_result_depends_on_the_workers(limits):

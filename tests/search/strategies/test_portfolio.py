@@ -41,8 +41,8 @@ from happysim.sim.declared_swarm import DeclaredSwarm
 from happysim.spec.scenario import Bounds
 from properties.chain.bugs import craq
 from properties.raft.bugs import safety as raft
-from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 EAGER = Portfolio(head_start=100)
 
@@ -103,10 +103,10 @@ def test_a_shortest_schedule_replaces_that_of_a_run_if_the_search_continues() ->
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("tick", [7, 10**9][: sized(1, None)])
+@pytest.mark.parametrize("tick", [7, 10**9])
 @pytest.mark.parametrize(
     "limits",
-    [(2, 9, 2000), *(pytest.param(each, marks=pytest.mark.slow) for each in ((2, 9), (5, 6)))],
+    [(2, 9, 2000), *(slow_case(each) for each in ((2, 9), (5, 6)))],
 )
 @one_kernel
 def test_no_result_depends_on_the_kernel_or_on_when_it_reports_progress(
@@ -121,9 +121,8 @@ def test_no_result_depends_on_the_kernel_or_on_when_it_reports_progress(
     assert wanted[-1] > 0
 
 
-@pytest.mark.slow_except("linearizable")
 @pytest.mark.parametrize(
-    "prop", [raft.vote_lost_in_a_crash, craq.a_read_goes_back_behind_two_writes]
+    "prop", [slow_case(raft.vote_lost_in_a_crash), craq.a_read_goes_back_behind_two_writes]
 )
 def test_both_kernels_count_the_same_work(monkeypatch: pytest.MonkeyPatch, prop: Property) -> None:
     def measure() -> Any:

@@ -26,9 +26,9 @@ from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.liveness import counting, dead_states
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay as replay_trace
-from properties.support.sizes import sized
 from tests.models import timed_liveness as models
 from tests.models.timed_liveness import asking, calling, election, lending
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).parents[3]
 TOO_SLOW = models.is_answered.over(calling, latency=(0.6, 0.7))
@@ -53,8 +53,7 @@ def with_arguments(trace, **arguments):
     )
 
 
-@pytest.mark.slow_except("False")
-@pytest.mark.parametrize("reads_clock", [False, True])
+@pytest.mark.parametrize("reads_clock", [False, slow_case(True)])
 def test_a_restart_that_forgets_to_end_the_lease_is_stuck(reads_clock):
     prop = models.is_granted.over(lending, forgets=True, reads_clock=reads_clock)
     short = shrink(checked(prop, guided()), effort_max=5000)
@@ -70,29 +69,26 @@ def test_a_stall_is_found_in_a_model_that_reads_its_clock():
     assert checked(models.is_granted.over(lending, forgets=True, reads_clock=True)).stall
 
 
-@pytest.mark.parametrize(
-    ("reads_clock", "term"), [(False, 1e6), (True, 5), (True, 1e6)][: sized(2, None)]
-)
+@pytest.mark.parametrize(("reads_clock", "term"), [(False, 1e6), (True, 5), slow_case(True, 1e6)])
 def test_a_lease_that_ends_late_is_not_stuck(reads_clock, term):
     assert checked(
         models.is_granted.over(lending, reads_clock=reads_clock, term=term), guided(), 20
     ).unknown
 
 
-@pytest.mark.slow_except("False0", "True0", "True1")
 @pytest.mark.parametrize(
     ("prop", "is_broken"),
     [
         (models.is_answered, False),
         (TOO_SLOW, True),
         (models.is_answered.over(calling, latency=(0, None)), True),
-        (
+        slow_case(
             models.is_answered.over(calling, latency=(0.06, 0.07), timers={"retry": (0.1, 0.1)}),
             True,
         ),
-        (models.is_answered.over(calling, latency=(0.4, 0.45), timeout=(0.5, 1.5)), False),
-        (models.has_leader, False),
-        (models.has_leader.over(election, timeout=0.2), True),
+        slow_case(models.is_answered.over(calling, latency=(0.4, 0.45), timeout=(0.5, 1.5)), False),
+        slow_case(models.has_leader, False),
+        slow_case(models.has_leader.over(election, timeout=0.2), True),
     ],
 )
 def test_a_lasso_counts_only_if_it_can_repeat_in_time_without_bad_luck(prop, is_broken):
@@ -134,9 +130,7 @@ def test_a_recovery_that_ignores_time_proves_nothing():
     assert checked(recovers(asking, latency=None)(models.is_done)).holds
 
 
-@pytest.mark.parametrize(
-    "latency", [(0.6, 0.7), None][: sized(1, None)], ids=["timed", "untimed"][: sized(1, None)]
-)
+@pytest.mark.parametrize("latency", [(0.6, 0.7), slow_case(None)], ids=["timed", "untimed"])
 def test_the_trace_of_a_livelock_passes_once_the_timeout_is_longer(latency):
     trace = trace_of(
         check(models.is_answered.over(calling, latency=latency), by=bfs(), max_worlds=5000)

@@ -29,6 +29,7 @@ from properties.support.sizes import sized
 from tests.models.leases import clock_lease, lease, one_holder
 from tests.sim.adversary.test_runs import COMBINATIONS, chat
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 NS = 10**9
 
@@ -98,10 +99,10 @@ def test_a_reading_must_be_that_of_the_clock():
     ("arguments", "others"),
     [
         ({"trust": 11, "drift": 0.01}, []),
-        ({"trust": 9.5, "drift": 0.03}, [Kind.CLOCK] * 2),
+        slow_case({"trust": 9.5, "drift": 0.03}, [Kind.CLOCK] * 2),
         ({"forgets": True, "drift": 0.01}, [Kind.CRASH, Kind.RESTART]),
-        ({"pause": 5}, [Kind.PAUSE]),
-    ][:: sized(2, 1)],
+        slow_case({"pause": 5}, [Kind.PAUSE]),
+    ],
     ids=str,
 )
 def test_shrinking_keeps_only_the_clocks_and_faults_that_are_needed(arguments, others):

@@ -42,10 +42,9 @@ from happysim.objects import Read, Register, Write
 from happysim.sans_io import connect
 from happysim.search.validation import forbidden_step
 from happysim.spec.property import PropertyError
-from properties.support.sizes import sized
 from tests.models.leases import Holder, Lender, clock_lease, lease, one_holder
 from tests.support.kernels import one_kernel
-from tests.support.tables import combinations
+from tests.support.tables import combinations, slow_case
 
 SOUND = [{}, {"drift": 0.05}, {"from_grant": True, "latency": 0.9}, {"pause": 0.9}]
 UNSOUND = [
@@ -58,7 +57,6 @@ UNSOUND = [
 ]
 
 
-@pytest.mark.slow_except("arguments0", "arguments2")
 @pytest.mark.parametrize(("arguments", "by"), combinations(SOUND, [bfs(), portfolio(), dfs()]))
 @one_kernel
 def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
@@ -68,7 +66,6 @@ def test_a_sound_lease_is_proved_under_its_timing(arguments, by):
     assert "under Timing(" in str(verdict)
 
 
-@pytest.mark.slow_except("arguments0", "arguments1", "arguments2", "arguments3")
 @pytest.mark.parametrize(("arguments", "by"), combinations(UNSOUND, [portfolio(), guided(), bfs()]))
 @one_kernel
 def test_an_unsound_lease_is_broken_by_a_possible_run(arguments, by):
@@ -219,20 +216,19 @@ class Watcher(Node):
         self.suspects = True
 
 
-@pytest.mark.slow_except("options0", "options1")
 @pytest.mark.parametrize(
     ("options", "holds"),
     [
-        ({"timing": Timing(latency=(0, 0.5))}, False),
-        ({"timing": Timing(latency=(0, 0.5), loses=False)}, True),
+        slow_case({"timing": Timing(latency=(0, 0.5))}, False),
+        slow_case({"timing": Timing(latency=(0, 0.5), loses=False)}, True),
         ({"timing": Timing(latency=(0, 0.7), loses=False)}, False),
         ({"timing": Timing(latency=(0, 0.5), loses=False), "faults": Faults(drops=1)}, False),
-        ({"timing": Timing(latency=(0, 0.5)), "network": ordered()}, True),
-        (
+        slow_case({"timing": Timing(latency=(0, 0.5)), "network": ordered()}, True),
+        slow_case(
             {"timing": Timing(latency=(0, 0.5)), "network": ordered(), "faults": Faults(cuts=1)},
             False,
         ),
-    ][sized(2, 0) : sized(5, None)],
+    ],
 )
 def test_messages_that_must_arrive(options, holds):
     def watched():
@@ -386,8 +382,7 @@ def test_an_object_that_reads_its_clock_when_it_is_made_is_there_from_the_start(
     assert check(prop).schedule[-1].at == 1_500_000_000
 
 
-@pytest.mark.slow_except("offset1")
-@pytest.mark.parametrize("offset", [(0, 0), (0, 1)])
+@pytest.mark.parametrize("offset", [slow_case((0, 0)), (0, 1)])
 def test_a_suite_takes_an_object_that_reads_its_clock(offset):
     timing = Timing(offset=offset)
     suite = suites.leader_election(BORN, leads="impl.leads", exclusive=True, nodes=1, timing=timing)

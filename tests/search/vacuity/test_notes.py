@@ -31,7 +31,7 @@ from happysim import (
     uniform,
 )
 from happysim.objects import Read, Register
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 SAMPLE, SIMULATION = uniform(1, runs=5), simulated(runs=2, until=5, workers=1)
 STRATEGIES = [None, bfs(), dfs(), SAMPLE, guided(runs=5, workers=1), SIMULATION]
@@ -297,7 +297,7 @@ def dispatch(node):
     node.on_event(None)
 
 
-@pytest.mark.parametrize("by", [None, SAMPLE, SIMULATION][:: sized(3, 1)])
+@pytest.mark.parametrize("by", [None, slow_case(SAMPLE), slow_case(SIMULATION)])
 def test_methods_that_nothing_calls(by):
     notes = explore(counter(Sloppier), _small, by=by).warnings
     assert [note.split(" is never called; ")[0] for note in notes] == [

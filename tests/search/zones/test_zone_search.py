@@ -34,6 +34,7 @@ from happysim.spec.scenario import Bounds, scenario_of
 from happysim.worlds.world_parts import IgnoredNotUsedUp
 from tests.support.kernels import one_kernel
 from tests.support.leases import Ask, Holder, Lender, Returning, lease, one_holder
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 PAUSE = {"pauses": 1, "crashable": ("a",)}
@@ -57,18 +58,17 @@ def result(prop: Property, **bounds: Any) -> str:
     return "found" if prop in search.found else "holds" if search.is_complete else "open"
 
 
-@pytest.mark.slow_except("safe0", "safe1", "safe3")
 @pytest.mark.parametrize(
     ("safe", "unsafe", "options"),
     [
         # 10 (1 - drift) = 9 (1 + drift) at 1/19.
         ({"drift": 0.0526}, {"drift": "1/19"}, {}),
         ({"drift": 0.0526}, {"drift": 0.0527, "offset": (1, 2)}, {"kind": Returning}),
-        ({"drifts": {"lender": 0.099}}, {"drifts": {"lender": 0.1}}, {}),
+        slow_case({"drifts": {"lender": 0.099}}, {"drifts": {"lender": 0.1}}, {}),
         ({"latency": (0, "0.999999999")}, {"latency": (0, 1)}, {"from_grant": True}),
-        ({"timers": {"trust": (0, 9.9)}}, {"timers": {"trust": (0, 10)}}, {}),
+        slow_case({"timers": {"trust": (0, 9.9)}}, {"timers": {"trust": (0, 10)}}, {}),
         # The pause delays the timer of 9 s, and b's grant takes 0.25 s after the lease has ended.
-        (
+        slow_case(
             {"latency": (0.26, 1)},
             {"latency": (0.25, 1)},
             {"faults": Faults(pause_max=1.5, **PAUSE)},

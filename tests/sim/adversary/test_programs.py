@@ -61,6 +61,7 @@ from tests.support.clusters import (
     lease,
     stream,
 )
+from tests.support.tables import slow_case
 
 QUICK = Timing(latency=(0, 0.1))
 EVERY_FAULT = Faults(crashes=2, partitions=1, cuts=2, pauses=1, pause_max=2, drops=2, duplicates=1)
@@ -97,9 +98,7 @@ def test_connections_overtake_each_other() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "by", [portfolio(workers=1), swarm(1, sized(2, 30), until=3, workers=1)][: sized(1, None)]
-)
+@pytest.mark.parametrize("by", [portfolio(workers=1), swarm(1, sized(2, 30), until=3, workers=1)])
 def test_one_connection_keeps_its_order_and_its_latency(by: Any) -> None:
     make = partial(stream, timing=Timing(latency=(0, 0.05)), faults=Faults(drops=5, duplicates=5))
     seen = set()
@@ -134,9 +133,7 @@ def test_without_a_timing_a_crash_is_brief_and_nothing_is_lost() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [eventually, eventually_always])
-@pytest.mark.parametrize(
-    "faults", [Faults(drops=1), pytest.param(Faults(cuts=2), marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("faults", [Faults(drops=1), slow_case(Faults(cuts=2))])
 def test_a_goal_needs_a_retry_only_after_a_declared_fault(kind: Any, faults: Faults) -> None:
     def verdict(tries: int, faults: Faults | None, steps: int) -> Any:
         return verdict_on(

@@ -143,8 +143,9 @@ COMBINATIONS = [
 ]
 
 
-@pytest.mark.slow_except("ordered")
-@pytest.mark.parametrize(("network", "timing", "faults"), [*COMBINATIONS][:: sized(4, 1)])
+@pytest.mark.parametrize(
+    ("network", "timing", "faults"), sized([("ordered", "lossy", "links")], COMBINATIONS)
+)
 def test_every_run_obeys_the_timing(network: str, timing: str, faults: str) -> None:
     goal = reachable(chat)(has_talked).over(chat, network=network, timing=timing, faults=faults)
     assert [*hits_of(goal, sized(4, 15))]
@@ -228,7 +229,7 @@ def one_holder(world: World) -> bool:
         ({"drift": 0.05}, {"drift": 0.06}),  # 9 (1 + drift) = 10 (1 - drift) at 1/19
         ({"pauses": 1, "pause_max": 0.9}, {"pauses": 1, "pause_max": 1.1}),
         ({"crashes": 1, "crashable": ("a",)}, {"crashes": 1}),
-    ][: sized(2, None)],
+    ],
 )
 def test_a_lease_is_broken_only_beyond_its_margin(
     safe: dict[str, Any], unsafe: dict[str, Any]

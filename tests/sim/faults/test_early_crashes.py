@@ -49,6 +49,7 @@ from tests.support.crash_points import (
     news,
     news_is_on_disk,
 )
+from tests.support.tables import slow_case
 
 CRASHES = randomly(Crash(), every=2.0, lasting=0.2)
 
@@ -63,7 +64,7 @@ def crashes_inside(world: World, fault: Any = CRASHES) -> set[str]:
 
 
 @pytest.mark.parametrize(
-    "prop", [money_stays, news_is_on_disk][:: sized(2, 1)], ids=lambda prop: prop.name
+    "prop", [money_stays, slow_case(news_is_on_disk)], ids=lambda prop: prop.name
 )
 def test_a_swarm_finds_a_crash_inside_a_handler_and_its_trace_replays(
     prop: Any, tmp_path: Path

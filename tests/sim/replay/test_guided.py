@@ -36,6 +36,7 @@ from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.spec.scenario import scenario_of
 from happysim.trace.timed.guided import trips_of
+from properties.support.sizes import sized
 
 
 @message
@@ -88,8 +89,7 @@ FAULTS: dict[str, list[Any]] = {
 }
 
 
-@pytest.mark.slow_except("crash", "pause", "two cuts", "clocks")
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", sized(["crash", "pause", "two cuts", "clocks"], FAULTS))
 def test_guided_replay_repeats_an_unchanged_run(name: str) -> None:
     world = initial_world(scenario_of(talk).loosened(), "")
     run = LossRecordingSimulation(world, seed=3, faults=FAULTS[name], trace=True).run(5)

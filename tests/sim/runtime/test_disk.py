@@ -351,7 +351,7 @@ ALL = [
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", [unordered, ordered][:: sized(2, 1)])
+@pytest.mark.parametrize("network", [unordered, ordered])
 @pytest.mark.parametrize("seed", range(sized(1, 8)))
 def test_a_run_under_disk_faults_replays_without_time_to_the_same_fields(
     seed: int, network: Any
@@ -527,7 +527,7 @@ def test_ignoring_a_full_disk_loses_confirmed_orders(kind: type[Clerk], survives
     [
         (broken.a_damaged_entry_is_accepted, Rot("copy"), "rotten"),
         (broken.a_torn_entry_is_accepted, TearWrites("copy"), "tearing"),
-    ][sized(1, 0) :],
+    ],
 )
 def test_a_simulated_disk_fault_counterexample_shrinks_to_the_shortest_run(
     prop: Any, fault: Fault, word: str

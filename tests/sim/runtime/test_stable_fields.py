@@ -155,7 +155,6 @@ def test_no_built_in_set_is_left_after_replacing(change: Callable[[Any], Any]) -
     assert built_in_sets(tuple(values.values())) == []
 
 
-@pytest.mark.slow_except("native")
 def test_no_built_in_set_is_left_after_any_sequence_of_changes() -> None:
     """Covers every transition between the four cases, except for the known limit below."""
     random = Random(1)

@@ -69,7 +69,7 @@ def is_there(closure: Closure, slot: int, unrolled: UnrolledGraph, taken: list[L
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("vectors", [1, 6][sized(1, 0) :: sized(2, 1)])
+@pytest.mark.parametrize("vectors", [1, 6])
 def test_bounded_unrolling_keeps_every_random_run(
     vectors: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -24,7 +24,7 @@ def no_plain_closure(*_: Any, rounds: float = 0.0, **__: Any) -> Any:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", ["unordered", "ordered"][:: sized(2, 1)])
+@pytest.mark.parametrize("network", ["unordered", "ordered"])
 def test_verdicts_on_random_protocols_match_exhaustive_search(
     network: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -37,6 +37,7 @@ from happysim import (
 from happysim.spec.consistency.models import GUARANTEES
 from properties.support.sizes import sized
 from tests.spec.consistency.brute_force import compare
+from tests.support.tables import slow_case
 
 
 def calls(text: str, start: int = 0) -> list[Any]:
@@ -224,8 +225,7 @@ def replicated(reads_at: str = "primary") -> World:
     return World.of(Replica("primary"), Replica("backup"), *clients)
 
 
-@pytest.mark.slow_except("sequential")
-@pytest.mark.parametrize("contract", ["sequential", "session"])
+@pytest.mark.parametrize("contract", ["sequential", slow_case("session")])
 def test_a_backup_that_lags_will_do_for_clients_that_stay_with_one_replica(contract: str) -> None:
     assert check(linearizable(replicated, Register(0))).broken
     assert check(consistent(replicated, Register(0), contract)).holds

@@ -17,14 +17,15 @@ from happysim.worlds.client_history.history import History
 from happysim.worlds.client_history.history_table import HistoryTable
 from happysim.worlds.tables.rows import Numbering
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 _value = st.sampled_from([0, 1, True])
 _registers = st.builds(Read) | st.builds(Write, _value)
 _maps = st.builds(Get, st.sampled_from("xy")) | st.builds(Put, st.sampled_from("xy"), _value)
 OBJECTS = [
     pytest.param(Register(0), _registers, id="Register"),
-    pytest.param(CasRegister(0), _registers | st.builds(Cas, _value, _value), id="CasRegister"),
-    pytest.param(KeyValue(0), _maps, id="KeyValue"),
+    slow_case(CasRegister(0), _registers | st.builds(Cas, _value, _value), id="CasRegister"),
+    slow_case(KeyValue(0), _maps, id="KeyValue"),
 ]
 
 
@@ -32,8 +33,7 @@ def is_linearizable(history: History, object: Any) -> bool:
     return linearize(history, object).outcome is Outcome.LINEARIZABLE
 
 
-@pytest.mark.slow_except("Register")
-@pytest.mark.parametrize(("object", "operations"), [*OBJECTS][:: sized(2, 1)])
+@pytest.mark.parametrize(("object", "operations"), OBJECTS)
 @settings(max_examples=sized(20, 60))
 @given(data=st.data())
 def test_every_prefix_gets_the_same_verdict_as_from_the_checker(object, operations, data) -> None:

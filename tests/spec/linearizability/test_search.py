@@ -28,6 +28,7 @@ from happysim.spec.linearizability.partition import parts_of
 from properties.support.sizes import sized
 from tests.support.histories import KINDS, as_if_long, check_witness, some_calls
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 
 REGISTER = KINDS["register"]
 
@@ -105,8 +106,7 @@ def crowd(clients: int, read: int) -> list[Any]:
     return [*writes, ("r", Read(), 10, 11, 1), ("r", Read(), 12, 13, read)]
 
 
-@pytest.mark.slow_except("30")
-@pytest.mark.parametrize("clients", [30, 300])
+@pytest.mark.parametrize("clients", [30, slow_case(300)])
 def test_many_overlapping_writes_are_cheap_if_their_values_are_unique(
     kernel: str, clients: int
 ) -> None:

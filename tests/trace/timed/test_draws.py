@@ -26,6 +26,7 @@ from happysim.trace.timed.strict import replay_trace
 from properties.support.sizes import sized
 from tests.support.drawing_programs import never_done
 from tests.support.project import fresh_imports
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).parents[3]
 SAVED = ROOT / "tests" / "trace" / "saved_programs"
@@ -78,16 +79,15 @@ def test_a_message_may_hold_the_text_of_a_draw() -> None:
     assert (step.drawing, step.reading) == ("", "5")
 
 
-@pytest.mark.slow_except("shared_helper")
 @pytest.mark.parametrize(
     "bug",
     [
-        "own_generator",
+        slow_case("own_generator"),
         "shared_helper",
-        "global_generator",
-        "lost_update",
-        "escaped_token",
-        "split_brain",
+        slow_case("global_generator"),
+        slow_case("lost_update"),
+        slow_case("escaped_token"),
+        slow_case("split_brain"),
     ],
 )
 def test_the_recorded_run_still_fails_after_draws_are_added(bug, tmp_path, monkeypatch) -> None:
@@ -152,8 +152,7 @@ def test_a_step_records_few_of_many_draws_and_repeats_all() -> None:
 # -- shrinking -----------------------------------------------------------------------------------
 
 
-@pytest.mark.slow_except("3")
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", [slow_case(1), slow_case(2), 3])
 def test_requests_that_were_planned_in_advance_are_removed(seed) -> None:
     async def main():
         kinds = [random.choice(["get", "put", "list", "scan", "drop"]) for _ in range(12)]

@@ -29,7 +29,7 @@ from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 NEVER = 10**9
 LEASE = NEVER
@@ -101,10 +101,8 @@ def saved(prop, is_old, **options):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_old", [False, True][:: sized(2, 1)])
-@pytest.mark.parametrize(
-    "prop", [node_ends, declared_ends, pytest.param(program_ends, marks=pytest.mark.slow)]
-)
+@pytest.mark.parametrize("is_old", [False, True])
+@pytest.mark.parametrize("prop", [node_ends, declared_ends, slow_case(program_ends)])
 def test_a_trace_passes_once_its_check_does(prop, is_old, monkeypatch):
     text = saved(prop, is_old)
     assert fails(text)

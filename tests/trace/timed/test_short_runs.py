@@ -37,7 +37,6 @@ from happysim.trace.file.storage import read, save
 from happysim.trace.minimize import shrink_and_prove
 from happysim.trace.replay import replay
 from happysim.trace.timed.guided import guide_of, guided_replay
-from properties.support.sizes import sized
 
 MS = 10**6
 LINK = Link(uniform_latency(0.01, 0.05))
@@ -128,7 +127,7 @@ def used_within_the_lease(world: World) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_ordered", [False, True][:: sized(2, 1)])
+@pytest.mark.parametrize("is_ordered", [False, True])
 def test_needless_operations_go_and_the_delays_stay_in_range(is_ordered: bool) -> None:
     prop = used_within_the_lease.over(leased, is_ordered=is_ordered)
     short = shrunk(prop, simulated(1, runs=5, until=200, workers=1))

@@ -28,7 +28,6 @@ from happysim.trace.timed import shrink
 from happysim.trace.timed.candidates import Candidates
 from happysim.trace.timed.shrink import shrink_in_time
 from properties.raft.bugs.safety import same_term_double_vote
-from properties.support.sizes import sized
 from tests.models import bad_nodes
 from tests.models.broken.bad_links import a_copy_counts_twice, a_write_comes_late
 from tests.models.broken.bad_nodes import (
@@ -38,6 +37,7 @@ from tests.models.broken.bad_nodes import (
     a_slow_disk_falls_behind,
     all_are_suspected_at_once,
 )
+from tests.support.tables import slow_case
 
 
 def found(prop: Property, **options: object) -> Broken:
@@ -62,11 +62,11 @@ def check_happens(broken: Broken) -> None:
 @pytest.mark.parametrize(
     ("prop", "fault", "needed"),
     [
-        (a_read_is_stale_after_a_pause, "pause", ["pause n2", "resume n2"]),
-        (a_log_is_lost_in_a_crash, "crash", ["crash n2", "restart n2"]),
+        slow_case(a_read_is_stale_after_a_pause, "pause", ["pause n2", "resume n2"]),
+        slow_case(a_log_is_lost_in_a_crash, "crash", ["crash n2", "restart n2"]),
         (all_are_suspected_at_once, "clock jumps ahead", ["clock n2 by 5 s"]),
-        (a_buffer_is_never_emptied, "clock stops", ["clock n2 by 0 s stopped"]),
-    ][sized(2, 0) :: sized(2, 1)],
+        slow_case(a_buffer_is_never_emptied, "clock stops", ["clock n2 by 0 s stopped"]),
+    ],
 )
 def test_only_the_fault_that_matters_is_left(prop: Property, fault: str, needed: list[str]) -> None:
     harmless = at(1.0, Jump("n1", 5, wall=True)), at(1.0, Partition(["n1"], ["n2"]), lasting=0.001)

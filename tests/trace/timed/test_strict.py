@@ -18,7 +18,7 @@ from happysim.trace.timed.strict import replay_trace
 from properties.primary_backup.bugs.safety import two_copies_differ
 from properties.raft.bugs.safety import same_term_double_vote
 from properties.raft.bugs.simulation import a_read_by_lease_is_stale
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -39,15 +39,21 @@ def timed() -> list[Path]:
 IMPOSSIBLE = {"a_message_crosses_a_partition", "one_end_heals_another_partition"}
 
 
-@pytest.mark.slow_except(
+SHORT = {
+    "a_dead_bully_is_never_replaced",
+    "a_lease_without_margin_is_trusted",
     "a_message_crosses_a_partition",
     "nothing_arrives",
     "the_chain_stalls",
     "the_dead_are_alive",
-    "a_dead_bully_is_never_replaced",
-    "a_lease_without_margin_is_trusted",
+}
+
+
+@pytest.mark.parametrize(
+    "path",
+    [path if path.stem.partition("--")[0] in SHORT else slow_case(path) for path in timed()],
+    ids=lambda path: path.stem,
 )
-@pytest.mark.parametrize("path", [*timed()][:: sized(2, 1)], ids=lambda path: path.stem)
 def test_a_saved_trace_replays_in_virtual_time(path: Path) -> None:
     trace = read(path)
     if trace.prop.partition(":")[2] in IMPOSSIBLE:
@@ -84,10 +90,10 @@ def recorded(prop: Any, **options: Any) -> Trace:
 @pytest.mark.parametrize(
     ("prop", "options"),
     [
-        (a_read_by_lease_is_stale, {}),
-        (same_term_double_vote, {"by": swarm(seed=1, runs=30, until=8.0)}),
+        slow_case(a_read_by_lease_is_stale, {}),
+        slow_case(same_term_double_vote, {"by": swarm(seed=1, runs=30, until=8.0)}),
         (two_copies_differ, {"by": swarm(seed=1, runs=30, until=8.0)}),
-    ][sized(2, 0) :],
+    ],
 )
 def test_a_simulation_s_counterexample_replays_in_virtual_time(prop: Any, options: Any) -> None:
     trace = recorded(prop, **options)

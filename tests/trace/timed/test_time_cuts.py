@@ -44,7 +44,7 @@ from happysim.spec.scenario import Scenario
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 SECOND = 10**9
 QUICK = Link(uniform_latency(0.001, 0.02))
@@ -132,24 +132,23 @@ def faults_in(broken: Broken) -> list[tuple[str, int | None]]:
     return [(str(each), each.at) for each in broken.schedule or () if each.kind in FAULT_KINDS]
 
 
-@pytest.mark.slow_except("Pause", "FillDisk")
 @pytest.mark.parametrize(
     "fault",
     [
         f.Pause("sender"),
-        f.Crash("sender"),
-        f.Partition(["sender"], ["watcher"]),
-        f.Clog("sender", "watcher"),
-        f.Swizzle(("sender",), every=3),
+        slow_case(f.Crash("sender")),
+        slow_case(f.Partition(["sender"], ["watcher"])),
+        slow_case(f.Clog("sender", "watcher")),
+        slow_case(f.Swizzle(("sender",), every=3)),
         f.FreezeClock("sender"),
-        f.Drift("sender", -0.8),
-        f.Jump("watcher", 2),
-        f.Slow("sender", 3),
-        f.SlowDisk("sender", 3),
+        slow_case(f.Drift("sender", -0.8)),
+        slow_case(f.Jump("watcher", 2)),
+        slow_case(f.Slow("sender", 3)),
+        slow_case(f.SlowDisk("sender", 3)),
         f.FillDisk("sender"),
-        f.Degrade(QUICK.with_(loss=1.0), "sender", "watcher"),
-        f.Degrade(Link(constant(4)), "sender", "watcher"),
-    ][:: sized(5, 1)],
+        slow_case(f.Degrade(QUICK.with_(loss=1.0), "sender", "watcher")),
+        slow_case(f.Degrade(Link(constant(4)), "sender", "watcher")),
+    ],
     ids=lambda fault: type(fault).__name__,
 )
 def test_the_healthy_rounds_before_a_random_fault_disappear(fault: Fault) -> None:

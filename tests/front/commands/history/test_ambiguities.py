@@ -121,7 +121,6 @@ def test_bytes_of_another_encoding_matter_only_in_calls(project: Project) -> Non
     assert "line 3: a character is not valid UTF-8" in project.run("history", "check", "h").err
 
 
-@pytest.mark.slow_except("edn", "map", "read")
 @pytest.mark.parametrize(
     "form",
     ["edn", "map", '{"op": "read", "start": 1, "end": 2, "result": %s}', table("", "read,,%s")],

@@ -14,8 +14,8 @@ from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.planner import Plan
 from happysim.front.commands.try_app.trials import trials_of
 from happysim.programs.http_clients import Answer, Request
-from properties.support.sizes import sized
 from tests.support.postgres import needs_postgres
+from tests.support.tables import slow_case
 
 pytest.importorskip("starlette")
 
@@ -70,7 +70,9 @@ def replay_in(out: str) -> list[str]:
     return shlex.split(line)[2:]
 
 
-@pytest.mark.parametrize("setup", ["schema.sql", "migrations", "shop:migrate"][:: sized(3, 1)])
+@pytest.mark.parametrize(
+    "setup", ["schema.sql", slow_case("migrations"), slow_case("shop:migrate")]
+)
 def test_a_setup_fills_a_copy_of_the_sqlite_file(project, setup) -> None:
     project.write("shop.py", HEAD + SQLITE)
     project.write("schema.sql", SCHEMA)
@@ -109,15 +111,12 @@ def test_a_real_file_keeps_its_content_and_what_was_committed_survives_a_crash(p
     assert (project.root / "shop.db").read_bytes() == before
 
 
-@pytest.mark.slow_except(
-    "setup schema.sql", "there is no such file", "name a function without parameters"
-)
 @pytest.mark.parametrize(
     ("options", "message"),
     [
         ([], "(no such table: stock): create the app's tables with --setup schema.sql"),
-        (["--setup", "create table other (n)"], "--setup has not created it"),
-        (["--setup", "create nonsense"], '--setup failed in SQLite: near "nonsense"'),
+        slow_case(["--setup", "create table other (n)"], "--setup has not created it"),
+        slow_case(["--setup", "create nonsense"], '--setup failed in SQLite: near "nonsense"'),
         (["--setup", "missing.sql"], "there is no such file"),
         (["--setup", "shop:sql"], "name a function without parameters"),
     ],

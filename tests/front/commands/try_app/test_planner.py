@@ -12,7 +12,7 @@ from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.example_values import ExampleValues, Style
 from happysim.front.commands.try_app.volatile_fields import VolatileFields
 from happysim.programs.http_clients import Request
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 pytest.importorskip("fastapi")
 
@@ -212,21 +212,18 @@ def tried(tmp_path, monkeypatch, capsys):
     ("routes", "said"),
     [
         (SHOP, r'POST /orders .*, twice at once:\n  after POST /products {"code": "\w\w-\d{3}"'),
-        pytest.param(
+        slow_case(
             LOGIN,
             r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login",
-            marks=pytest.mark.slow,
         ),
-        pytest.param(
+        slow_case(
             TABLE,
             r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], expected 200 .*,22\]\]",
-            marks=pytest.mark.slow,
         ),
         (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
-        pytest.param(
+        slow_case(
             FIELDS,
             r'/notes/n7 {"title": "."} and PATCH /notes/n7 {"colour": "."}, at once',
-            marks=pytest.mark.slow,
         ),
     ],
     ids=["foreign key", "login", "listing", "earlier write", "different fields"],
@@ -255,7 +252,7 @@ def test_a_random_run_finds_an_answer_that_a_crash_takes_back(tried, monkeypatch
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("token", ["uuid.uuid4()", "secrets.token_urlsafe()"][:: sized(2, 1)])
+@pytest.mark.parametrize("token", ["uuid.uuid4()", "secrets.token_urlsafe()"])
 def test_two_tokens_instead_of_one_are_a_failure(tried, token) -> None:
     code, text = tried(SESSION.format(token))
     assert code == 1, text

@@ -10,7 +10,7 @@ from happysim.front.cli import main
 from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.example_values import Style
 from happysim.front.commands.try_app.routes import routes_of
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 fastapi, pydantic = map(pytest.importorskip, ("fastapi", "pydantic"))
 
@@ -52,8 +52,8 @@ def tried(tmp_path, monkeypatch, capsys, request):
 @pytest.mark.parametrize(
     ("body", "options", "code", "said"),
     [
-        pytest.param(f"{WAIT}; count += 1", [], 0, ["4 passed, 0 failed"], marks=pytest.mark.slow),
-        (
+        slow_case(f"{WAIT}; count += 1", [], 0, ["4 passed, 0 failed"]),
+        slow_case(
             f"seen = count; {WAIT}; count = seen + 1",
             [],
             1,
@@ -65,18 +65,16 @@ def tried(tmp_path, monkeypatch, capsys, request):
             1,
             ["add is cancelled in sleep()", "is not answered"],
         ),
-        ("{}['pear']", [], 1, ["alone:", "KeyError: 'pear' (tried_app.py, line 11, in add)"]),
-        pytest.param(
-            WRITE, FOLDER, 1, ["acknowledged, but its effect was"], marks=pytest.mark.slow
+        slow_case(
+            "{}['pear']", [], 1, ["alone:", "KeyError: 'pear' (tried_app.py, line 11, in add)"]
         ),
-        pytest.param(f"{WRITE}; os.fsync(file)", FOLDER, 0, ["4 passed"], marks=pytest.mark.slow),
+        slow_case(WRITE, FOLDER, 1, ["acknowledged, but its effect was"]),
+        slow_case(f"{WRITE}; os.fsync(file)", FOLDER, 0, ["4 passed"]),
         ("os.system('true')", [], 2, ["tried_app.py, line 11", "os.system"]),
-        ("pass", ["--request", "add"], 2, ["'add' is not a request"]),
+        slow_case("pass", ["--request", "add"], 2, ["'add' is not a request"]),
         ("pass", ["--seconds", "1e-9"], 3, ["the time ran out"]),
-    ][:: sized(2, 1)],
-    ids=["right", "race", "cancel", "error", "unsynced", "synced", "rejected", "usage", "time"][
-        :: sized(2, 1)
     ],
+    ids=["right", "race", "cancel", "error", "unsynced", "synced", "rejected", "usage", "time"],
 )
 def test_it_says_what_went_wrong(tried, body, options, code, said) -> None:
     found, text = tried(body, "tried_app:app", *options)

@@ -12,6 +12,7 @@ import pytest
 from happysim.front.plugin.cache import entries
 from tests.front.test_default_budget import MODELS, STYLES
 from tests.support.project import COUNTER, LOCK, fresh_imports
+from tests.support.tables import slow_case
 
 SMALL = """
 @always(counting)
@@ -99,20 +100,19 @@ def step(monkeypatch):
     assert not stored()
 
 
-@pytest.mark.slow_except("--happysim-strict")
 @pytest.mark.parametrize(
     "option",
     [
         "--happysim-strict",
-        "--happysim-seed=1",
-        "-ohappysim_seed=1",
-        "--happysim-for=1s",
-        "-ohappysim_cache=false",
-        "-pno:cacheprovider",
-        "--cache-clear",
-        "--happysim-budget=3",
-        "-ohappysim_by=dfs",
-        "-ohappysim_max_depth=9",
+        slow_case("--happysim-seed=1"),
+        slow_case("-ohappysim_seed=1"),
+        slow_case("--happysim-for=1s"),
+        slow_case("-ohappysim_cache=false"),
+        slow_case("-pno:cacheprovider"),
+        slow_case("--cache-clear"),
+        slow_case("--happysim-budget=3"),
+        slow_case("-ohappysim_by=dfs"),
+        slow_case("-ohappysim_max_depth=9"),
     ],
 )
 def test_an_option_turns_the_cache_off_or_changes_the_key(project, session, option):
@@ -163,8 +163,16 @@ caught = must_break(always(counting)(lambda world: world["a"].n < 2))
     assert verdicts.search(first)[0] == verdicts.search(second)[0]
 
 
-@pytest.mark.slow_except("liveness")
-@pytest.mark.parametrize("style", ["one node", "nodes", "monitor", "liveness", "timed"])
+@pytest.mark.parametrize(
+    "style",
+    [
+        slow_case("one node"),
+        slow_case("nodes"),
+        slow_case("monitor"),
+        "liveness",
+        slow_case("timed"),
+    ],
+)
 def test_the_runs_of_top_ups_add_up(project, session, style):
     project.write("test_a.py", f"{MODELS}prop = {STYLES[style]}")
     first, *later = (session("--happysim-budget=0.05") for _ in range(3))
@@ -179,13 +187,12 @@ def test_the_runs_of_top_ups_add_up(project, session, style):
         assert later[1].count(text) == first.count(text)
 
 
-@pytest.mark.slow_except("violation")
 @pytest.mark.parametrize(
     ("handler", "answer"),
     [
         ("", "world['a'].side != BAD"),
-        ("assert side != BAD", "world['a'].side >= 0"),
-        ("", "1 / (world['a'].side - BAD) != 0"),
+        slow_case("assert side != BAD", "world['a'].side >= 0"),
+        slow_case("", "1 / (world['a'].side - BAD) != 0"),
     ],
     ids=["violation", "exception", "error"],
 )

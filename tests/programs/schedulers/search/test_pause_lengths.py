@@ -7,7 +7,7 @@ import time
 import pytest
 
 from happysim import Faults, World, always, check, explore, program, quiescent
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 def overtakes(naps):
@@ -22,16 +22,15 @@ def overtakes(naps):
     return order == ["main", "slow"]
 
 
-@pytest.mark.slow_except("naps0")
 @pytest.mark.parametrize(
     ("naps", "faults", "is_found"),
     [
         ((0.1, 2), Faults(pauses=1), True),
-        ((0.1, 60, 60, 60), Faults(pauses=1), True),
-        ((0.1, 4000), Faults(pauses=1), False),
-        ((0.1, 4000), Faults(pauses=1, pause_max=5000), True),
-        ((0.1, 2), Faults(pauses=1, pause_max=1), False),
-    ][:: sized(2, 1)],
+        slow_case((0.1, 60, 60, 60), Faults(pauses=1), True),
+        slow_case((0.1, 4000), Faults(pauses=1), False),
+        slow_case((0.1, 4000), Faults(pauses=1, pause_max=5000), True),
+        slow_case((0.1, 2), Faults(pauses=1, pause_max=1), False),
+    ],
 )
 def test_a_pause_outlasts_later_timers_up_to_its_limit(naps, faults, is_found):
     def scenario():
@@ -63,15 +62,14 @@ def notes_with(faults, *programs):
     return [note for note in report.held_fixed if "pause" in note]
 
 
-@pytest.mark.slow_except("3")
-@pytest.mark.parametrize(("longest", "shown"), [(None, 3600), (3, 3)])
+@pytest.mark.parametrize(("longest", "shown"), [slow_case(None, 3600), (3, 3)])
 def test_the_note_gives_the_longest_pause(longest, shown):
     (note,) = notes_with(Faults(pauses=1, pause_max=longest), naps, naps)
     assert (note, note.kind.value) == (f"pauses lasted up to {shown} s", "assumption")
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("pauses", [1, pytest.param(2, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("pauses", [1, slow_case(2)])
 def test_a_pause_is_cut_short_if_another_thread_polls_for_its_end(pauses):
     notes = notes_with(Faults(pauses=pauses), polls)
     assert ["pause_max" in each for each in notes if each.kind.is_gap] == [True]

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from happysim import Faults, ScenarioError, Script, World, always, check, program
+from tests.support.tables import slow_case
 
 
 def waits_for_greeting() -> None:
@@ -25,10 +26,9 @@ def verdict_on(*programs, **faults):
     return check(always(lambda: World.of(*programs, faults=Faults(**faults)))(lambda world: True))
 
 
-@pytest.mark.slow_except("faults0", "faults1")
 @pytest.mark.parametrize(
     ("faults", "holds"),
-    [({}, True), ({"pauses": 1}, False), ({"pauses": 1, "pause_max": 2}, True)],
+    [({}, True), ({"pauses": 1}, False), slow_case({"pauses": 1, "pause_max": 2}, True)],
 )
 def test_a_pause_outlasts_a_timeout_of_another_program(faults, holds: bool) -> None:
     programs = program("host", waits_for_greeting), program("guest", greets)

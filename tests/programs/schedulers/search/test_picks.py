@@ -22,7 +22,7 @@ from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.spec.property import no_handler_raises
 from happysim.spec.scenario import scenario_of
-from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 
 class Bystander(Node):
@@ -51,12 +51,14 @@ async def fails_for_some_seeds():
     assert random.Random().random() > 0.1
 
 
-@pytest.mark.slow_except("fails_for_some_seeds")
 @pytest.mark.parametrize("others", [(), (Bystander("n"),)])
 @pytest.mark.parametrize(
     "main",
-    [fails_in_a_tenth, fails_for_some_floats, fails_in_its_fifth_draw, fails_for_some_seeds][
-        :: sized(3, 1)
+    [
+        slow_case(fails_in_a_tenth),
+        slow_case(fails_for_some_floats),
+        slow_case(fails_in_its_fifth_draw),
+        fails_for_some_seeds,
     ],
 )
 def test_a_sampled_value_is_found_and_replays(main, others):

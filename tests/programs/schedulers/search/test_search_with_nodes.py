@@ -51,9 +51,9 @@ from happysim import (
 from happysim.errors import HappysimError
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
-from properties.support.sizes import sized
 from tests.programs.net.test_network import Store, asks_in_time
 from tests.support.programs import assert_holds, verdict_on
+from tests.support.tables import slow_case
 
 
 class Cell(Node):
@@ -82,18 +82,17 @@ def both_count(world):
     return not (world["ann"].is_done and world["bob"].is_done) or world["cell"].value == 2
 
 
-@pytest.mark.slow_except("NoneType")
 @pytest.mark.parametrize(
     "by",
     [
         None,
-        bfs(reduce=True),
-        dfs(),
-        uniform(1),
-        pct(1),
-        simulated(runs=20, workers=1),
-        swarm(1, workers=1),
-    ][:: sized(5, 1)],
+        slow_case(bfs(reduce=True)),
+        slow_case(dfs()),
+        slow_case(uniform(1)),
+        slow_case(pct(1)),
+        slow_case(simulated(runs=20, workers=1)),
+        slow_case(swarm(1, workers=1)),
+    ],
     ids=lambda by: type(by).__name__,
 )
 def test_a_race_at_a_node_is_found_shrunk_drawn_and_replayed(by) -> None:
@@ -117,9 +116,7 @@ async def as_a_program(value):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "network", [unordered(), ordered(), duplicating()][:: sized(3, 1)], ids=lambda n: n.kind
-)
+@pytest.mark.parametrize("network", [unordered(), ordered(), duplicating()], ids=lambda n: n.kind)
 def test_programs_are_answered_as_scripts_are(network) -> None:
     def outcomes(make, function, answers, **options):
         clients = make("a", function, 1, **options), make("b", function, 2, **options)

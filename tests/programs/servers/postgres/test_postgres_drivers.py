@@ -183,7 +183,7 @@ def test_without_a_server_in_the_world_libpq_is_rejected(decoy, deposit):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("package", "deposit"),
-    [(psycopg, by_psycopg), (psycopg2, by_psycopg2), (asyncpg, by_asyncpg)][:: sized(2, 1)],
+    [(psycopg, by_psycopg), (psycopg2, by_psycopg2), (asyncpg, by_asyncpg)],
 )
 def test_an_unknown_version_is_rejected(decoy, monkeypatch, package, deposit):
     outcomes((deposit, URL, ""))
@@ -255,9 +255,7 @@ async def asyncpg_protocol():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "worker", [psycopg_protocol, psycopg2_protocol, asyncpg_protocol][:: sized(2, 1)]
-)
+@pytest.mark.parametrize("worker", [psycopg_protocol, psycopg2_protocol, asyncpg_protocol])
 def test_copy_cursors_prepared_statements_and_large_messages_work(worker):
     assert outcomes(worker, allows_history=True) == {(("abcd", "abcd", "abcd", True),)}
 
@@ -293,9 +291,7 @@ async def asyncpg_listens():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "listen", [psycopg_listens, psycopg2_listens, asyncpg_listens][:: sized(2, 1)]
-)
+@pytest.mark.parametrize("listen", [psycopg_listens, psycopg2_listens, asyncpg_listens])
 def test_a_notification_reaches_a_listener_unless_it_comes_first(listen):
     assert {each[0] for each in outcomes(listen, notify, allows_history=True)} == {"new", None}
 
@@ -317,7 +313,7 @@ async def psycopg_gives_up():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("worker", [asyncpg_gives_up, psycopg_gives_up][:: sized(2, 1)])
+@pytest.mark.parametrize("worker", [asyncpg_gives_up, psycopg_gives_up])
 def test_a_cancel_request_interrupts_the_statement(worker):
     async def timed():
         began = time.monotonic()
@@ -381,7 +377,7 @@ def log_once():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"][:: sized(2, 1)])
+@pytest.mark.parametrize("driver", ["psycopg", "psycopg2"])
 def test_rows_that_were_not_fetched_yet_keep_states_apart(driver):
     found = outcomes((holds_unread_rows, sys.modules[driver].connect), log_once)
     assert found == {(0, None), (1, None)}

@@ -11,6 +11,7 @@ import pytest
 
 from properties.support.sizes import sized
 from tests.support.postgres import URL, needs_postgres, outcomes
+from tests.support.tables import slow_case
 
 psycopg = pytest.importorskip("psycopg")
 
@@ -64,14 +65,15 @@ def has_write_skew(level):
     return any(total == (-2,) for *_, total in outcomes(*workers, sql=TOTAL))
 
 
-@pytest.mark.slow_except("READ_COMMITTED")
-@pytest.mark.parametrize("level", sized(LEVELS[1:3], LEVELS))
+@pytest.mark.parametrize("level", sized(["READ_COMMITTED"], LEVELS))
 @pytest.mark.parametrize(
     ("has_anomaly", "allowed_at"),
-    [(has_lost_update, LEVELS[:2]), (has_read_skew, LEVELS[:2]), (has_write_skew, LEVELS[:3])][
-        :: sized(3, 1)
+    [
+        (has_lost_update, LEVELS[:2]),
+        slow_case(has_read_skew, LEVELS[:2]),
+        slow_case(has_write_skew, LEVELS[:3]),
     ],
-    ids=["lost update", "read skew", "write skew"][:: sized(3, 1)],
+    ids=["lost update", "read skew", "write skew"],
 )
 def test_an_anomaly_is_found_at_exactly_the_levels_that_allow_it(has_anomaly, allowed_at, level):
     assert has_anomaly(level) == (level in allowed_at)

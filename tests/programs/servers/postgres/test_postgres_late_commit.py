@@ -6,6 +6,7 @@ from happysim import Faults, bfs, check, explore, postgres_server, program, quie
 from happysim.programs.servers.postgres import late_commit, snapshots
 from tests.support.approximations import searched
 from tests.support.postgres import URL, WALLETS, needs_postgres, outcomes, world_of
+from tests.support.tables import slow_case
 
 asyncpg = pytest.importorskip("asyncpg")
 psycopg = pytest.importorskip("psycopg")
@@ -41,8 +42,7 @@ async def prepared(sql):
         await db.close()
 
 
-@pytest.mark.slow_except("simply")
-@pytest.mark.parametrize("send", [simply, extended, pytest.param(prepared, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("send", [simply, slow_case(extended), slow_case(prepared)])
 def test_two_statements_can_compute_the_same_next_number(send):
     assert outcomes((send, NEXT), (send, NEXT)) == {(1, 2), (2, 1), (1, 1)}
 
@@ -93,7 +93,7 @@ async def polls(writes):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("writes", [False, pytest.param(True, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("writes", [False, slow_case(True)])
 def test_a_busy_loop_does_not_put_a_commit_off_forever(writes):
     server = postgres_server("db", setup=WALLETS)
     found = searched(server, program("ann", polls, writes), program("bob", simply, NEXT))
@@ -111,7 +111,7 @@ def states_of(*workers):
     [
         [(simply, NEXT, NEXT)],
         [(simply, "table log", "delete from log")] * 2,
-        pytest.param([(simply, "begin", NEXT, "commit")] * 2, marks=pytest.mark.slow),
+        slow_case([(simply, "begin", NEXT, "commit")] * 2),
     ],
     ids=["one client", "no rows", "transactions"],
 )

@@ -15,6 +15,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.servers.postgres import engine
 from properties.support.sizes import sized
 from tests.support.postgres import URL, WALLETS, explored, needs_postgres, outcomes, world_of
+from tests.support.tables import slow_case
 
 psycopg = pytest.importorskip("psycopg")
 
@@ -71,8 +72,8 @@ def test_row_locks_are_granted_in_the_order_of_postgresqls_queue():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("delay", "expected"),
-    [(1.5, (("40P01", 2), (None, 2))), (5, ((None, 6), ("40P01", 6)))][:: sized(2, 1)],
-    ids=["the first waiter's timer finds it", "only the second one's does"][:: sized(2, 1)],
+    [(1.5, (("40P01", 2), (None, 2))), (5, ((None, 6), ("40P01", 6)))],
+    ids=["the first waiter's timer finds it", "only the second one's does"],
 )
 def test_a_deadlock_is_detected_one_second_after_a_wait_begins(delay, expected):
     ann = timed, "begin", LOCK.format(1), 1, LOCK.format(2)
@@ -80,20 +81,19 @@ def test_a_deadlock_is_detected_one_second_after_a_wait_begins(delay, expected):
     assert outcomes(ann, bob) == {expected}
 
 
-@pytest.mark.slow_except("statements1")
 @pytest.mark.parametrize(
     ("statements", "expected"),
     [
-        (("set lock_timeout = '2s'", LOCK.format(1)), ("55P03", 3)),
-        ((f"set local lock_timeout = 2000; {LOCK.format(1)}",), ("55P03", 3)),
+        slow_case(("set lock_timeout = '2s'", LOCK.format(1)), ("55P03", 3)),
+        slow_case((f"set local lock_timeout = 2000; {LOCK.format(1)}",), ("55P03", 3)),
         (
             ("select set_config('statement_timeout', 1 + 2 || 's', false)", LOCK.format(1)),
             ("57014", 4),
         ),
-        (("set lock_timeout = '1min'", LOCK.format(1)), (None, 10)),
-        (("set statement_timeout = 500", "select pg_sleep(2)"), ("57014", 1.5)),
-        (("select pg_sleep(0.25), pg_sleep_for('1 min')",), ("", 61.25)),
-    ][:: sized(2, 1)],
+        slow_case(("set lock_timeout = '1min'", LOCK.format(1)), (None, 10)),
+        slow_case(("set statement_timeout = 500", "select pg_sleep(2)"), ("57014", 1.5)),
+        slow_case(("select pg_sleep(0.25), pg_sleep_for('1 min')",), ("", 61.25)),
+    ],
 )
 def test_timeouts_and_sleeps_follow_virtual_time(statements, expected):
     found = outcomes((run, "begin", LOCK.format(1), 10, "commit"), (timed, 1, *statements))
@@ -261,16 +261,15 @@ def test_process_and_transaction_ids_are_repeatable():
     assert outcomes(ids, ids) == {((True, 1001), (True, 1002)), ((True, 1002), (True, 1001))}
 
 
-@pytest.mark.slow_except("select xmin from wallet", "copy log to program 'true'")
 @pytest.mark.parametrize(
     ("sql", "name"),
     [
         ("select xmin from wallet", "xmin"),
-        ("select * from pg_stat_activity", "pg_stat_activity"),
-        ("select lo_create(0)", "lo_create"),
-        ("create extension dblink", "dblink"),
+        slow_case("select * from pg_stat_activity", "pg_stat_activity"),
+        slow_case("select lo_create(0)", "lo_create"),
+        slow_case("create extension dblink", "dblink"),
         ("copy log to program 'true'", "copy log to program"),
-        ("select lastval()", r"lastval\(\)"),
+        slow_case("select lastval()", r"lastval\(\)"),
     ],
 )
 def test_what_cannot_be_repeated_is_rejected_by_name(sql, name):

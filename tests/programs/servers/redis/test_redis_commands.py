@@ -14,8 +14,8 @@ from happysim import ProgramError, World, always, check, program, run_programs
 from happysim import redis_server as server
 from happysim.programs.servers.machine import stop_servers
 from happysim.programs.servers.redis.engine import Redis
-from properties.support.sizes import sized
 from tests.support.redis import connect, needs_redis, redis
+from tests.support.tables import slow_case
 
 pytestmark = needs_redis
 
@@ -79,7 +79,7 @@ def tour(options):
     return found
 
 
-@pytest.mark.parametrize("protocol", [2, 3][sized(1, 0) :: sized(2, 1)])
+@pytest.mark.parametrize("protocol", [slow_case(2), 3])
 def test_the_replies_are_those_of_a_plain_server(plain: str, protocol: int) -> None:
     expected = tour({"unix_socket_path": plain, "protocol": protocol})
     assert run(tour, {"host": "db", "protocol": protocol}) == expected

@@ -32,6 +32,7 @@ from happysim import (
 from happysim.programs.states.instance_pool import InstancePool
 from tests.support.commands import Command, commands
 from tests.support.redis import connect, needs_redis, redis
+from tests.support.tables import slow_case
 
 pytestmark = needs_redis
 
@@ -160,8 +161,7 @@ def retries(command):
             return store.execute_command(*command)
 
 
-@pytest.mark.slow_except("True")
-@pytest.mark.parametrize(("command", "holds"), [("INCR n", False), ("SET n 1", True)])
+@pytest.mark.parametrize(("command", "holds"), [slow_case("INCR n", False), ("SET n 1", True)])
 def test_a_retry_after_a_lost_reply_has_to_be_idempotent(command: str, holds: bool) -> None:
     ann = program("ann", retries, command.split())
     assert verdict_on(ann, holds=is_count(1), faults=Faults(drops=1)).holds == holds

@@ -101,7 +101,7 @@ def test_each_connection_has_an_id_of_its_own_even_after_another_has_closed():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("protocol", [2, 3][:: sized(2, 1)])
+@pytest.mark.parametrize("protocol", [2, 3])
 def test_the_clients_of_all_programs_are_listed_and_counted(protocol):
     def idles():
         store = connect()

@@ -61,8 +61,7 @@ EXPRESSIONS = {
 }
 
 
-@pytest.mark.slow_except("type", "dataclasses")
-@pytest.mark.parametrize("name", [*EXPRESSIONS][:: sized(2, 1)])
+@pytest.mark.parametrize("name", sized(["type", "dataclasses"], EXPRESSIONS))
 def test_an_expression_gives_the_same_on_a_proxy_as_on_the_object(name):
     expression = EXPRESSIONS[name]
     wanted = expression(Bank())

@@ -10,7 +10,6 @@ from happysim import World, always, bfs, check, program, simulate
 from happysim.programs.states import transition_cache
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.views import program_view
-from properties.support.sizes import sized
 
 beats = 0
 counts = defaultdict(int)
@@ -102,7 +101,7 @@ def test_a_proxy_keeps_showing_its_state():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("held", [None, opaque][:: sized(2, 1)])
+@pytest.mark.parametrize("held", [None, opaque])
 def test_a_watched_simulation_does_not_replay_its_run_at_each_step(monkeypatch, held):
     steps, happen = [], Instance.happen
     monkeypatch.setattr(Instance, "happen", lambda *given: steps.append(0) or happen(*given))
