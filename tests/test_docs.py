@@ -43,6 +43,7 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").r
 TUTORIAL = ROOT / "docs" / "tutorial.md"
 # The examples of these pages take seconds, and other tests cover their features.
 COSTLY = (
+    "ci.md",
     "coverage.md",
     "crdts.md",
     "hypothesis.md",
@@ -51,7 +52,6 @@ COSTLY = (
     "postgres.md",
     "servers.md",
     "services.md",
-    "smt.md",
     "testing.md",
     "threads.md",
     "try.md",
