@@ -45,8 +45,7 @@ class ClientNode(Node):
     Args:
         servers: The names of the servers.
         answer_seconds: How long to wait for a response before trying the next server. None waits
-            forever. Use that in an exhaustive search, because retries make the state space
-            infinite.
+            forever. Use that with `bfs()`, because retries make the state space infinite.
         pause_seconds: How long to wait after a `Refusal`, such as `NotLeader`.
 
     Raises:

@@ -124,8 +124,8 @@ class PaxosNode(Node, CallsTheRoll):
         peers: The names of the other nodes. The default is every other `PaxosNode` in the scenario.
         retry_seconds: The range of the backoff before a new ballot. It grows with each attempt.
         catch_up_seconds: How often an undecided node asks the others for the decision. With None it
-            never asks, so a node that took no part may never learn. Use None in an exhaustive
-            search, unless the network is `duplicating()`, because these messages make the state
+            never asks, so a node that took no part may never learn. Use None in a search by
+            `bfs()`, unless the network is `duplicating()`, because these messages make the state
             space infinite.
         network: A `Network` to join.
         roll_call: A `RollCall`, to make `status()` report the live nodes.

@@ -85,7 +85,7 @@ class LeaderElection(Node, CallsTheRoll):
             scenario.
         members: An alternative to `peers`, which may include this member. `add_member` extends it
             before `World.of`. All members must have the same list.
-        heartbeat_seconds: The heartbeat interval. Use None in an exhaustive search, because
+        heartbeat_seconds: The heartbeat interval. Use None in a search by `bfs()`, because
             heartbeats make the state space infinite.
         leader_seconds: The range from which each failure timeout is drawn, so that members rarely
             start elections at the same time.

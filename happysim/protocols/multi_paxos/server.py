@@ -63,7 +63,7 @@ class MultiPaxosNode(MultiPaxosState):
             the scenario.
         election_seconds: The range of the election timeout. It grows with each failed attempt.
         heartbeat_seconds: The heartbeat interval. None turns off heartbeats and retransmission. Use
-            None in an exhaustive search, unless the network is `duplicating()`, because heartbeats
+            None in a search by `bfs()`, unless the network is `duplicating()`, because heartbeats
             make the state space infinite.
         progress_seconds: A leader with open proposals steps down if nothing is chosen for this
             long, because a leader that can send but not receive would block elections. None turns

@@ -88,7 +88,7 @@ class RaftNode(RaftState):
             without waiting for a command.
         election_seconds: The range of the election timeout.
         heartbeat_seconds: The heartbeat interval. With None, lost messages are not resent until the
-            next command or election. Use None in an exhaustive search, unless the network is
+            next command or election. Use None in a search by `bfs()`, unless the network is
             `duplicating()`, because heartbeats make the state space infinite.
         pre_vote: Poll the voters before starting a new term (9.6).
         check_quorum: A leader steps down after an election timeout without hearing from a majority
