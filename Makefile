@@ -41,7 +41,7 @@ check: $(NEEDS) ## Find and shrink a bug, then check Raft, the lock and the CRDT
 	@$(VENV)/bin/happysim check --summary $(PROPERTIES)
 
 # Selected by paths, because collecting all tests takes longer than running these.
-QUICK := $(addprefix tests/,content invariants model step worlds test_layers.py test_strategies.py)
+QUICK := $(addprefix tests/,content invariants model step worlds test_strategies.py)
 
 quick: $(READY) ## Run the tests of the core, and each strategy once from a bug to its replay
 	@HAPPYSIM_SAMPLES=small $(RUN) -m pytest -q $(QUICK)
@@ -67,9 +67,10 @@ test-wine: $(NEEDS) ## Run the tutorials, programs and traces with Windows' Pyth
 	@PYTHON=$(abspath $(RUN)) .ci/wine
 
 # The variable keeps pyright from asking PyPI for a newer release.
-lint: $(READY) ## Check style, formatting, types and (if actionlint is installed) the workflows
+lint: $(READY) ## Check style, imports, types and (if actionlint is installed) the workflows
 	@$(RUN) -m ruff check --quiet
 	@$(RUN) -m ruff format --check --quiet
+	@$(RUN) -m pytest -q tests/lint
 	@$(RUN) -m mypy
 	@$(RUN) -m mypy examples tests/typing
 	@PYRIGHT_PYTHON_IGNORE_WARNINGS=1 $(RUN) -m pyright --pythonpath $(RUN)

@@ -27,6 +27,9 @@ try:
 except ImportError:
     fcntl = None
 
+# These only read the sources. `make lint` runs them.
+collect_ignore = ["lint"]
+
 # Use the same examples on every run and machine, so that failures are reproducible. There is no
 # deadline, because an example's duration depends on the machine.
 settings.register_profile("happysim", derandomize=True, deadline=None, max_examples=sized(15, 60))

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import happysim
-from tests.test_layers import is_extension
+from tests.lint.test_layers import is_extension
 
 ROOT = Path(__file__).resolve().parents[1]
 

@@ -11,8 +11,8 @@ import pytest
 from happysim.sim.replay.guided import GuidedSimulation
 from happysim.sim.replay.replayer import Replayer
 from happysim.sim.scripted import ScriptedSimulation
-from tests.support.sources import parse_parts_with
-from tests.test_text_is_not_data import MATCHING, PACKAGE
+from tests.lint.sources import parse_parts_with
+from tests.lint.test_text_is_not_data import MATCHING, PACKAGE
 
 STEP_TEXT = re.compile(r"(.*\.)?(what|crashing)|str\((.*\.)?(what|choice)\)")
 # Whatever its variable is called, a text that is searched for one of these is that of a fault.

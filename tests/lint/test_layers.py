@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.sources import parse_parts_with
+from tests.lint.sources import parse_parts_with
 
-ROOT = Path(__file__).resolve().parents[1]
+ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = "happysim"
 
 # The layers that make up a world. Each may import those after it.
