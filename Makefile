@@ -6,7 +6,6 @@ PYTHON ?= python3
 VENV ?= .venv
 SAMPLES ?= small
 SHARD ?= 1/1
-PROPERTIES ?= properties/main_invariants.py
 
 RUN := $(VENV)/bin/python
 PIP := $(RUN) -m pip --quiet --disable-pip-version-check
@@ -30,15 +29,16 @@ unexport PYTHONDONTWRITEBYTECODE
 help: ## List these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
 
-# A random search finds the bug, so that there is a long counterexample to shrink. It runs before
-# the native kernel is built, which takes a minute or two. PROPERTIES lists files or folders:
-# `make check PROPERTIES=properties` checks all of them.
-check: $(NEEDS) ## Find and shrink a bug, then check Raft, the lock and the CRDT store
-	@$(RUN) -m happysim check properties/raft/bugs/safety.py::same_term_double_vote \
-		--by uniform --seed 2 --show --save .happysim
-	@echo
+# The bug comes before the native kernel is built, which takes a minute or two. PROPERTIES lists
+# files or folders to check instead of the proofs: `make check PROPERTIES=properties` checks all.
+check: $(NEEDS) ## Find, shrink and replay a bug, then prove invariants of Raft, a lock and CRDTs
+	@$(RUN) .ci/demo.py bug
 	@$(MAKE) --silent $(BUILT)
+ifdef PROPERTIES
 	@$(VENV)/bin/happysim check --summary $(PROPERTIES)
+else
+	@$(RUN) .ci/demo.py proofs
+endif
 
 # Selected by paths, because collecting all tests takes longer than running these.
 QUICK := $(addprefix tests/,content invariants model step worlds test_strategies.py)
@@ -159,7 +159,7 @@ clean: ## Remove the virtual environment, build products and caches
 	@rm -rf build dist *.egg-info .hypothesis .mypy_cache .pytest_cache .ruff_cache
 	@find . -name .git -prune -o -type d -name __pycache__ -prune -exec rm -rf {} +
 
-# pip is upgraded first, because an old one cannot do an editable install from pyproject.toml.
+# Few of these packages' modules are ever imported, so each is compiled only then.
 $(NEEDS): pyproject.toml $(LOCK)
 	@test -x $(RUN) && python=$(RUN) || python=$(PYTHON); \
 	"$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || { \
@@ -170,34 +170,29 @@ $(NEEDS): pyproject.toml $(LOCK)
 	}
 	@echo "setting up $(VENV)" >&2
 	@$(RUN) -m pip --version >/dev/null 2>&1 || $(PYTHON) -m venv $(VENV)
-	@$(PIP) install --upgrade pip
-	$(call require,["dependencies"])
+	$(call require,project["dependencies"] + build["requires"],--no-compile)
+
+# It builds with the tools in the environment, which pip would otherwise install for each build.
+$(BUILT): $(NEEDS) $(SOURCES)
+	@! command -v cargo >/dev/null || echo "building the native kernel; the first build takes a minute or two" >&2
+	@$(PIP) install --no-build-isolation --no-deps --editable .
+	@$(RUN) -c 'import happysim.kernel._native' 2>/dev/null || \
+		echo "the native kernel needs Rust (cargo); searches will use the slower reference kernel" >&2
+	@touch $@
+
+# The kernel is brought up to date, but a new one does not install these again.
+$(READY): $(NEEDS) | $(BUILT)
+	@echo "installing the test dependencies" >&2
+	$(call require,project["optional-dependencies"]["dev"])
 
 $(DOCS): $(NEEDS)
 	@echo "installing the documentation tools" >&2
-	$(call require,["optional-dependencies"]["docs"])
+	$(call require,project["optional-dependencies"]["docs"])
 
-# Installs one list of requirements from pyproject.toml, without building happysim.
+# Installs the requirements $(1) of pyproject.toml with pip's options $(2), but not happysim.
 define require
-@$(RUN) -c 'import tomllib; file = open("pyproject.toml", "rb"); \
-	print(*tomllib.load(file)["project"]$(1), sep="\n")' >$@.txt
-@$(PIP) install --constraint $(LOCK) --requirement $@.txt
+@$(RUN) -c 'import tomllib; tables = tomllib.load(open("pyproject.toml", "rb")); \
+	project = tables["project"]; build = tables["build-system"]; print(*$(1), sep="\n")' >$@.txt
+@$(PIP) install $(2) --constraint $(LOCK) --requirement $@.txt
 @touch $@
 endef
-
-# Does an editable install with the given extras. Warnings are hidden, because the build backend
-# prints one for every editable install.
-define install
-@! command -v cargo >/dev/null || echo "building the native kernel; the first build takes a minute or two" >&2
-@PYTHONWARNINGS=ignore $(PIP) install --constraint $(LOCK) --editable '.$(1)'
-@$(RUN) -c 'import happysim.kernel._native' 2>/dev/null || \
-	echo "the native kernel needs Rust (cargo); searches will use the slower reference kernel" >&2
-@touch $(BUILT) $@
-endef
-
-$(BUILT): $(NEEDS) $(SOURCES)
-	$(call install,)
-
-$(READY): $(NEEDS) $(SOURCES)
-	@echo "installing the test dependencies" >&2
-	$(call install,[dev])
