@@ -92,55 +92,8 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		$(UPGRADE) --no-annotate --custom-compile-command "make lock" \
 		--output-file $(LOCK) pyproject.toml
 
-# The scripts left out here have their own targets, or need inputs.
-NOT_BENCHMARKS := core_faults report_delay sampled night_variants verification mutation hazards shrunk_servers corpus%
-BENCHMARKS := $(filter-out $(NOT_BENCHMARKS),$(sort $(basename $(notdir $(wildcard benchmarks/*.py)))))
-
-# The arguments of each script for `make bench`. With SIZE=full there are none, and it takes hours.
-SIZE ?= small
-small_added_draws := double_booking
-small_clusters := --runs 20
-small_consistency := 2000
-small_cores := jobs nodes --for 3s
-small_counterexamples := raft/VoteNotSynced lock/NeverExpires
-small_crdts := bugs stops_at_tombstone --seeds 1
-small_default_budget := heartbeats --budget 2
-small_etcd_releases := 20418 --seeds 1 --only buggy
-small_explore := --quick
-small_find := --sets prefixed other stuck --first 3 --seconds 3
-small_half_fixes := paxos
-small_general_suites := synod
-small_histories := --seconds 0.5
-small_hypothesis_runs := double_vote --seeds 3
-small_job_queues := huey --runs 3
-small_kernels := --quick
-small_known_verdicts := properties/paxos/bugs/safety.py
-small_liveness := --dials 8
-small_logs := --quick
-small_nights := time --for 6s
-small_on_dask := 5
-small_peers := 5 --quick
-small_planted_faults :=
-small_proofs := 3,1,1,1 3,2,0,0
-small_races := --seconds 0.5
-small_real_tcp := --runs 20
-small_reductions := --quick
-small_server_locks := blind_release
-small_simulate := --quick
-small_smt := 1 fencing
-small_spawn := writes --writes 300
-small_stale_passes := --mutants 4 --changes 1
-small_startup := 3
-small_suites := phi_accrual
-small_tcp := --protocols 20 --repeats 1
-small_transactions := 10000
-
-bench: $(addprefix bench-,$(BENCHMARKS)) ## Run each benchmark on small inputs; bench-NAME runs one
-
-bench-%: $(READY)
-	$(if $(filter small full,$(SIZE)),,$(error SIZE is "$(SIZE)"; give small or full))
-	@echo "== benchmarks/$*.py $($(SIZE)_$*)"
-	@PYTHONPATH=. $(RUN) benchmarks/$*.py $($(SIZE)_$*)
+bench: $(READY) ## Run the benchmarks on small inputs; benchmarks/README.md lists them
+	@$(RUN) -m benchmarks
 
 # CORPUS holds arguments for the script, such as the name of one package. RELEASES is a folder
 # of scenarios for buggy and fixed releases.

@@ -24,6 +24,7 @@ import time
 from dataclasses import replace
 
 from benchmarks.bugs.crdt_models import BUGGY, CORRECT
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from happysim import explore
 from happysim.suites.crdts.laws import Law
@@ -120,12 +121,12 @@ def suite_named(name):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
-    parser.add_argument("what", choices=["speed", "times", "bugs"])
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("what", nargs="?", default="bugs", choices=["speed", "times", "bugs"])
     parser.add_argument("names", nargs="*")
     parser.add_argument("--runs", type=int, default=4000, help="for speed")
     parser.add_argument("--seeds", type=int, default=3, help="for bugs")
-    options = parser.parse_args()
+    options = parse(parser, small="bugs stops_at_tombstone --seeds 1")
     suites = {name: suite_named(name) for name in options.names}
     if options.what == "speed":
         speed(suites or CORRECT, options.runs)

@@ -7,10 +7,10 @@ There are five sets of bugs:
 - `prefixed`: the broken variants of the repository whose scenarios begin after a scripted
   prefix. Here they begin in the initial state, with the same nodes, clients and faults, and without
   `within`, `max_depth` or a strategy of their own.
-- `other`: the protocols of benchmarks/planted/deep_bugs, which happysim does not ship.
-- `stuck`: the public availability bugs of benchmarks/planted/stuck_bugs, which violate liveness properties.
-- `public`: the public safety bugs of benchmarks/planted/public_bugs, in three styles of model.
-- `timed`: the public bugs of benchmarks/planted/timed_bugs, whose fixes are safe only under their `Timing`.
+- `other`: the protocols of planted/deep_bugs, which happysim does not ship.
+- `stuck`: the public availability bugs of planted/stuck_bugs, which violate liveness properties.
+- `public`: the public safety bugs of planted/public_bugs, in three styles of model.
+- `timed`: the public bugs of planted/timed_bugs, whose fixes are safe only under their `Timing`.
 
 About a third of each set, chosen by a hash of the name, is never used for tuning, and is reported
 apart. held_out.txt lists those of all sets but `other`, so that a rename or a new bug does not
@@ -42,6 +42,7 @@ from multiprocessing.connection import wait
 from pathlib import Path
 from statistics import median
 
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from benchmarks.planted import deep_bugs, public_bugs, stuck_bugs, timed_bugs
 from benchmarks.planted.prefixed_bugs import control, digest, from_the_start, prefixed
@@ -180,7 +181,7 @@ def shown(values: list[float], decimals: int) -> str:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("names", nargs="*", help="parts of the names of bugs (default: all)")
     add("--sets", nargs="+", choices=SETS, default=SETS)
@@ -190,7 +191,7 @@ def main() -> None:
     add("--seconds", type=int, default=60, help="CPU seconds of one attempt (default 60)")
     add("--held-out", action="store_true", help="only the bugs that are never used for tuning")
     add("--correct", action="store_true", help="search the correct classes instead of the bugs")
-    options = parser.parse_args()
+    options = parse(parser, small="fences_only_writes --sets other --seconds 3")
     attempts: dict[tuple[str, str, str], list[Found | None]] = {}
     excluded: list[str] = []
     for group in options.sets:

@@ -2,7 +2,7 @@
 
     python -m benchmarks.bugs.general_suites [NAME]
 
-Each file in the folder `general_suites` has an implementation that was written from the manual
+Each file in the folder `general_models` has an implementation that was written from the manual
 alone. It has the quick suite of the correct code (`CORRECT`), those of two bugs that follow public
 reports (`BUGS`), and a fixed run for each bug that shows its harm (`WITNESSES`). An accused correct
 implementation makes the exit status 1. NAME selects the files whose names contain it.
@@ -15,6 +15,7 @@ import os
 import sys
 from pathlib import Path
 
+from benchmarks.harness.arguments import parse
 from happysim import check
 
 FOLDER = Path(__file__).with_name("general_models")
@@ -32,7 +33,10 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("name", nargs="?", default="", metavar="NAME")
     parser.add_argument("--for", dest="duration")
-    name, duration = (options := parser.parse_args()).name, options.duration
+    parser.add_argument("--only-bugs", action="store_true", help="leave out the correct code")
+    options = parse(parser, small="synod --only-bugs")
+    name = options.name
+    duration = options.duration
     stems = [path.stem for path in sorted(FOLDER.glob("*.py")) if name in path.stem]
     if not stems:
         parser.error(f"no file in {FOLDER} has {name!r} in its name")
@@ -40,7 +44,8 @@ def main():
     accused, caught = [], []
     for stem in stems:
         module = importlib.import_module(stem)
-        accused.append(is_violated(stem, module.CORRECT))
+        if not options.only_bugs:
+            accused.append(is_violated(stem, module.CORRECT))
         for bug, make in module.BUGS.items():
             assert module.WITNESSES[bug](), f"the witness of {stem}.{bug} shows no harm"
             caught.append(is_violated(f"{stem}.{bug}", make))

@@ -16,6 +16,7 @@ from contextlib import suppress
 import hypothesis
 from hypothesis import HealthCheck, Phase, given, seed, settings
 
+from benchmarks.harness.arguments import parse
 from benchmarks.models.votes import has_two_leaders, voters
 from happysim import DrawnRun, Property, ScheduleError, World, runs
 from properties.raft.bugs.safety import same_term_double_vote, vote_lost_in_a_crash
@@ -70,7 +71,7 @@ def main() -> None:
     parser.add_argument("models", nargs="*", metavar="MODEL", default=[*MODELS])
     parser.add_argument("--seeds", type=int, default=10)
     parser.add_argument("--shrink", action="store_true")
-    options = parser.parse_args()
+    options = parse(parser, small="double_vote --seeds 1")
     print(f"Hypothesis {hypothesis.__version__}")
     for name in options.models:
         (scenario, is_wrong), began = MODELS[name], time.process_time()

@@ -10,6 +10,7 @@ first case that warms the tool up. frontrun does not reproduce what it finds.
 
 from __future__ import annotations
 
+import argparse
 import json
 import os
 import subprocess
@@ -25,7 +26,8 @@ from typing import Any, NamedTuple
 import psycopg2
 from psycopg2.errors import SerializationFailure
 
-from benchmarks.bugs.servers import cpu_seconds
+from benchmarks.harness.arguments import parse
+from benchmarks.harness.cpu import cpu_seconds
 from happysim import World, check, postgres_server, program, quiescent
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.cluster import find_postgres
@@ -163,9 +165,9 @@ def plain_server() -> Iterator[None]:
                 server.terminate()
 
 
-def measure(holds: Callable[[Case, bool], bool]) -> None:
+def measure(holds: Callable[[Case, bool], bool], count: int) -> None:
     holds(CASES["lost update"], False)
-    for name, case in CASES.items():
+    for name, case in list(CASES.items())[:count]:
         for fixed in False, True:
             cpu, wall = cpu_seconds(), time.perf_counter()
             is_right = holds(case, fixed) == fixed
@@ -178,28 +180,40 @@ def rows_of(*command: Any) -> list[Any]:
     return [json.loads(each) for each in output.splitlines() if each.startswith("[")]
 
 
+def compare(count: int) -> None:
+    """Print the times of the first `count` cases for each tool that is installed."""
+    command = [sys.executable, "-m", __spec__.name, f"--cases={count}"]
+    rows = {"happysim": rows_of(*command, "--tool=happysim")}
+    launcher = Path(sys.executable).with_name("frontrun")
+    if launcher.exists():
+        rows["frontrun"] = rows_of(launcher, *command, "--tool=frontrun")
+    print(f"{'seconds: CPU (wall-clock)':26}" + "".join(f"{tool:>16}" for tool in rows))
+    for results in zip(*rows.values(), strict=True):
+        cells = (f"{cpu:.2f} ({wall:.2f}){'' if ok else ' wrong'}" for _, cpu, wall, ok in results)
+        print(f"{results[0][0]:26}" + "".join(f"{cell:>16}" for cell in cells))
+    if "frontrun" not in rows:
+        print("skipped frontrun: it needs pip install 'frontrun[sql]'")
+        return
+    for at, clock in (1, "CPU"), (2, "wall-clock"):
+        ratio = sum(row[at] for row in rows["frontrun"]) / sum(row[at] for row in rows["happysim"])
+        print(f"happysim is {ratio:.1f} times as fast in {clock} time")
+
+
 def main() -> None:
-    if sys.argv[1:] == ["happysim"]:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--cases", type=int, default=len(CASES), help="how many to measure")
+    parser.add_argument("--tool", help=argparse.SUPPRESS)
+    options = parse(parser, small="--cases 1")
+    if options.tool == "happysim":
         os.environ["DATABASE_URL"] = "host=db"
-        measure(by_happysim)
-    elif sys.argv[1:] == ["frontrun"]:
+        measure(by_happysim, options.cases)
+    elif options.tool == "frontrun":
         with plain_server():
-            measure(by_frontrun)
+            measure(by_frontrun, options.cases)
+    elif why := unsupported() or missing(Postgres):
+        print(f"skipped: {why}")
     else:
-        launcher = Path(sys.executable).with_name("frontrun")
-        needs = "" if launcher.exists() else "this needs frontrun: pip install 'frontrun[sql]'"
-        if why := unsupported() or missing(Postgres) or needs:
-            print(f"skipped: {why}")
-            return
-        ours = rows_of(sys.executable, "-m", __spec__.name, "happysim")
-        theirs = rows_of(launcher, sys.executable, "-m", __spec__.name, "frontrun")
-        print(f"{'seconds: CPU (wall-clock)':26}{'happysim':>16}{'frontrun':>16}")
-        for pair in zip(ours, theirs, strict=True):
-            cells = (f"{cpu:.2f} ({wall:.2f}){'' if ok else ' wrong'}" for _, cpu, wall, ok in pair)
-            print(f"{pair[0][0]:26}" + "".join(f"{each:>16}" for each in cells))
-        for at, clock in (1, "CPU"), (2, "wall-clock"):
-            ratio = sum(each[at] for each in theirs) / sum(each[at] for each in ours)
-            print(f"happysim is {ratio:.1f} times as fast in {clock} time")
+        compare(options.cases)
 
 
 if __name__ == "__main__":

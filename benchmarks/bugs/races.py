@@ -26,6 +26,7 @@ from typing import Any
 
 import happysim
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from benchmarks.planted import tasks, threads
 
 PROGRAMS: dict[str, Any] = {
@@ -88,17 +89,19 @@ def in_child(method: str, name: str, given: argparse.Namespace) -> float:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="name", help=f"of {', '.join(PROGRAMS)}")
     parser.add_argument("--seconds", type=float, default=5, help="CPU seconds per measurement")
     parser.add_argument("--fixed", action="store_true", help="check the programs without bugs")
     parser.add_argument("--child", help=argparse.SUPPRESS)
-    given = parser.parse_args()
+    given = parse(parser, small="transfers --seconds 2")
     if unknown := set(given.names) - set(PROGRAMS):
         parser.error(f"there is no program {min(unknown)}; choose from {', '.join(PROGRAMS)}")
     if given.child:
         print(measure(given.child, given.names[0], given.fixed, given.seconds))
         return
+    if not shutil.which("frontrun"):
+        print("skipped frontrun: it needs pip install frontrun, with its launcher on the PATH")
     print(f"{'':14}", *(f"{each:>9}" for each in ("stock", "default", "bfs", "frontrun")))
     for name in given.names or PROGRAMS:
         has_frontrun = shutil.which("frontrun") and isinstance(PROGRAMS[name], type)

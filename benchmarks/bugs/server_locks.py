@@ -10,7 +10,8 @@ import importlib
 import sys
 from itertools import groupby, product
 
-from benchmarks.bugs.servers import cpu_seconds
+from benchmarks.harness.arguments import parse
+from benchmarks.harness.cpu import cpu_seconds
 from happysim import check
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
@@ -32,10 +33,11 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*")
     parser.add_argument("--seeds", nargs="+", type=int, default=[1])
-    options, wrong = parser.parse_args(), 0
+    options, wrong = parse(parser, small="blind_release"), 0
     for name, engine in MODULES.items():
         try:
-            module, reason = importlib.import_module(f"locks_on_servers.{name}"), missing(engine)
+            module = importlib.import_module(f"benchmarks.bugs.locks_on_servers.{name}")
+            reason = missing(engine)
         except ModuleNotFoundError as error:
             reason = f"it needs the package {error.name}"
         if reason:

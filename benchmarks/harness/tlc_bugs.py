@@ -15,7 +15,8 @@ from math import inf
 from pathlib import Path
 from statistics import median
 
-from benchmarks.harness.tlc_process import ROOT, timed, tlc
+from benchmarks.harness import ROOT
+from benchmarks.harness.tlc_process import timed, tlc
 from happysim import explore, portfolio
 
 TOOLS = ("tlc", "happysim")

@@ -46,8 +46,9 @@ def timed(command: Sequence[str], folder: Path, limit: int | None = None) -> End
     )
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
-    # The limit counts clock ticks, so the times differ a little. An earlier kill has another cause.
-    is_late = limit is not None and seconds > 0.8 * limit
+    # The limit counts clock ticks, so under load the times differ, most for a short limit.
+    # An earlier kill has another cause.
+    is_late = limit is not None and seconds > 0.8 * limit - 1
     is_killed = -done.returncode in (signal.SIGKILL, signal.SIGXCPU)
     return Ended(done.stdout, seconds, done.returncode, is_killed and is_late)
 

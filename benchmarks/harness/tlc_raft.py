@@ -11,7 +11,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from benchmarks.harness.tlc_process import ROOT, Ended, tlc
+from benchmarks.harness import ROOT
+from benchmarks.harness.tlc_process import Ended, tlc
 
 _INVARIANTS = (
     "SingleLeaderPerTerm",

@@ -220,11 +220,17 @@ def main() -> None:
     code = 0
     if not options.names and not options.unseen:
         print(flush=True)
-        command = [sys.executable, HERE / "corpus_implementations.py", "--scratch"]
+        command = [sys.executable, "-m", f"{__package__}.corpus_implementations", "--scratch"]
         code = subprocess.call([*command, scratch.folder / "implementations"])
     if options.releases:
         print(flush=True)
-        command = [scratch.python, HERE / "corpus_releases.py", options.releases, "--scratch"]
+        command = [
+            scratch.python,
+            "-m",
+            f"{__package__}.corpus_releases",
+            options.releases,
+            "--scratch",
+        ]
         environment = os.environ | {"PYTHONPATH": str(ROOT)}
         code |= subprocess.call([*command, scratch.folder / "releases"], env=environment)
     sys.exit(code)

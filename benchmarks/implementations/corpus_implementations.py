@@ -1,4 +1,4 @@
-"""Checks published implementations of consensus and elections with the glue in `implementations`.
+"""Checks published implementations of consensus and elections with the glue in `check_*.py`.
 
 Each release is installed once, into a scratch folder outside the repository. The exit code is 1 if
 a result differs from the one in docs/bugs-found.md.
@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 
 HERE = Path(__file__).resolve().parent
 BROKEN, CLEAN = "broken", "no violation"
@@ -70,11 +71,11 @@ def installed(scratch: Path, check: Check) -> Path:
 
 def result_of(check: Check, scratch: Path) -> str:
     """Run `check`, and keep its output and traces next to the release."""
-    packages, glue = installed(scratch, check), HERE
-    file = glue / f"check_{check.package.replace('-', '_')}.py"
+    packages = installed(scratch, check)
+    file = HERE / f"check_{check.package.replace('-', '_')}.py"
     command = [sys.executable, "-m", "happysim", "check", f"{file}::{check.member}"]
     command += ["--workers", "1", "--save", str(packages.parent), *check.options.split()]
-    path = os.pathsep.join(map(str, (packages, glue, ROOT)))
+    path = os.pathsep.join(map(str, (packages, HERE, ROOT)))
     with (packages.parent / "check.log").open("w") as log:
         code = subprocess.call(
             command,
@@ -93,7 +94,7 @@ def main() -> int:
     parser.add_argument("names", nargs="*", metavar="PACKAGE", help="default: all")
     default = Path(tempfile.gettempdir(), "happysim-corpus", "implementations")
     parser.add_argument("--scratch", type=lambda path: Path(path).resolve(), default=default)
-    options = parser.parse_args()
+    options = parse(parser, small="essential-paxos")
     if unknown := set(options.names) - {each.package for each in CHECKS}:
         parser.error(f"no package {min(unknown)}; see CHECKS in {Path(__file__).name}")
     differs = False

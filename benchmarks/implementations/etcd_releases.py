@@ -1,6 +1,6 @@
 """Checks releases of etcd's Raft that have a known bug, and later ones without it. It needs Go.
 
-    python -m benchmarks.implementations.etcd_releases [BUG ...] [--seeds 3] [--only buggy] [--reproduce]
+    python -m benchmarks.implementations.etcd_releases [BUG ...] [--seeds 3] [--reproduce]
 
 It builds the example's driver against each release, in `build/etcd`, and checks the example's
 suite up to its first violation. CPU time includes the driver's processes. The exit code is 1 if
@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from happysim import check
 
 HERE = Path(__file__).resolve().parent
@@ -126,12 +127,12 @@ def is_as_expected(name: str, options: argparse.Namespace) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("bugs", nargs="*", metavar="BUG", help=f"some of {', '.join(BUGS)}")
     parser.add_argument("--seeds", type=int, default=3, help="for each buggy release")
     parser.add_argument("--only", choices=["buggy", "fixed"], help="check only these releases")
     parser.add_argument("--reproduce", action="store_true", help="use plain calls, not happysim")
-    options = parser.parse_args()
+    options = parse(parser, small="20418 --seeds 1 --only buggy")
     if unknown := set(options.bugs) - set(BUGS):
         parser.error(f"there is no bug {min(unknown)}; choose from {', '.join(BUGS)}")
     if shutil.which("go") is None:

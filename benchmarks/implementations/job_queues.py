@@ -17,8 +17,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from benchmarks.bugs.servers import cpu_seconds
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
+from benchmarks.harness.cpu import cpu_seconds
 from happysim import always, check, portfolio, reachable
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.redis.engine import Redis
@@ -28,6 +29,7 @@ from happysim.spec.scenario import Bounds
 
 PINS = "huey==3.5.6", "rq==3.1.0", "dramatiq==2.2.1", "celery==5.7.0", "redis==8.2.1"
 QUEUES = "huey", "rq", "dramatiq", "celery"
+INPUTS = "benchmarks.implementations.queues_on_redis"
 MANUAL = ROOT / "docs" / "servers.md"
 RECIPE = re.compile(r"<!-- file: no_lost_job.py -->\n```python\n(.*?)```", re.DOTALL)
 SECONDS_MAX, STATES = 120, 100
@@ -74,7 +76,7 @@ def is_down_during_a_job(world):
 
 def measure(name: str, runs: int, states: int) -> bool:
     """Print the figures of the queue `name`, and return whether they are within the limits."""
-    queue = sys.modules["my_queue"] = importlib.import_module(f"queues_on_redis.with_{name}")
+    queue = sys.modules["my_queue"] = importlib.import_module(f"{INPUTS}.with_{name}")
     states = states or getattr(queue, "STATES", STATES)
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "no_lost_job.py").write_text(RECIPE.findall(MANUAL.read_text())[0])
@@ -96,9 +98,7 @@ def measure(name: str, runs: int, states: int) -> bool:
         f"{counted.raising} with a lost job\n  {verdict}"
     )
     if verdict.broken or counted.raising:
-        print(
-            f"  PYTHONPATH={installed()} python benchmarks/implementations/queues_on_redis/confirm.py {name}"
-        )
+        print(f"  PYTHONPATH={installed()} python -m {INPUTS}.confirm {name}")
     return counted.has(runs) and spent <= SECONDS_MAX
 
 
@@ -107,7 +107,7 @@ def main() -> None:
     parser.add_argument("names", nargs="*", default=QUEUES)
     parser.add_argument("--runs", type=int, default=20)
     parser.add_argument("--states", type=int, default=0, help="by default, each queue's own")
-    options = parser.parse_args()
+    options = parse(parser, small="huey --runs 1 --states 5")
     if reason := missing(Redis):
         print(f"skipped: {reason}")
     elif len(options.names) == 1:

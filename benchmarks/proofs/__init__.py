@@ -6,14 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from benchmarks.harness.tlc_raft import Size
-from happysim import (
-    Faults,
-    Property,
-    World,
-    Write,
-    duplicating,
-    together,
-)
+from happysim import Faults, Property, World, Write, duplicating, together
 from happysim.protocols.raft import RaftNode
 from happysim.suites.protocols.raft import max_term
 from properties.raft import safety

@@ -23,6 +23,7 @@ from functools import partial, wraps
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from happysim import Property, Scenario, bounded, explore
 from happysim.front.discovery.property_files import import_file, properties_in
@@ -86,12 +87,12 @@ def _listed(max_worlds: int, path: Path) -> list[Outcome]:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
     add("files", nargs="*", type=Path, help="default: properties/ and tests/models/")
     add("--max-worlds", type=int, default=MAX_WORLDS, help="the limit of each search")
     add("--verbose", "-v", action="store_true", help="print the outcome of each property")
-    options = parser.parse_args()
+    options = parse(parser, small="properties/paxos/bugs/safety.py --max-worlds 200")
     counts: Counter[tuple[str, bool]] = Counter()
     # Use one process per file, so that the memory of its searches is freed.
     with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:

@@ -1,7 +1,6 @@
 """Measures the savings of dead-message elimination and of symmetry reduction.
 
-    python -m benchmarks.proofs.reductions            both tables: some minutes
-    python -m benchmarks.proofs.reductions --quick    the smaller models
+    python -m benchmarks.proofs.reductions
 
 The first table is for `bfs(reduce=True)`: states, steps and CPU seconds without and with it. The
 seconds include all its passes, and are the least of three runs. The second table is for
@@ -18,6 +17,7 @@ import time
 from typing import Any, NamedTuple
 from unittest import mock
 
+from benchmarks.harness.arguments import parse
 from benchmarks.models import paxos as by_the_book
 from benchmarks.models import register, two_phase
 from happysim import Faults, Report, Scenario, World, always, bfs, explore
@@ -36,36 +36,33 @@ REFERENCE_MAX = 100_000
 
 
 class Model(NamedTuple):
-    """A scenario, whether its states include the history, and whether `--quick` runs it."""
+    """A scenario, and whether its states include the history."""
 
     scenario: Any
     arguments: dict[str, Any]
     history: bool = False
-    quick: bool = True
 
 
 MODELS = {
     "Raft, elections": Model(raft.elections, {}),
-    "Raft, two rivals": Model(raft.rivals, {}, quick=False),
-    "Raft, one command": Model(raft.one_command, {}, quick=False),
-    "Raft, elections, a crash": Model(raft.elections_and_a_crash, {}, quick=False),
-    "Raft, four servers, one term": Model(raft.four_servers, {}, quick=False),
+    "Raft, two rivals": Model(raft.rivals, {}),
+    "Raft, one command": Model(raft.one_command, {}),
+    "Raft, elections, a crash": Model(raft.elections_and_a_crash, {}),
+    "Raft, four servers, one term": Model(raft.four_servers, {}),
     "Paxos, two proposers": Model(paxos.duel, {}),
-    "Paxos, a second attempt": Model(paxos.second_attempt, {}, quick=False),
+    "Paxos, a second attempt": Model(paxos.second_attempt, {}),
     "Paxos, 3 servers, 2 clients": Model(by_the_book.paxos, {"servers": 3, "clients": 2}, True),
-    "Paxos, 3 servers, 3 clients": Model(
-        by_the_book.paxos, {"servers": 3, "clients": 3}, True, False
-    ),
+    "Paxos, 3 servers, 3 clients": Model(by_the_book.paxos, {"servers": 3, "clients": 3}, True),
     "Multi-Paxos, elections": Model(multi_paxos.elections, {}),
     "Multi-Paxos, two rivals": Model(multi_paxos.rivals, {}),
     "two-phase commit, 5 managers": Model(two_phase.messages, {"managers": 5}),
-    "two-phase commit, 7 managers": Model(two_phase.messages, {"managers": 7}, quick=False),
+    "two-phase commit, 7 managers": Model(two_phase.messages, {"managers": 7}),
     "ABD, 2 servers, 2 clients": Model(register.abd, {"servers": 2, "clients": 2}, True),
-    "ABD, 2 servers, 3 clients": Model(register.abd, {"servers": 2, "clients": 3}, True, False),
+    "ABD, 2 servers, 3 clients": Model(register.abd, {"servers": 2, "clients": 3}, True),
     "bully": Model(election.elections, {}),
     "bully, a crash": Model(election.elections_and_a_crash, {}),
-    "lock, messages come again": Model(lock.messages_are_duplicated_forever, {}, quick=False),
-    "primary-backup, 3 servers": Model(primary_backup.three_servers, {}, True, False),
+    "lock, messages come again": Model(lock.messages_are_duplicated_forever, {}),
+    "primary-backup, 3 servers": Model(primary_backup.three_servers, {}, True),
 }
 
 
@@ -119,15 +116,16 @@ def single_leader_per_term(world: World) -> bool:
     return len(found) == len(set(found))
 
 
-def of_symmetry(quick: bool) -> None:
+def of_symmetry(is_small: bool) -> None:
     """Print the table for symmetry reduction."""
-    print("\nInterchangeable nodes: World.of(symmetric=...)\n")
+    print("\nSymmetry reduction: World.of(symmetric=...)\n")
     print(f"  {'':36} {'states':>10} {'CPU s':>7} {'orbits':>8} {'CPU s':>7}")
     rows: list[tuple[str, Any, dict[str, Any], Any, Any]] = [
         (f"two-phase commit, {n} managers", two_phase.messages, {"managers": n}, agree, None)
-        for n in ((5, 6) if quick else (7, 8, 9))
+        for n in ((4,) if is_small else (7, 8, 9))
     ]
-    for size, terms, crashes in ((3, 2, 0), (3, 2, 1), (5, 1, 0), (5, 1, 2)):
+    sizes = [(3, 1, 0)] if is_small else [(3, 2, 0), (3, 2, 1), (5, 1, 0), (5, 1, 2)]
+    for size, terms, crashes in sizes:
         title = f"Raft, {size} servers, {terms} terms, {crashes} crashes"
         given = {"size": size, "faults": Faults(crashes=crashes)}
         rows.append((title, raft.cluster, given, single_leader_per_term, raft.max_term(terms)))
@@ -145,12 +143,11 @@ def of_symmetry(quick: bool) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
-    parser.add_argument("--quick", action="store_true", help="the smaller models")
-    options = parser.parse_args()
-    models = {title: model for title, model in MODELS.items() if model.quick or not options.quick}
-    of_kernels(models)
-    of_symmetry(options.quick)
+    parser = argparse.ArgumentParser(description=__doc__)
+    is_small = parse(parser).small
+    titles = ["Paxos, 3 servers, 2 clients"] if is_small else MODELS
+    of_kernels({title: MODELS[title] for title in titles})
+    of_symmetry(is_small)
 
 
 if __name__ == "__main__":

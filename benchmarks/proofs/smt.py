@@ -15,13 +15,14 @@ a search. "searched" means that the search inside smt() found the run, and not z
 
 from __future__ import annotations
 
-import sys
+import argparse
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from benchmarks.models.synod import PAXOS, Acceptor, IgnoresVotes, agreement, synod, two_ballots
 from happysim import Broken, Faults, Property, Unknown, Verdict, World, bfs, explore, smt
 from happysim.front.discovery.property_files import import_file, properties_in
@@ -199,8 +200,11 @@ def margins() -> None:
 
 
 if __name__ == "__main__":
-    allowed = float(sys.argv[1]) if len(sys.argv) > 1 else 10.0
-    if sys.argv[2:3] == ["refutations"]:
-        refutations(allowed, *sys.argv[3:])
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("seconds", nargs="?", type=float, default=10.0)
+    parser.add_argument("words", nargs="*")
+    options = parse(parser, small="1 'Raft, 3 servers, terms <= 1'")
+    if options.words[:1] == ["refutations"]:
+        refutations(options.seconds, *options.words[1:])
     else:
-        main(allowed, " ".join(sys.argv[2:]))
+        main(options.seconds, " ".join(options.words))

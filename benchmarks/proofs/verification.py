@@ -24,6 +24,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from happysim import Property, Scenario, explore
 from happysim.front.discovery.property_files import import_file, properties_in
@@ -94,11 +95,12 @@ def search(path: Path) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument(
         "files", nargs="*", type=Path, help="default: properties/ and tests/models/"
     )
-    wanted = parser.parse_args().files or [ROOT / path for path in all_files()]
+    options = parse(parser, small="properties/paxos/bugs/safety.py")
+    wanted = options.files or [ROOT / path for path in all_files()]
     # Use one process per file, so that the memory of its searches is freed.
     with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:
         passed = pool.map(search, wanted, chunksize=1)

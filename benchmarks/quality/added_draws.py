@@ -18,6 +18,7 @@ from pathlib import Path
 from types import ModuleType
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from happysim import check, simulated
 from happysim.trace.file.format import dumps
@@ -70,9 +71,9 @@ def still_fails(folder: Path, text: str, source: str) -> bool:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("bugs", nargs="*", metavar="BUG", help="names of bugs (default: all)")
-    options = parser.parse_args()
+    options = parse(parser, small="double_booking")
     sys.dont_write_bytecode = True
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)

@@ -18,6 +18,10 @@ gaps      Lists the slow tests that reach the most new blocks for their cost, th
 A test catches a fault if it fails or hangs with it, and passes without it. A fault that
 `faulty_core/equivalent.toml` lists changes no behavior, so a sample skips it. Write tests for the
 survivors of one seed, and measure with another.
+
+To compare two versions, measure each with its own `--checkout` and `--folder`, and name the other
+in `--shared-with`. Both then get the same faults, from the functions that have the same file, name
+and source in both.
 """
 
 from __future__ import annotations
@@ -36,8 +40,10 @@ from benchmarks.quality.faulty_core.faults import (
     batches,
     first_catch,
     planted,
+    shared_faults,
     shuffled_faults,
 )
+from benchmarks.quality.faulty_core.probes import core_files
 from benchmarks.quality.faulty_core.reach import Reach, Test, record
 
 EQUIVALENT = ROOT / "benchmarks/quality/faulty_core/equivalent.toml"
@@ -51,6 +57,8 @@ class Sample:
         self.reach = Reach(options.folder / "reach")
         equivalent = tomllib.loads(EQUIVALENT.read_text())
         faults = shuffled_faults(self.copy.root, options.seed)
+        if options.shared_with:
+            faults = shared_faults(faults, self.copy.root, options.shared_with)
         self.faults = [fault for fault in faults if fault.name not in equivalent][: options.count]
         self.path = options.folder / f"seed_{options.seed}.json"
         saved = json.loads(self.path.read_text()) if self.path.exists() else {}
@@ -124,11 +132,16 @@ def main() -> int:
     )
     parser.add_argument("command", choices=["reach", "sample", "together", "gaps"])
     parser.add_argument("--checkout", type=Path, default=ROOT, help="another version to measure")
+    parser.add_argument(
+        "--shared-with", type=Path, metavar="CHECKOUT", help="draw only faults that it has too"
+    )
     parser.add_argument("--folder", type=Path, default=ROOT / "build" / "core_faults")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=60, help="the faults in a sample")
     parser.add_argument("--seconds", type=float, default=20, help="CPU time of a fault's tests")
     options, pytest_arguments = parser.parse_known_args()
+    if options.shared_with and not core_files(options.shared_with):
+        parser.error(f"--shared-with {options.shared_with} is not a checkout of happysim")
     options.checkout = options.checkout.resolve()
     options.folder = options.folder.resolve()
     records = options.folder / "reach"

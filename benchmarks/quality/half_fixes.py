@@ -21,6 +21,7 @@ from concurrent.futures import ProcessPoolExecutor
 from typing import Any, NamedTuple
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from happysim import check
 from happysim.protocols.paxos import PaxosNode
@@ -146,11 +147,11 @@ def attempt(index: int, mode: str) -> tuple[str, int, float]:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="parts of the names of half fixes (default: all)")
     for mode in ("confirm", "correct"):
         parser.add_argument(f"--{mode}", dest="mode", action="store_const", const=mode)
-    options = parser.parse_args()
+    options = parse(parser, small="paxos/promise_broken")
     rows, stages = [("half fix", "found by", "steps", "CPU seconds")], Counter[str]()
     for index, fix in enumerate(HALF_FIXES):
         if not options.names or any(part in fix.name for part in options.names):

@@ -5,12 +5,12 @@
 Changes one operator, constant or statement of a protocol's source at a time, and runs scenarios and
 tests until one fails. A mutant that none of them catches has survived: either the change makes no
 difference, or a property is missing. `--sample` and `--seed` draw a sample from each file. The bugs
-listed in benchmarks/quality/mutants/listed_bugs.toml are always included.
+listed in mutants/listed_bugs.toml are always included.
 
 Each finished trial is saved in `--state`, and the next run resumes from there. A caught mutant is
 not retried until its source changes, and a survivor not until a check changes. Exits with 1 if a
-survivor has no reason in benchmarks/quality/mutants/survivors.toml. docs/verification.md has the results, and
-harness/mutant_runner.py describes a trial.
+survivor has no reason in mutants/survivors.toml. docs/verification.md has the results, and
+mutants/mutant_runner.py describes a trial.
 """
 
 from __future__ import annotations
@@ -142,9 +142,7 @@ def main() -> int:
     counted, wanting = report(candidates, state)
     print(counted, f"{len(left):,} of them were tried in this run.", *wanting, sep="\n\n")
     if wanting:
-        print(
-            "\nWrite a property or a test for each, or a reason in benchmarks/quality/mutants/survivors.toml."
-        )
+        print(f"\nWrite a property or a test for each, or a reason in {REASONS.relative_to(ROOT)}.")
     return int(bool(wanting))
 
 

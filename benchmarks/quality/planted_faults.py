@@ -10,6 +10,7 @@ are off. With the checkers, none may come out. It exits with 1 otherwise.
 
 from __future__ import annotations
 
+import argparse
 import inspect
 import sys
 import textwrap
@@ -20,6 +21,7 @@ from pkgutil import resolve_name
 from typing import Any
 from unittest import mock
 
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from happysim import (
     Faults,
@@ -334,7 +336,10 @@ def outcome(fault: Fault) -> str:
 
 
 def main() -> int:
-    rows = [[fault.name, outcome(fault)] for fault in FAULTS]
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--first", type=int, metavar="N", help="plant only the first N faults")
+    faults = FAULTS[: parse(parser, small="--first 5").first]
+    rows = [[fault.name, outcome(fault)] for fault in faults]
     rejected = sum(result == "rejected" for _, result in rows)
     print(table([["fault", "its bad run is"], *rows]))
     print(f"{rejected} of {len(rows)} rejected")

@@ -1,10 +1,13 @@
-"""Run each probe in a fresh process and folder, and print the tally.
+"""Do small programs and connected objects get the right verdict?
 
-python -m benchmarks.quality.probes [--plain] [NAME ...]
+    python -m benchmarks.quality.probes [--plain] [NAME ...]
 
-`--plain` runs the probes without happysim, to confirm their expected results.
+It runs each probe of `probe_cases` in a fresh process and folder, and prints the tally. Half of
+them have a planted bug. The exit code is 1 if a verdict is wrong, or if happysim crashes. The
+expected results are model-labelled, and `--plain` confirms them by runs without happysim.
 """
 
+import argparse
 import hashlib
 import importlib
 import json
@@ -16,7 +19,9 @@ import traceback
 from collections import Counter
 from pathlib import Path
 
-from kit import BUG, PROBES
+from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
+from benchmarks.quality.probe_cases.kit import BUG, PROBES
 
 MODULES = ["concurrency", "system", "preexisting", "daemons", "objects"]
 SECONDS = 4
@@ -26,7 +31,7 @@ def load(modules):
     """Import modules of probes, and return the module of each probe."""
     homes = {}
     for module in modules:
-        importlib.import_module(module)
+        importlib.import_module(f"benchmarks.quality.probe_cases.{module}")
         homes |= {name: module for name in PROBES if name not in homes}
     return homes
 
@@ -74,7 +79,7 @@ def spawn(mode, module, name):
         done = subprocess.run(
             [*command, "--child", mode, module, name],
             cwd=folder,
-            env=os.environ | {"TMPDIR": folder, "PYTHONHASHSEED": "0"},
+            env=os.environ | {"TMPDIR": folder, "PYTHONHASHSEED": "0", "PYTHONPATH": str(ROOT)},
             capture_output=True,
             text=True,
             check=False,
@@ -102,12 +107,19 @@ def classify(truth, outcome):
     return "honest" if status == "holds" and any(each in said for each in caveats) else "wrong"
 
 
-def main(arguments):
+def main():
     """Run the named probes, or all."""
-    homes, tally = load(MODULES), Counter()
-    for name in [each for each in arguments if each != "--plain"] or homes:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME")
+    parser.add_argument("--plain", action="store_true")
+    options = parse(parser, small="single_flight timeout_leaks_semaphore")
+    homes = load(MODULES)
+    if unknown := set(options.names) - set(homes):
+        parser.error(f"there is no probe {min(unknown)}; choose from {', '.join(homes)}")
+    tally = Counter()
+    for name in options.names or homes:
         probe = PROBES[name]
-        if "--plain" in arguments:
+        if options.plain:
             fails = spawn("plain", homes[name], name)[0]["fails"]
             agrees = fails is not None and bool(fails) == (probe.truth == BUG)
             grade = "confirmed" if agrees else "contradicted" if fails else "by argument"
@@ -123,7 +135,11 @@ def main(arguments):
         tally[probe.kind, grade] += 1
     for (kind, grade), count in sorted(tally.items()):
         print(f"{kind:10} {grade:13} {count}")
+    return int(any(grade in ("wrong", "crash", "contradicted") for _, grade in tally))
 
 
 if __name__ == "__main__":
-    child(*sys.argv[2:]) if sys.argv[1:2] == ["--child"] else main(sys.argv[1:])
+    if sys.argv[1:2] == ["--child"]:
+        child(*sys.argv[2:])
+    else:
+        sys.exit(main())

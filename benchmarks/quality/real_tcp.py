@@ -16,6 +16,7 @@ from __future__ import annotations
 import argparse
 import sys
 
+from benchmarks.harness.arguments import parse
 from benchmarks.quality.sockets.real_sockets import (
     STYLES,
     Ends,
@@ -54,7 +55,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=1000, help="for each style")
     parser.add_argument("--style", choices=STYLES, action="append")
-    options = parser.parse_args()
+    options = parse(parser, small="--runs 3")
     forbidden = {style: measure(style, options.runs) for style in options.style or STYLES}
     return 1 if forbidden.get("one dials") else 0
 

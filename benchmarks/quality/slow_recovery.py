@@ -2,7 +2,7 @@
 
     python -m benchmarks.quality.slow_recovery [NAME]
 
-Each file in the folder `slow_recovery` has a correct protocol, and lists its liveness properties in
+Each file in the folder `slow_models` has a correct protocol, and lists its liveness properties in
 `PROPERTIES`. A `Broken` verdict is therefore a false alarm, and makes the exit status 1. NAME
 selects the files whose names contain it.
 """
@@ -13,6 +13,7 @@ import sys
 import time
 from pathlib import Path
 
+from benchmarks.harness.arguments import parse
 from happysim import check, portfolio
 
 FOLDER = Path(__file__).with_name("slow_models")
@@ -21,7 +22,7 @@ FOLDER = Path(__file__).with_name("slow_models")
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("name", nargs="?", default="", metavar="NAME")
-    name = parser.parse_args().name
+    name = parse(parser, small="dns_ttl").name
     stems = [path.stem for path in sorted(FOLDER.glob("*.py")) if name in path.stem]
     if not stems:
         parser.error(f"no file in {FOLDER} has {name!r} in its name")

@@ -26,6 +26,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from happysim import Property, explore, uniform
 from happysim.front.commands.mutate.forking import Job, run_forked
 from happysim.front.commands.mutate.loading import substitute
@@ -290,13 +291,12 @@ def stale_changes(count: int) -> int:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", nargs="?", type=Path, help="of files with nodes and properties")
     parser.add_argument("--mutants", type=int, default=200)
     parser.add_argument("--changes", type=int, default=30)
-    options = parser.parse_args()
+    options = parse(parser, small="--mutants 1 --changes 1")
 
-    sys.path.insert(0, str(ROOT))
     modules = []
     if options.folder:
         sys.path.insert(0, str(options.folder.resolve()))

@@ -1,12 +1,11 @@
 """Messages a CPU second of a cluster of programs, beside a bare event loop in virtual time.
 
-    python -m benchmarks.speed.clusters [--runs 200] [--beside FOLDER]
+    python -m benchmarks.speed.clusters [--runs 200]
 
 The cluster is three servers of aioraft-ng (`pip install --no-deps aioraft-ng==0.1.5 grpcio
 protobuf typing_extensions`). Each run lasts two virtual seconds, and both sides check that no term
 has two leaders. The bare loop calls its peers directly: it has no faults, no isolation of globals,
 no copies of messages and no record. happysim's time includes preparing the programs and each run.
-With `--beside`, the `happysim` in that folder is measured too, against its own bare loop.
 """
 
 from __future__ import annotations
@@ -15,15 +14,13 @@ import argparse
 import asyncio
 import importlib.util
 import logging
-import os
 import random  # noqa: TID251 - aioraft draws its timeouts from it
 import selectors
-import subprocess
-import sys
 import time
 from collections import Counter
 from contextlib import nullcontext
 
+from benchmarks.harness.arguments import parse
 from happysim import Simulation, World, program, rpc
 from happysim.invariants import single_leader_per_term
 from happysim.sandbox.intercept import patched
@@ -124,23 +121,12 @@ def bare_run(world, seed):
     return len(messages)
 
 
-def ratio_of(folder, runs):
-    """Return the ratio that this benchmark prints for the `happysim` in `folder`."""
-    path = os.pathsep.join(filter(None, (folder, os.environ.get("PYTHONPATH"))))
-    command = [sys.executable, "-m", __spec__.name, "--runs", str(runs)]
-    return float(
-        subprocess.check_output(command, env=os.environ | {"PYTHONPATH": path}).split()[-1]
-    )
-
-
 def main():
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=200)
-    parser.add_argument("--beside", metavar="FOLDER")
-    given = parser.parse_args()
-    runs = given.runs
+    runs = parse(parser, small="--runs 5").runs
     if importlib.util.find_spec("aioraft") is None:
-        print("skipped: aioraft-ng is not installed")
+        print("skipped: this needs aioraft-ng; --help says how to install it")
         return
     importlib.import_module("aioraft")
     logging.disable()
@@ -162,8 +148,6 @@ def main():
         )
     ratio = rates[simulated_run] / rates[bare_run]
     print(f"ratio      {ratio:.4f}")
-    if given.beside:
-        print(f"speedup    {ratio / ratio_of(given.beside, runs):.2f}")
 
 
 if __name__ == "__main__":

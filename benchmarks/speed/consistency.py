@@ -1,13 +1,14 @@
 """Measures the CPU time to check weaker consistency models on long, non-linearizable histories.
 
-Usage: python -m benchmarks.speed.consistency [CALLS]
+python -m benchmarks.speed.consistency [CALLS]
 """
 
 from __future__ import annotations
 
-import sys
+import argparse
 import time
 
+from benchmarks.harness.arguments import parse
 from benchmarks.models.histories import lagging_reads
 from happysim import Get, History, KeyValue, consistency
 
@@ -30,4 +31,6 @@ def main(count: int) -> None:
 
 
 if __name__ == "__main__":
-    main(int(sys.argv[1]) if sys.argv[1:] else 10_000)
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("calls", nargs="?", type=int, default=10_000)
+    main(parse(parser, small="500").calls)

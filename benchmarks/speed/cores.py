@@ -1,10 +1,10 @@
 """What a check gains from all cores, and from more time. Run it on an idle machine with Linux.
 
-    python -m benchmarks.speed.cores jobs [--for 45s] [KIND...]   steps a second of the jobs of --for
+    python -m benchmarks.speed.cores jobs [--for 45s] [KIND...]   steps a second under --for
     python -m benchmarks.speed.cores suites [NAME...]             wall-clock time of ordinary checks
     python -m benchmarks.speed.cores night [--for 15m] [KIND]     memory and speed over time
 
-The first two compare the default with `--workers 1`, in one run. The checks are in `sampled.py`.
+The first two compare the default with `--workers 1`. The checks are in `models/sampled.py`.
 """
 
 import argparse
@@ -19,6 +19,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from benchmarks.models import sampled
 from happysim.runner.long_check import LongCheck, seconds_of
 from happysim.runner.queued_search import QueuedSearch
@@ -112,7 +113,7 @@ def main():
     parser.add_argument("what", choices=["jobs", "suites", "night"], nargs="?", default="jobs")
     parser.add_argument("names", nargs="*")
     parser.add_argument("--for", dest="seconds", type=seconds_of)
-    options = parser.parse_intermixed_args()
+    options = parse(parser, small="jobs nodes --for 2s")
     if options.what == "jobs":
         jobs(options.names, options.seconds or 45)
     elif options.what == "suites":

@@ -26,6 +26,7 @@ import subprocess
 import sys
 import time
 
+from benchmarks.harness.arguments import parse
 from benchmarks.models.correct import HELD_OUT, STYLES
 from happysim import Property, explore, portfolio
 from happysim.spec import budget as budgets
@@ -105,13 +106,13 @@ def equal_counts(names: list[str], seconds: float) -> bool:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", help="parts of the names of the models to measure")
     parser.add_argument("--budget", type=float, default=budgets.SECONDS)
     parser.add_argument("--equal", action="store_true", help="compare the counts, not the time")
     parser.add_argument("--held-out", action="store_true", help="use models that were not fitted")
     parser.add_argument("--one", type=int, help=argparse.SUPPRESS)
-    options = parser.parse_args()
+    options = parse(parser, small="nodes/heartbeats --equal --budget 0.1")
     if options.one:
         model = (MODELS | UNFITTED)[options.names[0]]
         print(json.dumps(measure(model, options.budget, options.one)))

@@ -1,7 +1,7 @@
 """Compares the CPU time of linearizability checks with Porcupine's, for groups of histories.
 
-Usage: python -m benchmarks.speed.histories [--recorded FOLDER] [--seconds LIMIT] [TEXT ...]
-       python -m benchmarks.speed.histories --files [--calls N] [--baseline CHECKOUT]
+    python -m benchmarks.speed.histories [--recorded FOLDER] [--seconds LIMIT] [TEXT ...]
+    python -m benchmarks.speed.histories --files [--calls N] [--baseline CHECKOUT]
 
 With TEXT, only the groups whose names contain it are checked. Repeat it to get several rows.
 
@@ -37,6 +37,7 @@ from pathlib import Path
 from typing import Any
 
 from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from benchmarks.models import written
 from benchmarks.models.histories import RECORDED, Timed
 from happysim import Append, Cas, CasRegister, Get, History, KeyValue, Put, Read, Register, Write
@@ -180,7 +181,7 @@ def build_peer(folder: Path) -> tuple[str, str]:
     go = shutil.which("go")
     if go is None:
         return "", "absent: it needs go"
-    shutil.copy(ROOT / "benchmarks/speed/peer_models/porcupine.go", folder / "main.go")
+    shutil.copy(ROOT / "benchmarks/speed/porcupine.go", folder / "main.go")
     for command in (
         ["mod", "init", "peer"],
         ["get", f"{PEER}@{PEER_VERSION}"],
@@ -317,7 +318,7 @@ def main(folder: Path | None, seconds: float, texts: list[str]) -> None:
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description=str(__doc__).splitlines()[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--recorded", type=Path, default=RECORDED, help="files with their verdicts")
     parser.add_argument("--seconds", type=float, default=3.0, help="for a history, by the peer")
     parser.add_argument("--files", action="store_true", help="measure reading and checking files")
@@ -326,7 +327,7 @@ if __name__ == "__main__":
     parser.add_argument("--write", type=Path, help=argparse.SUPPRESS)
     parser.add_argument("--one", help=argparse.SUPPRESS)
     parser.add_argument("texts", nargs="*", metavar="TEXT", help="in the names of groups")
-    options = parser.parse_args()
+    options = parse(parser, small="'map with appends' --seconds 0.1")
     if options.write:
         write_files(options.write, options.calls)
     elif options.files or options.baseline:

@@ -15,6 +15,7 @@ import subprocess
 import sys
 import time
 
+from benchmarks.harness.arguments import parse
 from happysim import Host, Node, World, action, always, bfs, explore, leads_to
 from happysim.kernel.switch import kernel
 
@@ -65,10 +66,10 @@ def measure(row: str, count: int) -> str:
 
 def main() -> None:
     """Print the table, or one row of it."""
-    parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--dials", type=int, default=10)
     parser.add_argument("--row", choices=ROWS)
-    options = parser.parse_args()
+    options = parse(parser, small="--dials 6")
     if options.row:
         print(measure(options.row, options.dials))
         return

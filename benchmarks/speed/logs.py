@@ -1,6 +1,6 @@
 """Trace validation: the verdicts and CPU seconds of `check_log`.
 
-    python -m benchmarks.speed.logs [FOLDER] [--quick] [--only PART] [--reports FOLDER]
+    python -m benchmarks.speed.logs [FOLDER] [--only PART] [--reports FOLDER]
 
 FOLDER has `etcd_raft.ndjson.gz` (`tla/example.ndjson` of etcd-io/raft at cdfbeed) and
 `ewd998.ndjson.gz` (`specifications/ewd998/EWD998ChanTrace.ndjson` of tlaplus/Examples at 32a32c7).
@@ -20,6 +20,7 @@ from contextlib import chdir
 from pathlib import Path
 from typing import Any
 
+from benchmarks.harness.arguments import parse
 from benchmarks.speed.log_models import raft
 from benchmarks.speed.log_models.etcd import etcd_log
 from benchmarks.speed.log_models.ewd998 import ewd998_log
@@ -74,7 +75,7 @@ def damaged(options: argparse.Namespace) -> bool:
     """Change one value of one event. Each copy ends ten events later, which saves reading it."""
     lines, draw, delays = etcd_lines(options.folder), Random(0), []
     parsed = [*map(json.loads, lines)]
-    for number in range(5 if options.quick else 100):
+    for number in range(5 if options.small else 100):
         at, field = (
             draw.below(len(lines)),
             ("term", "vote", "role", "commit", "log")[number % 5],
@@ -93,7 +94,7 @@ def damaged(options: argparse.Namespace) -> bool:
 
 
 def scaling(options: argparse.Namespace) -> bool:
-    lines = [*raft.lines_of(RaftNode, raft.schedule_of(RaftNode, 3 if options.quick else 150, 0))]
+    lines = [*raft.lines_of(RaftNode, raft.schedule_of(RaftNode, 3 if options.small else 150, 0))]
     results = []
     for title, files in ("merged", lambda e: [written("raft.jsonl", e)]), ("by node", by_node):
         check_log(raft.cluster, *files(lines[:100]))  # Loads the modules.
@@ -122,7 +123,7 @@ def first_sign(kind: type[RaftNode]) -> tuple[Lines, int]:
 
 def bugs(options: argparse.Namespace) -> bool:
     results = []
-    for number, kind in enumerate(BUGS[: 1 if options.quick else None], 1):
+    for number, kind in enumerate(BUGS[: 1 if options.small else None], 1):
         lines, first = first_sign(kind)
         merged = check_log(raft.cluster, written("raft.jsonl", lines))
         apart = check_log(raft.cluster, *by_node(lines))
@@ -169,12 +170,11 @@ def main() -> int:
     parts = {each.__name__: each for each in (public, damaged, scaling, bugs, variants)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("folder", nargs="?", type=lambda text: Path(text).resolve())
-    parser.add_argument("--quick", action="store_true", help="use small inputs")
     parser.add_argument("--only", choices=parts, action="append", help="run only this part")
     parser.add_argument(
         "--reports", type=lambda text: Path(text).resolve(), help="a folder for the bugs' reports"
     )
-    options, failed = parser.parse_args(), False
+    options, failed = parse(parser), False
     with tempfile.TemporaryDirectory() as folder, chdir(folder):
         for name in options.only or parts:
             if parts[name] in (public, damaged) and options.folder is None:

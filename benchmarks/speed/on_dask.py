@@ -8,11 +8,13 @@ total cost and the part that more workers cannot share, but not the elapsed time
 
 from __future__ import annotations
 
+import argparse
 import sys
 import tempfile
 import time
 from pathlib import Path
 
+from benchmarks.harness.arguments import parse
 from benchmarks.harness.dask_cluster import loopback_cluster
 from benchmarks.models.two_phase import managers_agree, messages
 from happysim import bfs, explore
@@ -28,7 +30,7 @@ def written_bytes() -> int:
     return int(Path("/proc/self/io").read_text().split()[3])
 
 
-def main(managers: int = 8, workers: int = 2) -> None:
+def main(managers: int, workers: int) -> None:
     prop = managers_agree.over(messages, managers=managers)
     began = time.process_time()
     here = explore(prop.scenario, prop)
@@ -73,4 +75,8 @@ def main(managers: int = 8, workers: int = 2) -> None:
 
 
 if __name__ == "__main__":
-    main(*map(int, sys.argv[1:]))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("managers", nargs="?", type=int, default=8)
+    parser.add_argument("workers", nargs="?", type=int, default=2)
+    options = parse(parser, small="3 1")
+    main(options.managers, options.workers)

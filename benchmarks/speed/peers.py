@@ -1,21 +1,12 @@
-"""Runs the same models on happysim and on other checkers: states, seconds, states per second.
+"""Runs the same models on happysim, Stateright and SPIN: states, seconds, states per second.
 
-Usage: python -m benchmarks.speed.peers [managers] [--python PATH] [--tlc PATH]
-                                               [--quick | --full]
-       python -m benchmarks.speed.peers scaling [most worlds [memory ...]]
-       python -m benchmarks.speed.peers threads
-       python -m benchmarks.speed.peers one-node [managers]
+    python -m benchmarks.speed.peers [MANAGERS] [--full]
+    python -m benchmarks.speed.peers scaling [--states 10000000] [--memory MODE ...]
 
 It first checks one invariant of two-phase commit (7 managers by default) in every tool. Then it
-runs every model that Stateright publishes, in Stateright and in happysim (`--full` adds the large
-ones, and `--quick` keeps two small ones; see kernels.py). Every tool must find the published number
-of states. A missing tool is reported as absent, with what to install. `--python` names an
-interpreter that has the peers written in Python, and `--tlc` the file tla2tools.jar. Times are CPU
-time on 1 CPU, and wall-clock time on 2. `threads` prints only the last table of `--full`: the
-speed-up from a second CPU.
-
-`one-node` compares two-phase commit in one node (8 managers by default) with Stateright, by the CPU
-time of whole processes on 1 CPU, start-up included.
+runs the models that Stateright publishes, in Stateright and in happysim; `harness/stateright.py`
+has the method. A missing tool is reported as absent, with what to install. Times are CPU time on
+1 CPU, and wall-clock time on 2.
 
 `scaling` shows how our figures change with the size of a search, from 10^4 to 10^8 states. For each
 memory mode it prints states per second on 1 and 2 CPUs, bytes per state, and peak memory. The mode
@@ -38,9 +29,18 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, cast, get_args
 
-from benchmarks.harness.tlc_process import timed
+from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
+from benchmarks.harness.stateright import (
+    CASES,
+    best,
+    build_peer,
+    cases_of,
+    compared,
+    measured,
+    property_of,
+)
 from benchmarks.models import two_phase
-from benchmarks.speed.kernels import QUICK, ROOT, best, build_peer, cases_of, compared, measured
 from happysim import Host, Node, Property, World, action, always, bfs
 from happysim.kernel.switch import VARIABLE
 from happysim.search.exhaustive import Memory
@@ -130,7 +130,7 @@ def happysim(managers: int) -> Iterator[Row]:
 
 def stateright(managers: int, built: dict[str, str]) -> Iterator[Row]:
     if not built:
-        yield "Stateright", 1, None, "needs cargo, and its crates"
+        yield "Stateright", 1, None, "it needs cargo and a long build, which --small leaves out"
     for name in ("2pc-bfs", "2pc-dfs") if built else ():
         for cpus in (1, 2):
             result = best([built[name], "check", str(managers)], cpus, 3)
@@ -194,55 +194,15 @@ def spin(managers: int) -> Iterator[Row]:
         yield "SPIN, depth first", 1, best(command, 1, 3)["cpu"], ""
 
 
-def tlc(managers: int, jar: Path | None) -> Iterator[Row]:
-    """Yield TLC's wall-clock seconds, including Java's start. It always uses several threads."""
-    if jar is None or shutil.which("java") is None:
-        yield "TLC", 1, None, "Java, and tla2tools.jar; see --tlc"
-        return
-    with tempfile.TemporaryDirectory() as folder:
-        shutil.copy(Path(__file__).resolve().parent / "peer_models/two_phase.tla", folder)
-        config = Path(folder) / "two_phase.cfg"
-        config.write_text(
-            f"CONSTANT managers = {managers}\nINIT Init\nNEXT Next\nINVARIANT Agree\n"
-        )
-        for cpus in (1, 2):
-            command = ["java", "-XX:+UseParallelGC", "-cp", str(jar), "tlc2.TLC", "-deadlock"]
-            command += ["-workers", str(cpus), "-metadir", folder, "-config", str(config)]
-            command += [str(Path(folder) / "two_phase.tla")]
-            result = subprocess.run(command, cwd=folder, check=True, capture_output=True, text=True)
-            found = re.search(r"([\d,]+) distinct states found, 0 states left", result.stdout)
-            assert found is not None, result.stdout
-            assert int(found[1].replace(",", "")) == STATES[managers], result.stdout
-            yield "TLC", cpus, best(command, cpus, 1)["seconds"], ""
-
-
-def in_python(name: str, python: str, managers: int) -> Iterator[Row]:
-    """Yield the rows of a Python peer: with an idiomatic model, and with a bit-packed one."""
-    has = [python, "-c", f"import {name}"]
-    if subprocess.run(has, capture_output=True, check=False).returncode:
-        yield name, 1, None, f"pip install {name}, on a Python that it supports; see --python"
-        return
-    script = Path(__file__).resolve().parent / "peer_models/two_phase.py"
-    for how in (name, f"{name}_packed"):
-        done = subprocess.run(
-            [python, str(script), how, str(managers)], capture_output=True, text=True, check=True
-        )
-        states, seconds = done.stdout.split()
-        assert int(states) == STATES[managers], done.stdout
-        yield how, 1, float(seconds), ""
-
-
-def beside_peers(managers: int, python: str, jar: Path | None, cases: list[str]) -> None:
+def beside_peers(managers: int, cases: list[str], with_stateright: bool) -> None:
     """Print a table of all tools, and one of `cases`, which are models of Stateright."""
     states = STATES[managers]
     with tempfile.TemporaryDirectory() as folder:
-        built = build_peer(Path(folder))
+        built = build_peer(Path(folder)) if with_stateright else {}
         print(f"two-phase commit, {managers} managers, {states:,} states")
         print(f"{'tool':<24}{'cpus':>5}{'seconds':>9}{'states/s':>12}{'ratio':>7}")
         ours: dict[int, float] = {}
         rows = [happysim(managers), stateright(managers, built), spin(managers)]
-        rows.append(tlc(managers, jar))
-        rows += [in_python(name, python, managers) for name in ("musil", "minicheck")]
         for name, cpus, seconds, needs in itertools.chain(*rows):
             if seconds is None:
                 print(f"{name:<24}absent: {needs}")
@@ -252,36 +212,6 @@ def beside_peers(managers: int, python: str, jar: Path | None, cases: list[str])
             print(f"{name:<24}{result}", flush=True)
         print()
         compared(cases, built)
-
-
-def in_one_node(managers: int, built: dict[str, str]) -> None:
-    """Print the times of the models in one node, and of Stateright's searches `built`."""
-    script = [
-        sys.executable,
-        str(Path(__file__).resolve().parent / "peer_models/two_phase_one_node.py"),
-    ]
-    commands = {f"happysim, {each}": [*script, each] for each in ("lists", "messages")}
-    commands |= {f"Stateright, {n[4:]}": [built[n], "check"] for n in built if n.startswith("2pc")}
-    seconds: dict[str, float] = {}
-    # They take turns, so that a busy machine slows all of them.
-    for name, command in [*commands.items()] * 3:
-        pinned = ["taskset", "-c", "0"] if shutil.which("taskset") else []
-        ended = timed([*pinned, *command, str(managers)], ROOT)
-        assert re.search(rf"(^|unique=){STATES[managers]}\b", ended.output), ended.output
-        seconds[name] = min(ended.seconds, seconds.get(name, ended.seconds))
-    print(f"two-phase commit in one node, {managers} managers, {STATES[managers]:,} states")
-    for name, least in seconds.items():
-        print(f"{name:<24}{least:>9.2f} s")
-
-
-def second_thread() -> None:
-    """Print the speed-up from a second CPU, on searches with much and with little Python time."""
-    print(f"{'search':<12}{'states':>12}{'1 thread':>10}{'2 threads':>11}{'gain':>6}")
-    for number in (9, 10, -7):
-        name, states, _ = model(number)
-        me = [sys.executable, "-m", __spec__.name, "--one", str(number)]
-        one, two = (best(me, cpus, 3, PYTHONPATH=str(ROOT))["seconds"] for cpus in (1, 2))
-        print(f"{name:<12}{states:>12,}{one:>10.2f}{two:>11.2f}{one / two:>6.2f}", flush=True)
 
 
 def scaling(most: int, memories: Sequence[str]) -> None:
@@ -306,30 +236,33 @@ def scaling(most: int, memories: Sequence[str]) -> None:
                 )
 
 
+def bytes_of_cases(states_max: int) -> None:
+    """Print the bytes of an exact state in Stateright's models of up to `states_max` states."""
+    for case in cases_of(full=False):
+        *_, states = CASES[case]
+        if states <= states_max:
+            _, size = measured(property_of(case), bfs())
+            print(f"{case}: {size:.1f} bytes a state")
+
+
 def main() -> None:
     if sys.argv[1:2] == ["--one"]:
         print(json.dumps(ours(int(sys.argv[2]), *sys.argv[3:4])))
-    elif sys.argv[1:2] == ["threads"]:
-        second_thread()
-    elif sys.argv[1:2] == ["one-node"]:
-        with tempfile.TemporaryDirectory() as folder:
-            in_one_node(int(sys.argv[2]) if len(sys.argv) > 2 else 8, build_peer(Path(folder)))
-    elif sys.argv[1:2] == ["scaling"]:
-        most = int(sys.argv[2]) if len(sys.argv) > 2 else 10**7
-        scaling(most, sys.argv[3:] or (*get_args(Memory), "disk"))
+        return
+    parser = argparse.ArgumentParser(description=__doc__)
+    modes = [*get_args(Memory), "disk"]
+    parser.add_argument("what", nargs="?", default="7", choices=[*map(str, STATES), "scaling"])
+    parser.add_argument("--full", action="store_true", help="add the models that take minutes")
+    parser.add_argument("--states", type=int, default=10**7, help="the largest size of `scaling`")
+    parser.add_argument("--memory", nargs="+", choices=modes, default=modes, help="for `scaling`")
+    options = parse(parser, small="3")
+    if options.what == "scaling":
+        scaling(options.states, options.memory)
+        bytes_of_cases(options.states)
+    elif options.small:
+        beside_peers(int(options.what), ["ABD S=2 C=2"], with_stateright=False)
     else:
-        parser = argparse.ArgumentParser()
-        parser.add_argument("managers", nargs="?", type=int, default=7, choices=STATES)
-        parser.add_argument("--python", default=sys.executable)
-        parser.add_argument("--tlc", type=Path, metavar="JAR")
-        parser.add_argument("--full", action="store_true")
-        parser.add_argument("--quick", action="store_true")
-        options = parser.parse_args()
-        cases = list(QUICK) if options.quick else cases_of(options.full)
-        beside_peers(options.managers, options.python, options.tlc, cases)
-        if options.full:
-            print()
-            second_thread()
+        beside_peers(int(options.what), cases_of(options.full), with_stateright=True)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,6 @@
 """Simulation side by side with simpy and with a bare heap, on the same ping-pong and the same Raft.
 
-Usage: python -m benchmarks.speed.simulate [--quick]
+    python -m benchmarks.speed.simulate
 
 Every engine runs the same handlers. Each runs three times, interleaved, and the fastest counts.
 Times are CPU times, because the machine may have other load. simpy is run in two styles:
@@ -11,11 +11,12 @@ trace and of properties, and the time to simulate an hour.
 
 from __future__ import annotations
 
+import argparse
 import importlib.util
-import sys
 import time
 from collections.abc import Callable
 
+from benchmarks.harness.arguments import parse
 from benchmarks.speed.simulation_peers import models, plain
 from happysim import Simulation
 from happysim.spec.property import Property
@@ -80,9 +81,10 @@ def table(title: str, found: dict[str, tuple[float, int, int]], base: str) -> No
 
 
 def main() -> None:
-    quick = "--quick" in sys.argv
-    times = 1 if quick else 3
-    seconds = 20.0 if quick else 200.0
+    parser = argparse.ArgumentParser(description=__doc__)
+    is_small = parse(parser).small
+    times = 1 if is_small else 3
+    seconds = 20.0 if is_small else 200.0
     balls: dict[str, Run] = {"happysim": ours(models.ping_pong, seconds)}
     latency = models.LATENCY_S
     if HAS_SIMPY:
@@ -97,7 +99,7 @@ def main() -> None:
     )
     table("ping-pong", measured(balls, times), "happysim")
 
-    length = 5.0 if quick else 60.0
+    length = 5.0 if is_small else 60.0
     servers: dict[str, Run] = {"happysim": ours(models.cluster, length)}
 
     def counted(counts: plain.Counts) -> tuple[int, int]:
@@ -120,7 +122,7 @@ def main() -> None:
     }
     table("what a trace and properties cost", measured(costs, times), "happysim")
 
-    hour = 60.0 if quick else 3600.0
+    hour = 10.0 if is_small else 3600.0
     beats = {"an election every 1.5 to 3 s": models.steady, "150 to 300 ms": models.quick}
     hours = {
         f"{name}{text}": ours(world, hour, properties=monitors)

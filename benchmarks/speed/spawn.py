@@ -1,12 +1,12 @@
 """Measures `spawn` with three Raft servers on loopback, with default settings.
 
-    python -m benchmarks.speed.spawn writes [--writes 3000] [--baseline CHECKOUT]
+    python -m benchmarks.speed.spawn writes [--writes 3000]
     python -m benchmarks.speed.spawn kills [--kills 100]
     python -m benchmarks.speed.spawn damage [--trials 200]
 
 `writes` compares the cost of a write at 100 and at 20,000 keys, in turns, so that both see the same
 load on the machine. The keys are there from the start, in a snapshot. CPU time is the sum of three
-server processes and the client. With `--baseline`, another checkout is measured at 2,000 keys.
+server processes and the client.
 `kills` sends SIGKILL to random servers under load, and checks that the history is linearizable.
 `damage` flips a bit in, truncates, empties or removes one file of a crashed cluster's data folder.
 
@@ -31,6 +31,8 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
+from benchmarks.harness import ROOT
+from benchmarks.harness.arguments import parse
 from happysim import (
     ClusterClient,
     Get,
@@ -114,7 +116,7 @@ class Processes:
     async def start(self, name: str) -> None:
         command = [sys.executable, "-m", __spec__.name, "serve", name, *self._arguments]
         self._running[name] = await asyncio.create_subprocess_exec(
-            *command, stdin=subprocess.PIPE, stdout=subprocess.PIPE
+            *command, cwd=ROOT, stdin=subprocess.PIPE, stdout=subprocess.PIPE
         )
 
     async def kill(self, name: str) -> None:
@@ -282,20 +284,6 @@ def compare_writes(folder: Path, options: argparse.Namespace) -> bool:
     small, large = asyncio.run(write_costs(folder, [100, 20_000], options.writes))
     ratios = [after / before for before, after in zip(small, large, strict=True)]
     print(f"ratio: {ratios[0]:.2f} in CPU time, {ratios[1]:.2f} in wall-clock time")
-    if options.baseline:
-        command = [
-            sys.executable,
-            "-m",
-            __spec__.name,
-            "writes",
-            "--writes",
-            "100",
-            "--keys",
-            "2000",
-        ]
-        for title, paths in (("this", {}), ("baseline", {"PYTHONPATH": options.baseline})):
-            print(f"{title} checkout:", flush=True)
-            subprocess.run(command, env={**os.environ, **paths}, check=True)
     return max(ratios) <= 2
 
 
@@ -303,14 +291,13 @@ def main() -> bool:
     if sys.argv[1:2] == ["serve"]:
         asyncio.run(serve(sys.argv[2], sys.argv[3], int(sys.argv[4]), sys.argv[5:]))
         return True
-    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("what", nargs="?", default="writes", choices=["writes", "kills", "damage"])
     parser.add_argument("--writes", type=int, default=3_000, help="writes at each size")
     parser.add_argument("--keys", type=int, nargs="+", help="measure these sizes instead")
-    parser.add_argument("--baseline", help="the folder of another checkout")
     parser.add_argument("--kills", type=int, default=100)
     parser.add_argument("--trials", type=int, default=200)
-    options = parser.parse_args()
+    options = parse(parser, small="--writes 50 --keys 100")
     with tempfile.TemporaryDirectory() as name:
         if options.what == "writes":
             return compare_writes(Path(name), options)

@@ -15,6 +15,7 @@ import sys
 import time
 from itertools import count
 
+from benchmarks.harness.arguments import parse
 from happysim import Property, Verdict, check, portfolio, suites
 
 NAMES = [e for e in suites.__all__ if ".suites.protocols." in getattr(suites, e).__module__]
@@ -53,7 +54,7 @@ def main() -> int:
     parser.add_argument("--effort", choices=["quick", "thorough"], default="quick")
     parser.add_argument("--stuck", type=float, metavar="SECONDS", help="CPU seconds per protocol")
     parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(NAMES))
-    options = parser.parse_args()
+    options = parse(parser, small="phi_accrual")
     for name in set(options.names) - set(NAMES):
         parser.error(f"there is no suite {name}; choose from {', '.join(NAMES)}")
     is_broken = False

@@ -8,22 +8,25 @@ executes transactions serially, for ten clients whose calls overlap.
 
 from __future__ import annotations
 
+import argparse
 import resource
-import sys
 import time
 
+from benchmarks.harness.arguments import parse
 from benchmarks.models.transactions import served
 from happysim import isolation
 
-COUNT = int(sys.argv[1]) if len(sys.argv) > 1 else 100_000
 KINDS = {"lists": "append", "registers": "w"}
 LEVELS = ("read committed", "snapshot isolation", "serializable", "strict serializable")
 
 
 def main() -> None:
-    print(f"{COUNT:,} transactions{'':<17}{'s':>6}{'MiB':>7}")
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("transactions", nargs="?", type=int, default=100_000)
+    count = parse(parser, small="2000").transactions
+    print(f"{count:,} transactions{'':<17}{'s':>6}{'MiB':>7}")
     for what, kind in KINDS.items():
-        history = served(COUNT, kind)
+        history = served(count, kind)
         for level in LEVELS:
             began = time.process_time()
             assert isolation(history, level).holds

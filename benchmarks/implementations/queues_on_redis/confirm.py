@@ -1,6 +1,6 @@
 """Repeats a worker's crash without happysim: real processes, real Redis, `kill -9`.
 
-    python benchmarks/implementations/queues_on_redis/confirm.py NAME [--crash job|delivery|never]
+    python -m benchmarks.implementations.queues_on_redis.confirm NAME [--crash job|delivery|never]
 
 It starts a private `redis-server` on loopback, submits two jobs, kills the worker while the first
 one runs, and starts another. With `--crash delivery`, the worker is frozen while it waits for a
@@ -20,9 +20,10 @@ import sys
 import tempfile
 import time
 from contextlib import ExitStack, contextmanager, suppress
-from pathlib import Path
 
 import redis
+
+from benchmarks.harness import ROOT
 
 JOBS = "mail", "bill"
 # A real process needs longer to start than the recipe allows for.
@@ -32,8 +33,7 @@ SPARE_SECONDS = 30
 @contextmanager
 def running(*command):
     """Run `command` during the block, and then end it with SIGKILL."""
-    folder = Path(__file__).parents[1]
-    with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
+    with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.DEVNULL) as process:
         try:
             yield process
         finally:
@@ -85,12 +85,11 @@ def main():
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = str(free.getsockname()[1])
     os.environ |= {"QUEUE_URL": f"redis://127.0.0.1:{port}", "JOB_SECONDS": "1"}
-    sys.path.insert(0, str(Path(__file__).parents[1]))
     with (
         tempfile.TemporaryDirectory() as folder,
         running("redis-server", "--bind", "127.0.0.1", "--port", port, "--dir", folder),
     ):
-        lost = lost_jobs(f"queues_on_redis.with_{options.name}", options.crash)
+        lost = lost_jobs(f"{__package__}.with_{options.name}", options.crash)
     print(f"{options.name}: lost {', '.join(lost) or 'nothing'}")
 
 

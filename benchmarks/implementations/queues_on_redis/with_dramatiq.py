@@ -5,7 +5,7 @@ import threading
 import dramatiq
 from dramatiq.brokers.redis import RedisBroker
 
-from queues_on_redis.job import URL, run, store
+from benchmarks.implementations.queues_on_redis.job import URL, run, store
 
 __all__ = ["store", "submit", "work"]
 PATIENCE = 8

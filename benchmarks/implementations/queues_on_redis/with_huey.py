@@ -2,7 +2,7 @@
 
 from huey import RedisHuey
 
-from queues_on_redis.job import URL, run, store
+from benchmarks.implementations.queues_on_redis.job import URL, run, store
 
 __all__ = ["store", "submit", "work"]
 PATIENCE = 2

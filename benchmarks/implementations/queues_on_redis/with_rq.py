@@ -3,7 +3,7 @@
 import redis
 from rq import Queue, Retry, SimpleWorker
 
-from queues_on_redis.job import URL, run, store
+from benchmarks.implementations.queues_on_redis.job import URL, run, store
 
 __all__ = ["store", "submit", "work"]
 PATIENCE = 150

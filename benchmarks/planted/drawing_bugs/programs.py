@@ -1,6 +1,6 @@
 """Ten programs with a rare bug each, which depends on their random draws.
 
-`benchmarks/quality/added_draws.py` replaces each comment `# Unrelated.` by a draw. All keep their findings
+`quality/added_draws.py` replaces each comment `# Unrelated.` by a draw. All keep their findings
 in `wrong`.
 """
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ast
 import hashlib
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -42,6 +44,36 @@ def shuffled_faults(root: Path, seed: int) -> list[Fault]:
         return hashlib.sha256(f"{seed} {fault.name}".encode()).digest()
 
     return sorted(faults, key=draw)
+
+
+def shared_faults(faults: Sequence[Fault], root: Path, other: Path) -> list[Fault]:
+    """Return those `faults` of the checkout `root` whose function is the same in `other`."""
+    ours = _function_sources(root)
+    theirs = _function_sources(other)
+    same = {place for place, source in ours.items() if theirs.get(place) == source}
+    return [fault for fault in faults if (fault.file, fault.mutant.function) in same]
+
+
+def _function_sources(root: Path) -> dict[tuple[str, str], list[str]]:
+    """Return the lines of the core's functions, by file and qualified name."""
+    sources: dict[tuple[str, str], list[str]] = defaultdict(list)
+    for file in core_files(root):
+        text = (root / file).read_text()
+        lines = text.splitlines()
+        for name, node in _definitions(ast.parse(text)):
+            # A property's getter and setter have one name.
+            sources[file, name] += lines[node.lineno - 1 : node.end_lineno]
+    return sources
+
+
+def _definitions(parent: ast.AST, prefix: str = "") -> Iterator[tuple[str, ast.stmt]]:
+    """Yield the classes and functions inside `parent`, each with its qualified name."""
+    for node in ast.iter_child_nodes(parent):
+        if isinstance(node, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+            yield prefix + node.name, node
+            yield from _definitions(node, f"{prefix}{node.name}.")
+        else:
+            yield from _definitions(node, prefix)
 
 
 @contextmanager

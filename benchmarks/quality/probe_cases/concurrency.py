@@ -12,7 +12,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor, as_completed
 
-from kit import BUG, OK, script
+from benchmarks.quality.probe_cases.kit import BUG, OK, script
 
 order_numbers = itertools.count(1)
 request_id = contextvars.ContextVar("request_id")

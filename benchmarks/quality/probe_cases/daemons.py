@@ -9,7 +9,7 @@ import threading
 import time
 from pathlib import Path
 
-from kit import ADDRESS, BUG, OK, daemon, listen
+from benchmarks.quality.probe_cases.kit import ADDRESS, BUG, OK, daemon, listen
 
 pending, stored = [], []
 

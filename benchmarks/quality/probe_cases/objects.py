@@ -18,7 +18,7 @@ from collections import Counter, OrderedDict, defaultdict, deque
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from kit import BUG, OK, connected
+from benchmarks.quality.probe_cases.kit import BUG, OK, connected
 
 log = logging.getLogger("cluster")
 audit = None

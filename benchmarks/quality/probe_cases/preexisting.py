@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from kit import BUG, OK, script
+from benchmarks.quality.probe_cases.kit import BUG, OK, script
 
 db = journal = pool = shelf = spool = rows = None
 started = time.monotonic()

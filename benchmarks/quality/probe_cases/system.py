@@ -25,7 +25,7 @@ from contextlib import closing
 from datetime import UTC, datetime
 from pathlib import Path
 
-from kit import BUG, OK, script
+from benchmarks.quality.probe_cases.kit import BUG, OK, script
 
 
 def twice(job):

@@ -1,4 +1,4 @@
-"""The LMAX Disruptor with two producers and three consumers, for `benchmarks/speed/tlc.py`.
+"""The LMAX Disruptor with two producers and three consumers, for `tlc.py`.
 
 It has the states, the bound and the two invariants of `Disruptor_MPMC` in tlaplus/Examples. That
 specification also records who is using each slot, which follows from the other variables.

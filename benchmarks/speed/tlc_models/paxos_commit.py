@@ -1,4 +1,4 @@
-"""Paxos Commit (Gray and Lamport, 2006) with two managers, for `benchmarks/speed/tlc.py`.
+"""Paxos Commit (Gray and Lamport, 2006) with two managers, for `tlc.py`.
 
 It has the states and the invariant of `PaxosCommit` in tlaplus/Examples. As there, one set holds
 every message that was ever sent. Most actions ask it for one message, and two iterate over it.

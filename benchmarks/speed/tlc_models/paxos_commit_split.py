@@ -1,4 +1,4 @@
-"""The model of `paxos_commit.py` with one field for each kind of message, for `benchmarks/speed/tlc.py`.
+"""The model of `paxos_commit.py` with one field for each kind of message, for `tlc.py`.
 
 It has the same states and steps. An action now reads only the messages that it needs, and each part
 of the invariant only one field, so most of their calls are cached.

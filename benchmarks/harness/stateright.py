@@ -1,7 +1,5 @@
 """Compares the two kernels, and Stateright's own examples if cargo can fetch and build them.
 
-Usage: python -m benchmarks.speed.kernels [--quick | --full] [part of a case's name ...]
-
 Each search runs several times in its own process, pinned to 1 or 2 CPUs, and the fastest run
 counts. Both tools check the same property: that managers agree, or that a register is linearizable.
 Our time is that of `explore` with empty tables, so it includes every handler call but not Python's
@@ -9,7 +7,6 @@ start and imports. Theirs is that of the whole process. We search breadth first.
 both breadth first and depth first, and the faster one counts. On 1 CPU the ratio is of CPU time,
 which other load disturbs little. On 2 it is of wall-clock time, which is meaningful only on an idle
 machine. Bytes are per state, and include the hash table, the queue at its longest, and the paths.
-`--full` adds the cases that take minutes.
 """
 
 from __future__ import annotations
@@ -21,16 +18,14 @@ import resource
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 
 from benchmarks.harness import ROOT
 from benchmarks.models import paxos, register, two_phase
 from happysim import Property, Register, bfs, explore, linearizable
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.exhaustive import Memory
 from happysim.spec.policy import Policy
 from happysim.spec.report import Report
 
@@ -52,19 +47,17 @@ CASES = {
     "ABD S=2 C=2": ("linearizable-register", "2", 2, 544),
     "ABD S=2 C=3": ("linearizable-register", "3", 2, 35_009),
     "ABD S=2 C=4": ("linearizable-register", "4", 2, 4_513_937),
-    "ABD S=3 C=2": ("linearizable-register", "2", 3, 41_138_199),
 }
-QUICK = ("2pc N=7", "ABD S=2 C=3")
+# The reference kernel is slow, so it gets only these.
+ON_BOTH_KERNELS = ("2pc N=7", "ABD S=2 C=3")
 FULL = ("2pc N=9", "Paxos S=3 C=4", "ABD S=2 C=4")
-# The peer needs more than 24 GiB for this, and is killed after minutes. It runs only if named.
-BEYOND = ("ABD S=3 C=2",)
 EXAMPLES = ("2pc", "paxos", "linearizable-register")
 ORDERS = ("bfs", "dfs")
 
 
 def cases_of(full: bool) -> list[str]:
     """Return the cases that run by default."""
-    return [case for case in CASES if case not in BEYOND and (full or case not in FULL)]
+    return [case for case in CASES if full or case not in FULL]
 
 
 def property_of(case: str) -> Property:
@@ -189,12 +182,12 @@ def measured(prop: Property, by: Policy, worlds_max: int | None = None) -> tuple
 
 def rows_of(case: str, peers: dict[str, str]) -> list[tuple[str, int, float, float]]:
     """Measure `case`, and return rows of (name, CPUs, CPU seconds, wall-clock seconds)."""
-    me = [sys.executable, "-m", __spec__.name, "--one", case]
+    me = [sys.executable, "-m", __spec__.name, case]
     environment = {"PYTHONPATH": str(ROOT)}
     example, count, servers, _ = CASES[case]
-    runs = 1 if case in FULL + BEYOND else RUNS
+    runs = 1 if case in FULL else RUNS
     rows = []
-    if case in QUICK:
+    if case in ON_BOTH_KERNELS:
         result = best(me, 1, 1, **environment, **{VARIABLE: "reference"})
         rows.append(("reference", 1, result["cpu"], result["seconds"]))
     for cpus in (1, 2):
@@ -253,23 +246,5 @@ def compared(cases: list[str], peers: dict[str, str]) -> None:
                 )
 
 
-def main(cases: list[str], quick: bool) -> None:
-    """Compare each of `cases` with the peer, and print its bytes per state."""
-    with tempfile.TemporaryDirectory() as folder:
-        compared(cases, {} if quick else build_peer(Path(folder)))
-    for case in cases:
-        for memory in get_args(Memory) if case not in FULL + BEYOND else ():
-            size = measured(property_of(case), bfs(memory))[1]
-            print(f"{case}, {memory}: {size:.1f} bytes a state")
-
-
 if __name__ == "__main__":
-    if sys.argv[1:2] == ["--one"]:
-        one(sys.argv[2])
-    else:
-        parts = [each for each in sys.argv[1:] if not each.startswith("--")]
-        full, quick = "--full" in sys.argv, "--quick" in sys.argv
-        wanted = cases_of(full)
-        if parts:
-            wanted = [case for case in CASES if any(part in case for part in parts)]
-        main(list(QUICK) if quick else wanted, quick)
+    one(sys.argv[1])
