@@ -62,13 +62,11 @@ class _ModuleSearch:
         self._exposed: dict[int, dict[str, Any]] = {}
 
     def __call__(self, level: int) -> None:
-        modules = list(sys.modules.values())
         if self._interceptors != len(INTERCEPTORS):
             self._interceptors, self._modules, self._counts = len(INTERCEPTORS), [], Counter()
-        if modules != self._modules:
-            for each in self._new_in(modules):
-                if issubclass(type(each), ModuleType):
-                    self._search(namespace_of(each))
+        # A module that was replaced in place matters only before patches are applied.
+        if level > PATCHES.level or self._has_new_imports():
+            self._search_new_modules()
         if level == CLOCKS and not PATCHES.level:  # The imports that are running go on.
             frame: Any = sys._getframe()
             while frame := frame.f_back:
@@ -79,6 +77,22 @@ class _ModuleSearch:
             for space in exposed:
                 _rebind_keys(space, [*space])
             _rebind_all(value for each in exposed for value in _own_values(each))
+
+    def _has_new_imports(self) -> bool:
+        """Return whether `sys.modules` has another length or last module, in constant time."""
+        if len(sys.modules) != len(self._modules):
+            return True
+        try:
+            return next(reversed(sys.modules.values())) is not self._modules[-1]
+        except RuntimeError:  # Another thread is importing.
+            return True
+
+    def _search_new_modules(self) -> None:
+        modules = list(sys.modules.values())
+        if modules != self._modules:
+            for module in self._new_in(modules):
+                if issubclass(type(module), ModuleType):
+                    self._search(namespace_of(module))
 
     def _new_in(self, modules: list[Any]) -> list[Any]:
         """Return those of `modules` that the previous list lacked.

@@ -41,7 +41,7 @@ class Owner(enum.Enum):
     ENGINE = enum.auto()  # the rest of happysim
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(maxsize=32_768)  # A loop over more modules than this would miss every time.
 def owner_of_file(file: str) -> Owner:
     """Return the owner of `file` by its location alone: anything installed is a `LIBRARY`."""
     if file.startswith(_PACKAGE):

@@ -8,7 +8,7 @@ proofs in `smt/`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field, fields
 from typing import Any, Protocol, TypeVar
 
@@ -156,8 +156,11 @@ def capabilities(policy: object) -> Capabilities:
     Only `judges_runs` may come from a `__getattr__`. A wrapper that forwards attributes would
     otherwise be bypassed by the methods and the liveness search of the policy that it wraps.
     """
+    present = _names_on(policy)
 
     def declared(name: str) -> Any:
+        if name not in present:
+            return None
         try:
             return type(policy).__getattribute__(policy, name)
         except AttributeError:
@@ -171,6 +174,16 @@ def capabilities(policy: object) -> Capabilities:
     found["is_simulated"] = is_simulated
     found["judges_runs"] = getattr(policy, "judges_runs", True)
     return Capabilities(**found)
+
+
+def _names_on(policy: object) -> Container[str]:
+    """Return the attributes that `policy` may have, because each `AttributeError` is costly."""
+    names = set(getattr(policy, "__dict__", ()))
+    for base in type(policy).__mro__[:-1]:
+        names.update(vars(base))
+    if "__getattribute__" in names:
+        return _NAMES
+    return names
 
 
 _Maker = TypeVar("_Maker", bound=Callable[..., Policy])

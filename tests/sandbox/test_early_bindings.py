@@ -2,6 +2,11 @@
 
 import subprocess
 import sys
+import time
+from types import ModuleType
+
+from happysim.sandbox import early_bindings
+from happysim.sandbox.intercept import patched
 
 SERVICE = """
 import asyncio, random, threading, time
@@ -42,3 +47,16 @@ def test_functions_bound_before_the_first_world_are_intercepted(tmp_path) -> Non
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
 
     assert "AssertionError: twenty heads" in done.stdout, done.stdout + done.stderr
+
+
+def test_a_module_that_replaces_another_between_checks_is_patched(monkeypatch) -> None:
+    for name in ("replaced", "imported_last"):
+        monkeypatch.setitem(sys.modules, name, ModuleType(name))
+    replacement = ModuleType("replaced")
+    replacement.clock = real = time.time
+    with patched():
+        pass
+    sys.modules["replaced"] = replacement
+    with patched():
+        assert replacement.clock is early_bindings.intercepted(real) is not real
+    assert replacement.clock is real

@@ -43,7 +43,8 @@ def add_pythonpath(targets: Sequence[str]) -> None:
     else:
         folders = pythonpath_at(Path.cwd())
     if folders:
-        sys.path[:0] = map(str, folders)
+        # Duplicates would slow down the imports of a process that runs many commands.
+        sys.path[:] = dict.fromkeys([*map(str, folders), *sys.path])
         import_module("happysim.trace.file.safe_import").allow_folders(folders)
 
 

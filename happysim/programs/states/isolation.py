@@ -115,8 +115,8 @@ class Isolation:
         # Whether a run has found that its event loop needs a thread of its own.
         self.needs_thread = False
         self.loaded: set[str] = set()
-        # The modules that exist outside of runs, by `id`.
-        self._modules = _modules_by_id()
+        # The modules that exist outside of runs.
+        self._modules = [*sys.modules.values()]
         # Incremented when existing runs become stale.
         self.version = 0
         # For each run that is entered now: the changes that were in effect before it.
@@ -338,9 +338,11 @@ class Isolation:
 
     def note_if_made(self, module: object) -> None:
         """Add `module` to `MADE_BY_RUNS` if the run has created it by calling `ModuleType`."""
-        is_known = id(module) in self._modules or id(module) in self.reachable.names
-        is_new = issubclass(type(module), ModuleType) and not is_known
-        if is_new and dict_of(module).get("__spec__") is None:
+        if not issubclass(type(module), ModuleType) or id(module) in self.reachable.names:
+            return
+        if dict_of(module).get("__spec__") is not None:
+            return
+        if not any(module is known for known in self._modules):
             MADE_BY_RUNS.add(cast(ModuleType, module))
 
     def stabilize(self, kinds: list[type]) -> None:
@@ -363,7 +365,7 @@ class Isolation:
             loaded = load()
         finally:
             has_more = not all(map(is_exempt, sys.modules.keys() - modules))
-            imported = _modules_by_id()
+            imported = [*sys.modules.values()]
             for isolation, earlier in before.items():
                 isolation._modules = imported
                 roots = [(_name_of(module), module)] if module and isolation is self else []
@@ -450,10 +452,6 @@ class Isolation:
                     f"{cannot}: it changes `{name}`, a {type(value).__name__} that existed before "
                     f"it started{self.reachable.where(name)}; {_INSTEAD}"
                 )
-
-
-def _modules_by_id() -> dict[int, object]:
-    return {id(module): module for module in [*sys.modules.values()]}
 
 
 def _name_of(module: ModuleType) -> str:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cache, partial, partialmethod
 from importlib.util import find_spec
 from types import FunctionType, MethodType, ModuleType
@@ -41,12 +41,17 @@ def module_owner(name: str) -> Owner:
         module = sys.modules.get(candidate)
         if isinstance(module, ModuleType):
             namespace = namespace_of(module)
-            file = namespace.get("__file__") or next(iter(namespace.get("__path__", ())), None)
+            file = namespace.get("__file__") or _first_folder(namespace.get("__path__", ()))
             if file:
                 return owner_of_file(file)
     if package_name(name) in sys.stdlib_module_names:
         return Owner.PYTHON
     return Owner.USER
+
+
+def _first_folder(path: Iterable[str]) -> str | None:
+    # Iterating over the path of a namespace package may search all of `sys.path` again.
+    return next(iter(getattr(path, "_path", path)), None)
 
 
 def is_trusted(module: str) -> bool:

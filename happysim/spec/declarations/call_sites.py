@@ -70,11 +70,11 @@ def _warn(frame: FrameType, text: str) -> None:
 
 @lru_cache(maxsize=256)
 def _drops(code: CodeType, offset: int) -> bool:
-    steps = [*dis.get_instructions(code)]
+    steps = dis.get_instructions(code)
     use = next(each for each in steps if each.offset > offset and each.opname != "LOAD_ATTR")
     if use.opname != "STORE_FAST":
         return use.opname == "POP_TOP"
-    loads = (each.argval for each in steps if "LOAD_FAST" in each.opname)
+    loads = (each.argval for each in dis.get_instructions(code) if "LOAD_FAST" in each.opname)
     is_read = any(use.argval in (each if isinstance(each, tuple) else [each]) for each in loads)
     return not (is_read or use.argval.startswith("_") or "locals" in code.co_names)
 
