@@ -41,6 +41,9 @@ providers.is_local_module_file = lambda path: False
 # The sessions that tests start use cached passes only if they set `happysim_cache`.
 os.environ["HAPPYSIM_CACHE"] = "false"
 
+# Workers and other new processes need not load the plugins of the libraries under test.
+os.environ.setdefault("PYTEST_ADDOPTS", "-p no:anyio -p no:fakefs -p no:time_machine")
+
 # Some tests are parametrized by all policies.
 load_policies()
 
@@ -90,7 +93,13 @@ class _ModulesSnapshot:
         sys.modules.update(self._saved)
 
 
+def _rewrite_no_plugin(config: pytest.Config, hook: object, *_: object) -> None:
+    """Spare a session inside a test the listing of all files of the plugins, which are loaded."""
+    config.pluginmanager.rewrite_hook = hook
+
+
 pytester.SysModulesSnapshot = _ModulesSnapshot
+pytest.Config._mark_plugins_for_rewrite = _rewrite_no_plugin
 
 
 @pytest.hookimpl(wrapper=True)

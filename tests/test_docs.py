@@ -22,12 +22,14 @@ import sys
 import traceback
 from collections.abc import Iterator
 from dataclasses import dataclass, fields, replace
+from functools import cache
 from itertools import pairwise
 from pathlib import Path
 from types import ModuleType
 
 import pytest
 from markdown_it import MarkdownIt
+from markdown_it.token import Token
 
 from happysim import Faults, Host
 from happysim._moved import new_paths
@@ -35,8 +37,8 @@ from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.servers.virtual_clock import unsupported
-from properties.support.sizes import sized
 from tests.support.commands import Command, commands
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -44,14 +46,17 @@ TUTORIAL = ROOT / "docs" / "tutorial.md"
 # The examples of these pages take seconds, and other tests cover their features.
 COSTLY = (
     "ci.md",
+    "connect.md",
     "coverage.md",
     "crdts.md",
     "hypothesis.md",
     "implementations.md",
     "liveness.md",
     "postgres.md",
+    "proofs.md",
     "servers.md",
     "services.md",
+    "tcp.md",
     "testing.md",
     "threads.md",
     "try.md",
@@ -139,9 +144,14 @@ class Block:
         return f"{page.as_posix()}:{self.line}"
 
 
+@cache
+def tokens_of(text: str) -> list[Token]:
+    return MarkdownIt().parse(text)
+
+
 def blocks_of(page: Path) -> Iterator[Block]:
     """Yield the fenced blocks of the Markdown file `page`, in order."""
-    tokens = MarkdownIt().parse(page.read_text(encoding="utf-8"))
+    tokens = tokens_of(page.read_text(encoding="utf-8"))
     comment, comment_end = "", -1
     for token in tokens:
         if token.map is None:
@@ -284,7 +294,7 @@ def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[
 
 @pytest.mark.parametrize(
     "page",
-    [page for page in PAGES if page != TUTORIAL and page.name not in sized(COSTLY, ())],
+    [slow_case(page) if page.name in COSTLY else page for page in PAGES if page != TUTORIAL],
     ids=lambda page: page.relative_to(ROOT).as_posix(),
 )
 def test_the_examples_of_a_page_run(
@@ -295,6 +305,7 @@ def test_the_examples_of_a_page_run(
     run_page(page, tmp_path, namespace)
 
 
+@pytest.mark.slow
 def test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest(
     tmp_path: Path, namespace: dict[str, object]
 ) -> None:
@@ -374,7 +385,7 @@ def named_files(path: Path) -> set[str]:
 
 def links_of(page: Path) -> list[str]:
     """Return the links from `page` to other files of this repository."""
-    tokens = MarkdownIt().parse(page.read_text(encoding="utf-8"))
+    tokens = tokens_of(page.read_text(encoding="utf-8"))
     inner = [each for token in tokens for each in token.children or []]
     links = [str(each.attrs["href"]) for each in inner if each.type == "link_open"]
     return [link for link in links if "://" not in link]
@@ -382,7 +393,7 @@ def links_of(page: Path) -> list[str]:
 
 def headings_of(page: Path) -> set[str]:
     """Return the anchors of the headings in `page`."""
-    tokens = MarkdownIt().parse(page.read_text(encoding="utf-8"))
+    tokens = tokens_of(page.read_text(encoding="utf-8"))
     texts = [text.content for open_, text in pairwise(tokens) if open_.type == "heading_open"]
     return {re.sub(r"[^\w\- ]", "", text.lower()).replace(" ", "-") for text in texts}
 

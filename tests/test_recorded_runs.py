@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from happysim.kernel.switch import VARIABLE
+from properties.support.sizes import sized
 from tests.recorded.cases import CASES, GUIDED
 from tests.recorded.transcripts import transcript_of
 
@@ -51,7 +52,7 @@ def test_a_seed_gives_its_recorded_runs(name: str) -> None:
     compare_with_record(name, transcript)
 
 
-@pytest.mark.parametrize("name", GUIDED)
+@pytest.mark.parametrize("name", sized(["guided_viewstamped", "guided_monitor"], GUIDED))
 def test_the_reference_kernel_makes_the_same_guided_runs(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -40,6 +40,7 @@ def test_the_tests_are_collected_with_unix_hidden() -> None:
     assert "Windows has no fcntl" in done.stdout
 
 
+@pytest.mark.slow
 def test_a_check_works_if_a_module_is_blocked_in_sys_modules() -> None:
     code = (
         "import sys; sys.modules.update(resource=None, fcntl=None)\n"
