@@ -226,7 +226,7 @@ FAULTS = [
           "self.verdict(best) if best.schedule and is_better else self.broken",
           "replace(self.verdict(best), schedule=best.schedule[:-1])",
           shrunk(shrink_in_time, always, is_not_late, asking, SIMULATED), lacks("fire a slow")),
-    Fault("the timed shrinker drops the last step", "search.timing.shrink:shrink_under_timing",
+    Fault("the timed shrinker drops the last step", "search.timing.shrink:_Shrinker.verdict",
           "schedule=schedule,", "schedule=schedule[:-1],",
           shrunk(shrink, always, is_not_late, timed, RUNS), lacks("fire a slow")),
     Fault("a lasso's cycle is one step short", "search.liveness.walk:Walk.lasso",

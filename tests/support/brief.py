@@ -36,5 +36,7 @@ def _drop_routine_events(worker: Any) -> None:
 def _is_routine(event: str, fields: dict[str, Any]) -> bool:
     if event == "testreport":
         report = fields["data"]
+        if any(name.startswith("happysim_") for name in report):  # A fixture has called `verify`.
+            return False
         return report["when"] != "call" and report["outcome"] == "passed"
     return event in ("logstart", "logfinish")
