@@ -210,6 +210,7 @@ class Scenario:
         made, tables = replace(self), with_faults(old, old.faults)
         tables.in_use, tables.errors, tables.hidden_state = True, old.errors, old.hidden_state
         tables.has_all_crashes = old.has_all_crashes
+        tables.has_prefix = old.has_prefix
         tables.constrained = old.constrained
         vars(made)["worlds"] = {name: renumber(each, tables) for name, each in self.worlds.items()}
         return made
@@ -323,6 +324,9 @@ class Scenario:
             # A world that was created earlier has cached steps of code that may have changed.
             tables = with_faults(tables, tables.faults)
         tables.in_use = True
+        tables.has_prefix = all(
+            world.tables.first and world.numbers != world.tables.first for world in worlds.values()
+        )
         tables.errors, tables.kept_apart = self.errors, self.kept_apart
         if tables.programs is not None:
             tables.programs.keep_apart(self.kept_apart)

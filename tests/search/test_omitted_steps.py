@@ -239,6 +239,20 @@ def test_a_liveness_property_keeps_its_warning_on_a_start_beside_an_invariant() 
     assert "first on_start" not in " ".join(report.notes_on(safe))
 
 
+class SilentStarter(Node):
+    lives: int = durable(0)
+
+    def on_start(self, host: Host) -> None:
+        self.lives += 1
+        host.sync()
+
+
+def test_a_start_that_syncs_once_and_sends_nothing_has_no_warning() -> None:
+    world = World.of(SilentStarter("a"), faults=Faults(crashes=1, unsynced_loss=True))
+    verdict = check(always(world)(lambda w: not w.in_flight), by=bfs())
+    assert "first on_start" not in " ".join(verdict.notes)
+
+
 # -- patient timers -------------------------------------------------------------------------------
 
 

@@ -196,6 +196,16 @@ def test_known_limit_a_verdict_says_that_the_first_start_did_not_crash(by: Any) 
     assert "crashes inside the first on_start of bank were not explored" in verdict.notes[-1]
 
 
+def test_a_scripted_prefix_has_no_warning_on_the_first_start() -> None:
+    def has_warning(**starts: World) -> bool:
+        return "first on_start" in " ".join(check(money_stays.over(lambda: starts), by=bfs()).notes)
+
+    first = World.of(Recovering("bank", left=0, right=1), faults=Faults(crashes=1))
+    later = first.follow("crash bank")
+    assert not has_warning(later=later)
+    assert has_warning(first=first, later=later)
+
+
 # -- partial broadcasts ----------------------------------------------------------------------------
 
 

@@ -125,6 +125,9 @@ class LocalSteps:
         # `on_start` that ran before the initial state.
         self.interruptible: dict[int, Outcome] = {}
         self.early_starts: dict[int, Outcome] = {}
+        # Whether the scenario took steps of its own to reach each of its initial states. It has
+        # then chosen the run up to there, in which no search could inject a crash.
+        self.has_prefix = False
         # The outcomes of each delivery that change nothing.
         self._ignored: list[dict[tuple[int, int], list[Effect]]] = [{} for _ in slots]
         self._own: list[dict[int, tuple[list[Effect], list[Effect]]]] = [{} for _ in slots]
@@ -163,11 +166,12 @@ class LocalSteps:
     def _hides_crashes(self, slot: int) -> bool:
         """Return whether node `slot` could crash in its first `on_start`, which is not explored."""
         process, outcome = self.processes[slot], self.early_starts.get(slot)
-        if outcome is None or not isinstance(process, NodeProcess):
+        if self.has_prefix or outcome is None or not isinstance(process, NodeProcess):
             return False
         is_ordered = self.network.kind == "ordered"
         omissions = partial(some_omissions, is_symmetric=True)  # Any one answers the question.
-        exact = self.has_all_crashes
+        # The further crashes differ from others only in messages, and a start receives none.
+        exact = self.has_all_crashes and bool(outcome.sends)
         return any(interrupted(process.disk, outcome, is_ordered, exact=exact, omissions=omissions))
 
     @property
