@@ -88,9 +88,9 @@ def a_reader_is_taken_out(kind: type[ChainServer] = ChainServer, **options: Any)
 
 @bounded(within=no_copy_in_flight)
 def a_dirty_read_at_the_end(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
-    """A query of an uncommitted key waits for the tail, and one message may be lost."""
+    """A query of an uncommitted key waits for the tail, and a server may lose a message."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", READ))]
-    options = {"network": "unordered", "faults": chain.Faults(drops=1), **options}
+    options = {"network": "unordered", "faults": chain.ONE_LOSS, **options}
     world = chain_of(2, *clients, kind=kind, reads="any", **options)
     return world.follow(*ask("c1", "n1"), *ask("c2", "n1"))
 

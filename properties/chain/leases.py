@@ -25,7 +25,7 @@ from properties.raft.leases import no_read_is_old
 from properties.support.timed import NAMES, lasting, paced
 
 
-def pinged(kind: type[ChainServer]) -> World:
+def pinged(kind: type[ChainServer], faults: Faults | None = None) -> World:
     """Return a world of a chain whose master pings, and a client that writes and reads at the head.
 
     The client starts at 1.5 s.
@@ -37,7 +37,6 @@ def pinged(kind: type[ChainServer]) -> World:
 
     servers = [kind(name, first_chain(*NAMES), Reads.ANY, Text()) for name in NAMES]
     keeper = ChainMaster("master", NAMES, check_seconds=1.0)
-    faults = Faults(crashes=1, unsynced_loss=True)
     return World.of(*servers, keeper, Script("a", client), faults=faults)
 
 
@@ -56,7 +55,7 @@ no_version_is_old = no_read_is_old.over(an_old_tail_is_asked_for_a_version)
 
 @lasting(0.6, at(0.0, LoseUnsynced("n3")), at(0.3, Crash("n3"), lasting=0.1), runs=8)
 def a_tail_restarts_after_a_ping(kind: type[ChainServer] = ChainServer) -> World:
-    return pinged(kind)
+    return pinged(kind, Faults(crashes=1, unsynced_loss=True))
 
 
 @reachable(a_tail_restarts_after_a_ping)

@@ -21,6 +21,7 @@ from happysim import (
     action,
     always,
     bounded,
+    eventually_always,
     quiescent,
     reachable,
     step_always,
@@ -45,6 +46,8 @@ from properties.support.worlds import NETWORKS, ask, no_copy_in_flight
 MAP = KeyValue()
 X1, X2 = Update(Put("x", 1)), Update(Put("x", 2))
 READ = Query(Get("x"))
+# The clients do not retry, so none of their messages is lost.
+ONE_LOSS = Faults(drops=1, droppable=("n1", "n2", "master"))
 
 # -- helpers for scenarios ------------------------------------------------------------------------
 
@@ -194,8 +197,7 @@ def a_message_is_lost(
     kind: type[ChainServer] = ChainServer, network: str = "unordered", **options: Any
 ) -> World:
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", X2))]
-    faults = Faults(drops=1)
-    return chain_of(2, *clients, kind=kind, faults=faults, network=network, **options)
+    return chain_of(2, *clients, kind=kind, faults=ONE_LOSS, network=network, **options)
 
 
 @bounded(within=no_copy_in_flight, assuming=reported_is_down)
@@ -250,7 +252,8 @@ when_a_server_restarts = safety.over(a_server_restarts)
 when_a_server_joins = safety.over(a_server_joins)
 when_the_only_full_server_fails = safety.over(the_only_full_server_fails)
 converges_on_ordered_links = converges.over(a_message_is_lost, network="ordered")
-converges_without_the_middle = converges.over(the_middle_fails)
+# The head resends for as long as the tail has not heard of the new chain, so this needs fairness.
+converges_without_the_middle = eventually_always(the_middle_fails)(invariants.converges)
 durable_without_fail_stop = durability.over(a_live_tail_is_removed)
 
 # -- witnesses, which show that the invariants are not vacuous ------------------------------------

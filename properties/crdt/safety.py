@@ -25,10 +25,12 @@ from happysim.suites.clients import send_requests
 from happysim.suites.protocols.crdt_store import invariants as crdt_invariants
 from happysim.suites.protocols.crdt_store.suite import GOSSIP
 from properties.support.sizes import sized
-from properties.support.worlds import NETWORKS, no_copy_in_flight
+from properties.support.worlds import NETWORKS, impatient, no_copy_in_flight
 
 ONE = Increment("n")
 READ = Get("counter", "n")
+# Only these lose messages, because the clients do not retry.
+STORES = ("a", "b")
 
 
 def store_world(
@@ -44,7 +46,7 @@ def store_world(
         for store, asked in requests.items()
     ]
     return World.of(
-        *(kind(name, digests=digests) for name in "ab"),
+        *(kind(name, digests=digests) for name in STORES),
         *scripts,
         network=NETWORKS[network](),
         faults=faults,
@@ -90,12 +92,14 @@ def three_increments(kind: type[CRDTStore] = CRDTStore) -> World:
 
 @bounded(within=no_copy_in_flight)
 def a_message_is_lost(kind: type[CRDTStore] = CRDTStore) -> World:
-    return store_world({"a": (ONE,), "b": (ONE,)}, kind=kind, faults=Faults(drops=1))
+    return store_world(
+        {"a": (ONE,), "b": (ONE,)}, kind=kind, faults=Faults(drops=1, droppable=STORES)
+    )
 
 
 @bounded(within=one_per_link)
 def by_digests(drops: int = 0, crashes: int = 0, kind: type[CRDTStore] = CRDTStore) -> World:
-    faults = Faults(drops=drops, crashes=crashes, unsynced_loss=True)
+    faults = Faults(drops=drops, droppable=STORES, crashes=crashes, unsynced_loss=True)
     return store_world({"a": (ONE,), "b": (ONE,)}, kind=kind, faults=faults, digests=True)
 
 
@@ -103,6 +107,15 @@ def by_digests(drops: int = 0, crashes: int = 0, kind: type[CRDTStore] = CRDTSto
 def a_store_restarts(kind: type[CRDTStore] = CRDTStore) -> World:
     faults = Faults(crashes=1, unsynced_loss=True)
     return store_world({"a": (ONE,), "b": (ONE,)}, kind=kind, faults=faults)
+
+
+@bounded(within=one_per_link)
+def a_call_times_out(digests: bool = False) -> World:
+    """Each store gets an increment. a may crash, and its client may then get no response."""
+    stores = [CRDTStore(name, digests=digests) for name in STORES]
+    clients = Script("at_a", impatient, "a", ONE), Script("at_b", send_requests, ("b", ONE))
+    faults = Faults(crashes=1, crashable=("a",), unsynced_loss=True)
+    return World.of(*stores, *clients, faults=faults)
 
 
 @bounded(within=no_copy_in_flight)
@@ -119,6 +132,9 @@ def an_element_returns(kind: type[CRDTStore] = CRDTStore) -> World:
 
 converges = invariants.converges(
     three_increments, value=crdt_invariants.states, updates=send_requests
+)
+converges_after_a_restart = invariants.converges(
+    a_call_times_out, value=crdt_invariants.states, updates=Increment
 )
 monotonic = step_always(counting)(crdt_invariants.monotonic)
 unique_replica_ids = always(counting)(crdt_invariants.unique_replica_ids)
@@ -152,9 +168,17 @@ def ends_at_three(world: World) -> bool:
     return values_of(world, "counter", "n") == {3}
 
 
-@quiescent(a_store_restarts)
+@quiescent(a_message_is_lost)
 def ends_at_two(world: World) -> bool:
-    return values_of(world, "counter", "n") == {2} or not (world["a"].is_up and world["b"].is_up)
+    return values_of(world, "counter", "n") == {2}
+
+
+@quiescent(a_call_times_out)
+def acknowledged_increments_survive(world: World) -> bool:
+    """Once a is up again, both stores count 2, or both count 1 if its client got no response."""
+    is_acknowledged = any(call.done for call in world.history.of("at_a"))
+    counts = values_of(world, "counter", "n")
+    return not world["a"].is_up or counts == {2} or (counts == {1} and not is_acknowledged)
 
 
 @quiescent(two_writes_to_one_register)
@@ -198,10 +222,11 @@ others = Suite(
             ("registers", two_writes_to_one_register, {}, (monotonic, converges)),
             ("sets", sets, {}, (monotonic, commutative)),
             ("values", values, {}, (monotonic, commutative, observed_remove, json_round_trip)),
-            ("drop", a_message_is_lost, {}, (converges, ends_at_two)),
-            ("crash", a_store_restarts, {}, (converges,)),
+            ("drop", a_message_is_lost, {}, (converges,)),
+            ("crash", a_store_restarts, {}, (exactly_once,)),
             ("digests_drop", by_digests, {"drops": 1}, (converges, ends_at_two)),
-            ("digests_crash", by_digests, {"crashes": 1}, (gossip_continues, ends_at_two)),
+            ("digests_crash", by_digests, {"crashes": 1}, (gossip_continues,)),
+            ("digests", a_call_times_out, {"digests": True}, (acknowledged_increments_survive,)),
         )
         for each in properties
     ],

@@ -134,4 +134,5 @@ def disjoint_rows_elect(world: World) -> bool:
 
 @reachable(one_chooses)
 def one_server_chooses_alone(world: World) -> bool:
-    return world["n1"].chosen == 1 and all(not world[name].log for name in ("n2", "n3", "n4"))
+    """The client has its response, although no other server has the command."""
+    return bool(world.history.completed) and all(not world[name].log for name in ("n2", "n3", "n4"))

@@ -7,5 +7,5 @@ import pytest
 from properties.multi_leader import safety as multi_leader
 from properties.support.partial_sends import with_partial_sends
 
-leader_restart = with_partial_sends(multi_leader.a_leader_restarts, __name__, "leader_restart")
-leaders_agree = pytest.mark.slow(multi_leader.converges.over(leader_restart))
+leader_restart = with_partial_sends(multi_leader.a_call_times_out, __name__, "leader_restart")
+leaders_agree = pytest.mark.slow(multi_leader.converges_after_a_restart.over(leader_restart))

@@ -42,7 +42,7 @@ from happysim.suites.protocols.gossip_stores import in_flight_at_most
 from happysim.suites.protocols.multi_leader import invariants as multi_leader_invariants
 from happysim.suites.protocols.multi_leader.suite import REPLICATION
 from properties.support.sizes import sized
-from properties.support.worlds import NETWORKS, ask
+from properties.support.worlds import NETWORKS, ask, impatient
 
 # Keyed by the names that traces use.
 RESOLVERS: dict[str, Any] = {"siblings": Siblings(), "last writer wins": LastWriterWins()}
@@ -97,6 +97,11 @@ def leaders_and_clients(
         network=NETWORKS[network](),
         faults=faults,
     )
+
+
+def losing(drops: int, *leaders: str) -> Faults:
+    """Return a budget of `drops` among `leaders` only, because the clients do not retry."""
+    return Faults(drops=drops, droppable=leaders)
 
 
 def one_per_link(world: World) -> bool:
@@ -181,7 +186,7 @@ def two_writes_and_a_loss(
     """Two writes to one key, and a lost message."""
     requests = {"a": (Put("k", "x"),), "b": (Put("k", "y"),)}
     return leaders_and_clients(
-        requests, kind=kind, resolver=resolver, network="unordered", faults=Faults(drops=drops)
+        requests, kind=kind, resolver=resolver, network="unordered", faults=losing(drops, "a", "b")
     )
 
 
@@ -189,7 +194,7 @@ def two_writes_and_a_loss(
 def two_keys(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
     """Two keys in different leaves of the Merkle tree are written, and one message may be lost."""
     requests = {"a": (Put("k", "x"), Put("m", "x"))}
-    return leaders_and_clients(requests, kind=kind, network="unordered", faults=Faults(drops=1))
+    return leaders_and_clients(requests, kind=kind, network="unordered", faults=losing(1, "a", "b"))
 
 
 @bounded(within=one_per_link, max_depth=sized(12, None))
@@ -202,6 +207,14 @@ def a_leader_restarts(
     return leaders_and_clients(
         requests, kind=kind, resolver=resolver, network="unordered", faults=faults
     )
+
+
+@bounded(within=one_per_link)
+def a_call_times_out() -> World:
+    """Each leader gets a write. a may crash, and its client may then get no response."""
+    writer = Script("at_a", impatient, "a", Put("k", "x"))
+    faults = Faults(crashes=1, crashable=("a",), unsynced_loss=True)
+    return leaders_and_clients({"b": (Put("k", "y"),)}, writer, network="unordered", faults=faults)
 
 
 @bounded(within=one_per_link)
@@ -221,7 +234,7 @@ def three_leaders(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
         leaders=("a", "b", "c"),
         kind=kind,
         network="unordered",
-        faults=Faults(drops=1),
+        faults=losing(1, "a", "b", "c"),
     )
 
 
@@ -230,6 +243,7 @@ def three_leaders(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
 converges = pytest.mark.slow(
     invariants.converges(two_writes_and_a_loss, value="records", updates=send_requests)
 )
+converges_after_a_restart = invariants.converges(a_call_times_out, value="records", updates=Put)
 no_lost_updates = step_always(two_writes)(multi_leader_invariants.no_lost_updates)
 monotonic = step_always(two_writes)(multi_leader_invariants.monotonic)
 exactly_once = step_always(two_writes)(multi_leader_invariants.exactly_once)
@@ -318,7 +332,7 @@ others = Suite(
                 {"drops": 0, **LWW},
                 (converges, anti_entropy_continues),
             ),
-            ("crash", a_leader_restarts, {}, (converges, monotonic, unique_dots)),
+            ("crash", a_leader_restarts, {}, (monotonic, unique_dots)),
             ("drop_and_crash", a_leader_keeps_news_to_itself, {}, (converges,)),
             ("2_keys", two_keys, {}, (converges,)),
             ("3_nodes", three_leaders, {}, (converges,)),

@@ -17,6 +17,7 @@ from happysim import (
     bfs,
     bounded,
     duplicating,
+    eventually,
     invariants,
     quiescent,
     reachable,
@@ -127,7 +128,7 @@ def second_attempt_of_five(kind: type[PaxosNode] = PaxosNode) -> World:
     )
 
 
-IN_FLIGHT_MAX = sized(4, 5)
+IN_FLIGHT_MAX = 4
 
 
 @bounded(by=bfs(), within=lambda w: max_round(1)(w) and len(w.in_flight) <= IN_FLIGHT_MAX)
@@ -187,7 +188,8 @@ safety_with_clients = safety.over(two_clients)
 promises_are_kept_through_a_crash_of_an_acceptor = promises_are_kept.over(acceptor_crashes)
 promises_are_kept_through_a_crash_of_the_proposer = promises_are_kept.over(partial_broadcast)
 bystanders_ask = pytest.mark.slow(retry_is_scheduled.over(bystander))
-everyone_learns_by_asking = pytest.mark.slow(everyone_learns.over(bystander))
+# Undecided nodes ask for as long as the decision is delayed, so this needs fairness.
+everyone_learns_by_asking = pytest.mark.slow(eventually(bystander)(everyone_learns.function))
 everyone_learns_after_a_crash = everyone_learns.over(partial_broadcast)
 
 

@@ -39,9 +39,10 @@ from happysim.suites.clients import is_linearizable, send_requests
 from happysim.suites.names import server_names
 from happysim.suites.protocols.primary_backup import invariants
 from properties.support.sizes import sized
-from properties.support.worlds import NETWORKS, ask, no_copy_in_flight
+from properties.support.worlds import NETWORKS, ask, impatient, no_copy_in_flight
 
 X1, X2, X3, READ = Put("x", 1), Put("x", 2), Put("x", 3), Get("x")
+RESTART = Faults(crashes=1, crashable=("n1", "n2"), unsynced_loss=True)
 
 # -- helpers for scenarios ------------------------------------------------------------------------
 
@@ -281,7 +282,8 @@ def a_message_is_lost(
 ) -> World:
     """One message may be lost, except those of clients, which would retry."""
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", X2))]
-    options = {"network": "unordered", "faults": Faults(drops=1), **options}
+    faults = Faults(drops=1, droppable=("n1", "n2", "views"))
+    options = {"network": "unordered", "faults": faults, **options}
     return servers_and_service(2, *clients, kind=kind, mode=mode, suspects=False, **options)
 
 
@@ -290,11 +292,17 @@ def a_server_restarts(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, mode: str = "sync", **options: Any
 ) -> World:
     """The primary or the backup may crash, lose unsynced writes, and restart."""
-    faults = Faults(crashes=1, crashable=("n1", "n2"), unsynced_loss=True)
-    options = {"network": "unordered", "faults": faults, **options}
+    options = {"network": "unordered", "faults": RESTART, **options}
     return servers_and_service(
         2, client("c1", ("n1", X1)), kind=kind, mode=mode, suspects=False, **options
     )
+
+
+@bounded(within=no_copy_in_flight)
+def a_call_times_out() -> World:
+    """As `a_server_restarts`, but the client stops waiting for a response that a crash has lost."""
+    writer = Script("c1", impatient, "n1", ClientRequest(X1))
+    return servers_and_service(2, writer, suspects=False, faults=RESTART, network="unordered")
 
 
 # -- invariants -----------------------------------------------------------------------------------
@@ -355,7 +363,7 @@ with_a_short_log_sync = safety.over(a_short_log, mode="sync")
 with_a_short_log = safety_of_async.over(a_short_log)
 converges_async = converges.over(a_message_is_lost, mode="async")
 converges_on_ordered_links = converges.over(a_message_is_lost, network="ordered")
-converges_after_a_restart = converges.over(a_server_restarts)
+converges_after_a_restart = converges.over(a_call_times_out)
 
 # -- witnesses, which show that the invariants are not vacuous ------------------------------------
 

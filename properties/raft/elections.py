@@ -115,8 +115,8 @@ def a_leader_without_a_quorum_steps_down(world: World) -> bool:
 
 
 @reachable(one_server_is_deaf)
-def the_deaf_server_starts_a_pre_vote(world: World) -> bool:
-    return world["n3"].role is Role.PRE_CANDIDATE and n1_works(world)
+def the_deaf_server_gives_up_its_pre_vote(world: World) -> bool:
+    return world["n3"].role is Role.FOLLOWER and world["n3"].leader == "n1"
 
 
 @reachable(one_server_is_deaf, pre_vote=False)

@@ -24,7 +24,6 @@ from happysim.suites.leader_churn import (
     Text,
     TextIsLinearizable,
     reader_script,
-    with_clients,
     writer_script,
 )
 from properties.support.timed import NAMES, lasting
@@ -38,7 +37,8 @@ def led_by_the_first(kind: Any, **settings: Any) -> list[Any]:
 @lasting(4.0, at(1.0, Partition(["n2", "n3"], ["n1"], one_way=True)))
 def a_leader_goes_deaf(kind: type[Any] = RaftNode) -> World:
     """The leader stops receiving from the others, but they and the clients still hear it."""
-    return with_clients(NAMES, *led_by_the_first(kind))
+    clients = Script("a", writer_script, "a", NAMES), Script("b", writer_script, "b", NAMES[::-1])
+    return World.of(*led_by_the_first(kind), *clients)
 
 
 @always(a_leader_goes_deaf)

@@ -46,7 +46,7 @@ def scripted_world(*nodes: Node, **clients: tuple[str, Any]) -> World:
 
 
 def play(world: World, plot: str) -> ScriptedRun:
-    """Run `plot` from `world`, and return each state on the way, by name.
+    """Run `plot` from `world`, and return the state after each step, by name.
 
     Semicolons or newlines separate its commands:
 
@@ -70,7 +70,7 @@ def play(world: World, plot: str) -> ScriptedRun:
                 _deliver_between(worlds, [source], [target], set(lost))
             case names:
                 _deliver_between(worlds, names, names, set(lost))
-    return {f"moment {number}": each for number, each in enumerate(worlds)}
+    return {f"moment {number}": each for number, each in enumerate(worlds[1:], 1)}
 
 
 def _take(worlds: list[World], beginning: str) -> None:

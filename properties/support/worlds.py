@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from happysim import (
     Choice,
     Link,
     Network,
     World,
+    call,
     constant,
     duplicating,
     ordered,
@@ -36,6 +37,11 @@ def after_first(world: World, fits: Callable[[Choice], bool]) -> World | None:
 def ask(name: str, server: str) -> tuple[str, str]:
     """Return the steps, for `World.follow`, that deliver the next request of the client `name`."""
     return f"invoke {name}", f"deliver {name} -> {server}"
+
+
+def impatient(server: str, request: object) -> Iterator[object]:
+    """Send `request` to `server` with a timeout, because a crash may lose the response."""
+    yield call(server, request, timeout=1.0)
 
 
 def no_copy_in_flight(world: World) -> bool:

@@ -172,9 +172,7 @@ def group(kind: type[Member] = Member) -> World:
 def no_two_lead_for_long(world: World) -> bool | str:
     """A new coordinator may start before the old one knows, but the overlap ends within 4 s."""
     leaders = [node for node in world.nodes(Member) if node.led_since]
-    if len(leaders) < 2:
-        return True
-    time = max(node.time for node in leaders)
+    time = max((node.time for node in leaders), default=0)
     long = [node.name for node in leaders if time - node.led_since > 4 * SECOND]
     return len(long) < 2 or f"{' and '.join(long)} lead"
 

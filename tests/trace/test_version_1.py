@@ -14,6 +14,7 @@ from happysim.trace.file.parser import loads
 from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
 from happysim.trace.timed.strict import replay_trace
+from tests.trace.version_1 import variants
 
 ROOT = Path(__file__).resolve().parents[2]
 TRACES = sorted((ROOT / "tests/trace/version_1").glob("*.trace"))
@@ -28,6 +29,13 @@ def test_it_replays_as_recorded(path: Path) -> None:
     assert replayed.exact, replayed.drift
     assert len(replayed.run.schedule) == len(trace.steps)
     assert loads(dumps(trace)) == trace
+
+
+def test_each_variant_of_a_shipped_protocol_has_its_trace() -> None:
+    saved = {path.stem.partition("--")[0] for path in TRACES}
+    assert variants.nobody_is_suspected_after_a_greeting.name in saved
+    assert variants.the_head_never_goes_back.name in saved
+    assert variants.what_was_confirmed_is_there.name in saved
 
 
 def test_it_replays_in_virtual_time() -> None:

@@ -104,6 +104,7 @@ def counts(world: World) -> int:
 
 
 def properties() -> None:
+    assert_type(compares_fields, Property)
     assert_type(must_break(explains.over(stores, count=0)), Property)
     assert_type(no_deadlock(stores, done=lambda world: world["a"].term == 1), Property)
     assert_type(linearizable(stores, Register()), Property)

@@ -22,8 +22,8 @@ from happysim import (
     step_always,
     uniform,
 )
+from happysim.front.verification import verify_alone
 from happysim.objects import Register, Write
-from happysim.testing import verify
 
 ENDLESS = 10**9
 BUDGET = 0.03
@@ -60,6 +60,13 @@ def leads(world):
     return world["a"].leads
 
 
+def within_budget(prop, budget=BUDGET):
+    """Return the verdict of `verify`, without adding its warnings to this session's summary."""
+    (verdict,), failure = verify_alone([prop], {"budget": budget})
+    assert not failure
+    return verdict
+
+
 def lacks_in(verdict):
     return [note.brief.partition(";")[0] for note in verdict.notes if note.fails_strict]
 
@@ -69,8 +76,8 @@ def lacks_in(verdict):
 def test_a_trigger_that_is_never_true_and_a_run_that_never_stops(period, is_timed):
     sizes = {"period": period, "is_timed": is_timed}
     waits = leads_to(service, when=leads, **sizes)(leads)
-    assert lacks_in(verify(waits, budget=BUDGET)) == ["it never had anything to wait for"]
-    assert lacks_in(verify(no_deadlock(service, **sizes), budget=BUDGET)) == ["no run ever stopped"]
+    assert lacks_in(within_budget(waits)) == ["it never had anything to wait for"]
+    assert lacks_in(within_budget(no_deadlock(service, **sizes))) == ["no run ever stopped"]
 
 
 @pytest.mark.parametrize("is_timed", [False, True])
@@ -81,7 +88,7 @@ def test_a_sample_that_waits_for_its_goal_has_no_warning(is_timed):
     def beats_again(world):
         return world["a"].beats > 3
 
-    assert not lacks_in(verify(beats_again, budget=BUDGET))
+    assert not lacks_in(within_budget(beats_again))
 
 
 def test_random_runs_without_a_quiescent_state():
@@ -91,7 +98,7 @@ def test_random_runs_without_a_quiescent_state():
 
 def test_a_timed_sample_without_a_response():
     prop = linearizable(service, Register(), period=ENDLESS, is_timed=True)
-    assert lacks_in(verify(prop, budget=BUDGET)) == ["no client was ever answered"]
+    assert lacks_in(within_budget(prop)) == ["no client was ever answered"]
 
 
 def test_a_limit_on_states_that_the_user_accepts_as_a_sample():
@@ -140,5 +147,5 @@ def test_a_timed_sample_names_a_declared_fault_that_never_occurred(has_messages)
         clients = [Script("c", client)] if has_messages else []
         return World.of(Watching("a"), *clients, faults=Faults(drops=1), timing=Timing())
 
-    verdict = verify(always(lossy)(lambda world: world["a"].beats >= 0), budget=3 * BUDGET)
+    verdict = within_budget(always(lossy)(lambda world: world["a"].beats >= 0), budget=3 * BUDGET)
     assert lacks_in(verdict) == ([] if has_messages else ["Faults(drops=1) was never injected"])
