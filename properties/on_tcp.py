@@ -4,14 +4,12 @@ The scenarios and their invariants are those of the protocols' suites. `transien
 that a cluster recovers.
 """
 
-import pytest
-
 from happysim import LockServer, suites
 from properties.clients import retries
 from properties.phi_accrual import simulation as watchers
 from properties.support.connections import simulated_on_tcp, suite_on_tcp
+from properties.support.sizes import slow
 
-slow = pytest.mark.slow
 RECOVERY = "transient_faults"
 
 raft = suite_on_tcp(suites.raft(), "replication", RECOVERY).marked(slow)

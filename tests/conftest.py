@@ -20,7 +20,6 @@ from happysim.trace import pass_doubts
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized
 from tests.quality import bugs
-from tests.support import slow_properties
 
 try:
     import fcntl
@@ -117,8 +116,10 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
-    for each in filter(slow_properties.is_slow, items):
-        each.add_marker(pytest.mark.slow)
+    for item in items:
+        # The search of a buggy variant ends early, so the mark of its scenario does not apply.
+        if hasattr(item, "prop") and not item.prop.must_break:
+            item.own_markers += getattr(item.prop.scenario.function, "pytestmark", [])
     # Searches are shared among the tests that `-m` and `-k` have left.
     yield
     bugs.share_searches(items)

@@ -20,6 +20,7 @@ from happysim.protocols.chain import AskVersion, ChainServer, Update
 from happysim.suites.protocols.chain import invariants
 from properties.chain import safety as chain
 from properties.chain.safety import READ, X1, X2, Watchdog, chain_of, client
+from properties.support.sizes import slow
 from properties.support.worlds import ask, no_copy_in_flight
 
 Y1 = Update(Put("y", 1))
@@ -27,6 +28,7 @@ Y1 = Update(Put("y", 1))
 # -- scenarios ------------------------------------------------------------------------------------
 
 
+@slow
 def two_writes(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """The head has two uncommitted writes of one key. A client reads there, then at the tail."""
     clients = [
@@ -59,6 +61,7 @@ def all_keys_at_once(kind: type[ChainServer] = ChainServer, **options: Any) -> W
     return chain_of(2, *clients, kind=kind, reads="any", machine=Clearable(), **options)
 
 
+@slow
 def reads_down_the_chain(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     clients = [client("c1", ("n1", X1)), client("c2", ("n1", READ), ("n2", READ), ("n3", READ))]
     return chain_of(3, *clients, kind=kind, reads="any", **options)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from happysim import (
     ChainMaster,
     ChainServer,
@@ -18,8 +16,10 @@ from happysim.protocols.chain import Query, Reads, first_chain
 from happysim.suites import leader_churn
 from happysim.suites.names import server_names
 from happysim.suites.protocols.chain import invariants, monitors
+from properties.support.sizes import slow
 
 
+@slow
 @bounded(by=leader_churn.churn(runs=4), unknown_passes=True)
 def many_chains(
     kind: type[ChainServer] = ChainServer,
@@ -44,7 +44,7 @@ def a_server_joins_a_late_chain(world: World) -> bool:
     return any(each.joined >= 6 for each in world.nodes(ChainServer))
 
 
-sound_beliefs_in_craq = pytest.mark.slow(sound_beliefs.over(many_chains, reads="any"))
-linearizable_in_craq = pytest.mark.slow(linearizable.over(many_chains, reads="any"))
-converges_in_craq = pytest.mark.slow(converges.over(many_chains, reads="any"))
-retransmission_in_craq = pytest.mark.slow(retransmission.over(many_chains, reads="any"))
+sound_beliefs_in_craq = slow(sound_beliefs.over(many_chains, reads="any"))
+linearizable_in_craq = slow(linearizable.over(many_chains, reads="any"))
+converges_in_craq = slow(converges.over(many_chains, reads="any"))
+retransmission_in_craq = slow(retransmission.over(many_chains, reads="any"))

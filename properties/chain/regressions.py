@@ -35,9 +35,11 @@ from properties.support.scripted_runs import (
     scripted_world,
     writers,
 )
+from properties.support.sizes import slow
 from properties.support.worlds import ask
 
 
+@slow
 @scripted
 def a_tail_joins_twice(
     kind: type[ChainServer] = ChainServer, master: type[ChainMaster] = ChainMaster

@@ -41,6 +41,7 @@ from happysim.protocols.chain import (
 from happysim.suites.clients import is_linearizable, send_requests
 from happysim.suites.names import server_names
 from happysim.suites.protocols.chain import invariants
+from properties.support.sizes import slow
 from properties.support.worlds import NETWORKS, ask, no_copy_in_flight
 
 MAP = KeyValue()
@@ -158,12 +159,14 @@ def joining(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     )
 
 
+@slow
 @bounded(assuming=no_more_pings)
 def a_server_joins(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """n2 joins a chain of one, without failures."""
     return joining(kind, **options)
 
 
+@slow
 @bounded(within=no_copy_in_flight, max_depth=10)
 def the_head_returns(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """The head n1 crashes with a write that n2 may never get, and the master removes it."""
@@ -185,6 +188,7 @@ def only_n1_fails(world: World) -> bool:
     return chain.epoch <= 2 or (chain.servers == ("n2",) and not world["n1"].is_up)
 
 
+@slow
 @bounded(assuming=only_n1_fails)
 def the_only_full_server_fails(kind: type[ChainServer] = ChainServer, **options: Any) -> World:
     """n1, the only server with the state, crashes before or after the new tail n2 receives it."""
@@ -192,6 +196,7 @@ def the_only_full_server_fails(kind: type[ChainServer] = ChainServer, **options:
     return joining(kind, faults=faults, **options)
 
 
+@slow
 @bounded(within=no_copy_in_flight, assuming=reported_is_down)
 def a_message_is_lost(
     kind: type[ChainServer] = ChainServer, network: str = "unordered", **options: Any

@@ -49,6 +49,7 @@ from happysim.suites.counters import (
 )
 from happysim.suites.names import server_names
 from happysim.suites.protocols.chain_and_primary_backup import progress
+from properties.support.sizes import slow
 from properties.support.worlds import lan_without
 
 FAULT_SECONDS = 12.0
@@ -131,6 +132,7 @@ def one_ping_is_lost(master: type[ChainMaster] = ChainMaster) -> World:
     return the_tail_is_cut_off(master=master)
 
 
+@slow
 @bounded(by=simulated(seed=1, runs=6, until=30.0), unknown_passes=True)
 def a_link_is_cut(
     kind: type[ChainServer] = ChainServer,

@@ -1,12 +1,11 @@
 """The suite of chain replication and CRAQ, for the shipped code."""
 
-import pytest
-
 from happysim import suites
 from properties.support.samples import fewer_runs
+from properties.support.sizes import slow
 
 chain = fewer_runs(suites.chain(), 8).marked(
-    pytest.mark.slow,
+    slow,
     except_in=[
         "transient_faults",
         "2_nodes",

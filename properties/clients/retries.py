@@ -42,6 +42,7 @@ from happysim.sim.swarm import usual_faults
 from happysim.suites.counters import Add, Counters
 from happysim.suites.names import server_names
 from properties.support.blackout import Blackout
+from properties.support.sizes import slow
 
 COMMANDS = 20
 RANDOM_FAULTS = swarm(
@@ -106,6 +107,7 @@ class Teller(ClientNode):
         self.told.append(result)
 
 
+@slow
 @bounded(by=RANDOM_FAULTS, unknown_passes=True)
 def a_node_counts_up(
     node: type[Node] = RaftNode, client: type[Teller] = Teller, size: int = 3

@@ -24,7 +24,7 @@ from happysim.suites import Suite
 from happysim.suites.clients import send_requests
 from happysim.suites.protocols.crdt_store import invariants as crdt_invariants
 from happysim.suites.protocols.crdt_store.suite import GOSSIP
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 from properties.support.worlds import NETWORKS, impatient, no_copy_in_flight
 
 ONE = Increment("n")
@@ -85,11 +85,13 @@ def values(kind: type[CRDTStore] = CRDTStore) -> World:
     return store_world(requests, kind=kind, network="duplicating")
 
 
+@slow
 @bounded(within=no_copy_in_flight, max_depth=sized(16, None))
 def three_increments(kind: type[CRDTStore] = CRDTStore) -> World:
     return store_world({"a": (ONE, ONE), "b": (ONE,)}, kind=kind)
 
 
+@slow
 @bounded(within=no_copy_in_flight)
 def a_message_is_lost(kind: type[CRDTStore] = CRDTStore) -> World:
     return store_world(
@@ -97,18 +99,21 @@ def a_message_is_lost(kind: type[CRDTStore] = CRDTStore) -> World:
     )
 
 
+@slow
 @bounded(within=one_per_link)
 def by_digests(drops: int = 0, crashes: int = 0, kind: type[CRDTStore] = CRDTStore) -> World:
     faults = Faults(drops=drops, droppable=STORES, crashes=crashes, unsynced_loss=True)
     return store_world({"a": (ONE,), "b": (ONE,)}, kind=kind, faults=faults, digests=True)
 
 
+@slow
 @bounded(within=no_copy_in_flight)
 def a_store_restarts(kind: type[CRDTStore] = CRDTStore) -> World:
     faults = Faults(crashes=1, unsynced_loss=True)
     return store_world({"a": (ONE,), "b": (ONE,)}, kind=kind, faults=faults)
 
 
+@slow
 @bounded(within=one_per_link)
 def a_call_times_out(digests: bool = False) -> World:
     """Each store gets an increment. a may crash, and its client may then get no response."""

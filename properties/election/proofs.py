@@ -18,7 +18,7 @@ from happysim.protocols.election import (
 from happysim.suites.protocols.election import invariants as rules
 from happysim.suites.protocols.election.suite import max_term
 from properties.election import safety as election
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 CRASH = Faults(crashes=1, unsynced_loss=True)
 
@@ -32,6 +32,7 @@ def group(size: int, strategy: type[Strategy], kind: type[LeaderElection]) -> Wo
 # -- scenarios ------------------------------------------------------------------------------------
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(5))
 def bullies(
     strategy: type[Strategy] = BullyStrategy, kind: type[LeaderElection] = LeaderElection
@@ -48,6 +49,7 @@ def ring(
     return group(sized(3, 4), strategy, kind)
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(sized(2, 3)))
 def three_voters(
     strategy: type[Strategy] = RandomizedStrategy, kind: type[LeaderElection] = LeaderElection
@@ -56,6 +58,7 @@ def three_voters(
     return group(3, strategy, kind)
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(2))
 def five_voters(
     strategy: type[Strategy] = RandomizedStrategy, kind: type[LeaderElection] = LeaderElection

@@ -6,8 +6,6 @@ member may suspect every other. Heartbeats are on only if that keeps the search 
 
 from __future__ import annotations
 
-import pytest
-
 from happysim import (
     Choice,
     Crash,
@@ -44,7 +42,7 @@ from happysim.suites.protocols.election import invariants as rules
 from happysim.suites.protocols.election.invariants import leaders_of, live_members, members_of
 from happysim.suites.protocols.election.suite import STRATEGIES, max_term
 from properties.support.partial_sends import with_partial_sends
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 from properties.support.worlds import after_first
 
 
@@ -129,6 +127,7 @@ def elections(
     return group(3, strategy, kind, heartbeats=True, network=duplicating())
 
 
+@slow
 @bounded(by=bfs(), within=max_term(3), max_depth=sized(9, None))
 def elections_and_a_crash(
     strategy: str | type[Strategy] = "bully", kind: type[LeaderElection] = LeaderElection
@@ -138,6 +137,7 @@ def elections_and_a_crash(
     return group(3, strategy, kind, faults=faults, network=duplicating())
 
 
+@slow
 @bounded(by=bfs(), max_depth=sized(5, 6))
 def first_days(
     strategy: str | type[Strategy] = "bully",
@@ -157,6 +157,7 @@ def ring(
     return group(3, strategy, kind, network=duplicating())
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2))
 def votes(kind: type[LeaderElection] = LeaderElection) -> World:
     """Three members that vote. Any of them may be a candidate in any term."""
@@ -181,7 +182,7 @@ def votes_and_a_crash(kind: type[LeaderElection] = LeaderElection) -> World:
     return elections_and_a_crash("randomized", kind)
 
 
-partial_broadcast = with_partial_sends(elections_and_a_crash, __name__, "partial_broadcast")
+partial_broadcast = slow(with_partial_sends(elections_and_a_crash, __name__, "partial_broadcast"))
 
 # Only a majority recovers, so a dead leader may stay down.
 QUORUM_RECOVERS = simulated(
@@ -215,7 +216,7 @@ leader_agreement = always(elections)(rules.leader_agreement)
 leader_changes_with_term = step_always(elections)(rules.leader_changes_with_term)
 timers_match_role = always(elections)(rules.timers_match_role)
 leader_outranks_followers = always(elections)(rules.leader_outranks_followers)
-elected_by_majority = pytest.mark.slow(always(votes_and_a_crash)(rules.elected_by_majority))
+elected_by_majority = slow(always(votes_and_a_crash)(rules.elected_by_majority))
 
 
 @step_always(elections_and_a_crash)
@@ -260,10 +261,10 @@ def most_follow_one_leader(world: World) -> bool | str:
 
 
 safety = together(partial_broadcast, leader_agreement, timers_match_role, term_monotonic)
-safety_of_the_ring = pytest.mark.slow(safety.over(ring))
+safety_of_the_ring = slow(safety.over(ring))
 safety_of_votes = safety.over(votes)
 safety_of_votes_left_to_others = timers_match_role.over(votes_left_to_others)
-safety_of_votes_through_a_crash = pytest.mark.slow(safety.over(votes_and_a_crash))
+safety_of_votes_through_a_crash = slow(safety.over(votes_and_a_crash))
 a_fault_free_run_elects_on_the_ring = a_fault_free_run_elects_a_leader.over(
     first_days, strategy="ring"
 )
@@ -304,7 +305,7 @@ def a_vote_without_a_winner(world: World) -> bool:
     return all(member.voted_for == member.name for member in members_of(world))
 
 
-@pytest.mark.slow
+@slow
 @reachable(ring)
 def a_dead_member_is_skipped(world: World) -> bool:
     """n1 sends the election token to the next member n2, gets no ack, and sends it to n3."""

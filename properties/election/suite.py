@@ -1,12 +1,11 @@
 """The suite of leader election, for the shipped code."""
 
-import pytest
-
 from happysim import suites
 from properties.support.samples import fewer_runs
+from properties.support.sizes import slow
 
 suite = fewer_runs(suites.election(), 8).marked(
-    pytest.mark.slow,
+    slow,
     except_in=[
         "ring_permanent_crashes",
         "ring_churn",

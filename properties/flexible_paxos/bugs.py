@@ -40,6 +40,7 @@ from properties.multi_paxos.safety import (
     single_leader_per_ballot,
 )
 from properties.support.log_clients import ask, client
+from properties.support.sizes import slow
 
 # -- quorums --------------------------------------------------------------------------------------
 
@@ -131,7 +132,7 @@ def servers_that_count_late_promises() -> World:
     return elections(CountsLatePromises)
 
 
-anothers_ballot = must_break(single_leader_per_ballot.over(servers_that_count_late_promises))
+anothers_ballot = slow(must_break(single_leader_per_ballot.over(servers_that_count_late_promises)))
 
 
 stored_in_the_wrong_slot = must_break(replicas_agree.over(two_slots, kind=FillsTheNextSlot))

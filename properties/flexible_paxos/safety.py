@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import pytest
-
 from happysim import Cas, Script, World, Write, bfs, bounded, reachable
 from happysim.protocols.flexible_paxos import FlexiblePaxosNode, grid, listed, weights
 from happysim.protocols.multi_paxos import MultiPaxosNode, Role
@@ -16,6 +14,7 @@ from happysim.suites.protocols.multi_paxos.invariants import leaders_of
 from properties.multi_paxos import safety as multi_paxos
 from properties.multi_paxos.safety import cluster, elect, rounds
 from properties.support.log_clients import ask, client
+from properties.support.sizes import slow
 
 GRID = grid([["n1", "n2"], ["n3", "n4"]])
 # n1 has two votes, so it forms a quorum with any one other server.
@@ -57,6 +56,7 @@ def elections(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
     return cluster(4, kind=kind, phases=(3, 2))
 
 
+@slow
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def successor(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
     """n4 challenges the leader n1. Any three that elect it include one of any two that accepted."""
@@ -72,6 +72,7 @@ def successor_on_a_grid(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World
     return first_leader(kind, GRID).follow("fire n4 election")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def successor_with_weights(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
     """n4 challenges the leader n1. Each phase needs three of five votes, and n1 has two of them."""
@@ -79,12 +80,14 @@ def successor_with_weights(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> Wo
     return first_leader(kind, phases).follow("fire n4 election")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(2, "n4"))
 def one_chooses(kind: type[MultiPaxosNode] = FlexiblePaxosNode) -> World:
     """The leader chooses alone, so electing the next one needs all four servers."""
     return first_leader(kind, (4, 1)).follow("fire n4 election")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(2))
 def rivals(kind: type[MultiPaxosNode] = FlexiblePaxosNode, **options: Any) -> World:
     """n1 has a command in round 1. n4 has won round 2 with n2 and n3, and has another command."""
@@ -110,7 +113,7 @@ safety_of_a_grid = multi_paxos.safety.over(successor_on_a_grid)
 safety_of_weights = multi_paxos.safety.over(successor_with_weights)
 safety_where_one_chooses = multi_paxos.safety.over(one_chooses)
 safety_of_rivals = multi_paxos.safety.over(rivals)
-safety_of_two_slots = pytest.mark.slow(multi_paxos.safety.over(two_slots))
+safety_of_two_slots = slow(multi_paxos.safety.over(two_slots))
 promises_are_kept_by_rivals = multi_paxos.promises_are_kept.over(rivals)
 linearizable_on_a_grid = multi_paxos.linearizable.over(successor_on_a_grid)
 

@@ -10,8 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
-import pytest
-
 from happysim import (
     Crash,
     Faults,
@@ -66,7 +64,7 @@ from happysim.suites.protocols.lock import table_invariants as rules
 from happysim.suites.protocols.lock.clients import acquire, give_up, nest, visit
 from happysim.suites.protocols.lock.table_invariants import tables_of
 from happysim.suites.protocols.raft import elect, max_term
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 # -- clients -------------------------------------------------------------------------------------
 
@@ -178,6 +176,7 @@ def grants_of(world: World) -> Iterator[tuple[str, Grant]]:
 # -- scenarios -----------------------------------------------------------------------------------
 
 
+@slow
 @bounded(by=bfs(), within=max_term(1))
 def two_clients(**kinds: Any) -> World:
     """One server and two clients, which exercises `LockTable`. Leases may expire at any moment."""
@@ -205,6 +204,7 @@ def asks_only(lock: DistributedLock) -> Iterator[Any]:
     yield grant.release()
 
 
+@slow
 @bounded(by=bfs(), within=max_term(1))
 def a_nested_hold(**kinds: Any) -> World:
     return searched(
@@ -227,6 +227,7 @@ def three_servers(**kinds: Any) -> World:
     return searched(3, lambda lock: [Script("c2", acquire, lock, "n2")], "n2", **kinds)
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_new_leader(**kinds: Any) -> World:
     """n1 leads two servers, and n2 may take over; c1 asks n1, and c2 asks n2."""
@@ -237,6 +238,7 @@ def a_new_leader(**kinds: Any) -> World:
     return searched(2, clients, "n2", **kinds)
 
 
+@slow
 @bounded(by=uniform(seed=2, runs=sized(4, 25), steps=120), within=max_term(4), unknown_passes=True)
 def random_faults(**kinds: Any) -> World:
     def clients(lock: DistributedLock) -> list[Script]:
@@ -429,7 +431,7 @@ def a_lease_is_renewed_under_another_leader(world: World) -> bool:
     return renewed and len(set(ends)) < len(ends)
 
 
-@pytest.mark.slow
+@slow
 @eventually(simulated_run)
 def everyone_gets_the_lock(world: World) -> bool | str:
     """Every client that keeps asking gets the lock, even if a holder crashes."""
@@ -495,16 +497,14 @@ holders_stay_under_a_new_leader = only_time_or_its_holder_takes_a_lock.over(a_ne
 tables_of_three_servers_agree = tables_agree.over(three_servers)
 
 fencing_monotonic_for_two = fencing_monotonic.over(two_clients)
-fencing_monotonic_simulated = pytest.mark.slow(fencing_monotonic.over(simulated_run))
+fencing_monotonic_simulated = slow(fencing_monotonic.over(simulated_run))
 
-the_store_keeps_order_simulated = pytest.mark.slow(
-    the_store_is_written_in_order_of_tokens.over(simulated_run)
-)
+the_store_keeps_order_simulated = slow(the_store_is_written_in_order_of_tokens.over(simulated_run))
 the_store_keeps_order_if_one_oversleeps = the_store_is_written_in_order_of_tokens.over(
     a_client_oversleeps
 )
 
 queues_keep_order_under_a_new_leader = first_come_first_served.over(a_new_leader)
-waiters_are_blocked_after_a_timeout = pytest.mark.slow(waiters_are_blocked.over(a_client_times_out))
+waiters_are_blocked_after_a_timeout = slow(waiters_are_blocked.over(a_client_times_out))
 waiters_are_blocked_under_a_new_leader = waiters_are_blocked.over(a_new_leader)
 leases_expire_under_a_new_leader = leases_expire.over(a_new_leader)

@@ -26,7 +26,7 @@ from properties.lock.single_server import (
     a_held_lock_always_has_its_timer,
     a_request_renews_one_hold,
 )
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 # Faults are injected during this many seconds at the start of a run.
 FAULT_SECONDS = 15.0
@@ -61,6 +61,7 @@ def work(name: str, rounds: int, timeout: float) -> Iterator[Any]:
         yield sleep((0.0, LEASE_SECONDS))
 
 
+@slow
 @bounded(
     by=swarm(
         seed=1,

@@ -37,6 +37,7 @@ from happysim.protocols.lock import (
     WriteRefused,
 )
 from happysim.suites.protocols.lock import server_invariants as rules
+from properties.support.sizes import slow
 from properties.support.worlds import NETWORKS
 
 # -- clients -------------------------------------------------------------------------------------
@@ -149,6 +150,7 @@ def two_workers(**options: Any) -> World:
     return lock_world(**options)
 
 
+@slow
 def anyone_crashes_once(**options: Any) -> World:
     """Any one of the four nodes may crash, lose unsynced writes, and restart."""
     return lock_world(faults=Faults(crashes=1, unsynced_loss=True), **options)
@@ -164,10 +166,12 @@ def the_server_restarts(**options: Any) -> World:
     return lock_world(Worker("w1", asks=2), Worker("w2"), faults=faults, **options)
 
 
+@slow
 def a_message_is_lost_and_one_is_copied() -> World:
     return lock_world(faults=Faults(drops=1, duplicates=1))
 
 
+@slow
 @bounded(within=lambda world: world["lock"].token <= 3)
 def messages_are_duplicated_forever() -> World:
     """Two workers on a network that may deliver each message any number of times.
@@ -182,10 +186,12 @@ def three_workers() -> World:
     return lock_world(Worker("w1"), Worker("w2"), Worker("w3"))
 
 
+@slow
 def two_locks_and_renewals() -> World:
     return lock_world(Worker("w1", "L", renewals=1), Worker("w2", "L"), Worker("w3", "M"))
 
 
+@slow
 def a_nested_hold(**options: Any) -> World:
     return lock_world(Nester("nester"), Worker("w1"), **options)
 

@@ -8,8 +8,10 @@ from __future__ import annotations
 
 from happysim import Faults, LockServer, Timing, World, always, bfs, bounded, reachable
 from properties.lock.bugs.leases import TrustingClient
+from properties.support.sizes import slow
 
 
+@slow
 @bounded(by=bfs())
 def trusting_clients(
     kind: type[TrustingClient] = TrustingClient,

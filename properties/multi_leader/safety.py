@@ -9,8 +9,6 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-import pytest
-
 from happysim import (
     Faults,
     Script,
@@ -41,7 +39,7 @@ from happysim.suites.clients import send_requests
 from happysim.suites.protocols.gossip_stores import in_flight_at_most
 from happysim.suites.protocols.multi_leader import invariants as multi_leader_invariants
 from happysim.suites.protocols.multi_leader.suite import REPLICATION
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 from properties.support.worlds import NETWORKS, ask, impatient
 
 # Keyed by the names that traces use.
@@ -146,6 +144,7 @@ def a_client_goes_on(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
     return leaders_and_clients({"a": (Put("k", "x", context=()),)}, c, kind=kind)
 
 
+@slow
 @bounded(max_depth=6)
 def a_writer_has_read_elsewhere(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "last writer wins"
@@ -179,6 +178,7 @@ def a_client_moves(
     return leaders_and_clients({"b": (Put("k", "y"),)}, c, kind=kind, resolver=resolver)
 
 
+@slow
 @bounded(within=one_per_link)
 def two_writes_and_a_loss(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings", drops: int = 1
@@ -190,6 +190,7 @@ def two_writes_and_a_loss(
     )
 
 
+@slow
 @bounded(within=one_per_link)
 def two_keys(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
     """Two keys in different leaves of the Merkle tree are written, and one message may be lost."""
@@ -197,6 +198,7 @@ def two_keys(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
     return leaders_and_clients(requests, kind=kind, network="unordered", faults=losing(1, "a", "b"))
 
 
+@slow
 @bounded(within=one_per_link, max_depth=sized(12, None))
 def a_leader_restarts(
     kind: type[MultiLeaderNode] = MultiLeaderNode, resolver: str = "siblings"
@@ -209,6 +211,7 @@ def a_leader_restarts(
     )
 
 
+@slow
 @bounded(within=one_per_link)
 def a_call_times_out() -> World:
     """Each leader gets a write. a may crash, and its client may then get no response."""
@@ -226,6 +229,7 @@ def a_leader_keeps_news_to_itself(kind: type[MultiLeaderNode] = MultiLeaderNode)
     return world.follow(*ask("at_a", "a"), "drop a -> b Push")
 
 
+@slow
 @bounded(within=in_flight_at_most(2, REPLICATION))
 def three_leaders(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
     """Three leaders, one write, and one lost message."""
@@ -240,7 +244,7 @@ def three_leaders(kind: type[MultiLeaderNode] = MultiLeaderNode) -> World:
 
 # -- invariants -----------------------------------------------------------------------------------
 
-converges = pytest.mark.slow(
+converges = slow(
     invariants.converges(two_writes_and_a_loss, value="records", updates=send_requests)
 )
 converges_after_a_restart = invariants.converges(a_call_times_out, value="records", updates=Put)
@@ -307,7 +311,7 @@ def a_client_reads_its_write_elsewhere(world: World) -> bool:
     return len(calls) > 2 and calls[2].done and calls[1].result.value == ("x", "y")
 
 
-@pytest.mark.slow
+@slow
 @reachable(two_writes_and_a_loss)
 def anti_entropy_reaches_a_leaf(world: World) -> bool:
     return any(isinstance(each.message, Leaf) for each in world.in_flight)

@@ -13,7 +13,7 @@ from happysim.suites.protocols.multi_paxos.invariants import servers_of
 from properties.multi_paxos import safety as multi_paxos
 from properties.multi_paxos.safety import cluster, rounds
 from properties.support.log_clients import client, writing_clients
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 CRASH = Faults(crashes=1, unsynced_loss=True)
 
@@ -27,18 +27,21 @@ def writing_cluster(size: int, writes: int, kind: type[MultiPaxosNode]) -> World
 # -- scenarios ------------------------------------------------------------------------------------
 
 
+@slow
 @bounded(by=state_sets(), within=rounds(1))
 def three_writes(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """Three servers, and a write at each."""
     return writing_cluster(3, sized(2, 3), kind)
 
 
+@slow
 @bounded(by=state_sets(), within=rounds(2, "n1", "n2"))
 def two_rounds(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """Three servers, of which n1 and n2 have a write and may start elections."""
     return writing_cluster(3, 2, kind)
 
 
+@slow
 @bounded(by=state_sets(), within=rounds(1))
 def two_clients(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """Three servers, a write and a compare-and-set.
@@ -49,6 +52,7 @@ def two_clients(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return cluster(3, *clients, kind=kind, heartbeats=True, faults=CRASH)
 
 
+@slow
 @bounded(by=state_sets(), within=rounds(1, "n1", "n2"))
 def five_servers(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """Five servers, of which n1 and n2 may start an election, and one write."""

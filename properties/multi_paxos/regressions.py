@@ -21,9 +21,11 @@ from properties.support.scripted_runs import (
     scripted_world,
     writers,
 )
+from properties.support.sizes import slow
 from properties.support.worlds import ask
 
 
+@slow
 @scripted
 def a_ballot_is_overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> ScriptedRun:
     """Only n2 accepts n1's command. n5 gets two others chosen, and n1 proposes them again."""

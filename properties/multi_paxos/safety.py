@@ -44,7 +44,7 @@ from happysim.suites.protocols.multi_paxos.invariants import leaders_of, servers
 from properties.support import log_clients
 from properties.support.log_clients import ask, client
 from properties.support.partial_sends import with_partial_sends
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 
 def cluster(
@@ -129,6 +129,7 @@ def elections(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return cluster(3, kind=kind)
 
 
+@slow
 @bounded(by=bfs(), within=rounds(1))
 def elections_and_a_crash(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """Any server may start one election, and n3 may crash and lose unsynced writes."""
@@ -149,6 +150,7 @@ def n1_stays_leader(world: World) -> bool:
     return world["n1"].role is Role.LEADER
 
 
+@slow
 @bounded(by=bfs(), within=rounds(1, "n1"), assuming=n1_stays_leader)
 def two_slots(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads, and has two concurrent clients. Messages are reordered and duplicated."""
@@ -156,6 +158,7 @@ def two_slots(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return elect(cluster(3, *clients, kind=kind, network=duplicating()), "n1", "n2")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(2, "n2"), max_depth=sized(12, None))
 def successor(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads and has a command. n2 may start an election."""
@@ -179,9 +182,10 @@ def rivals_and_a_crash(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return ask(elect(first_leader(kind, faults=faults), "n2", "n3"), "c2")
 
 
-partial_broadcast = with_partial_sends(rivals_and_a_crash, __name__, "partial_broadcast")
+partial_broadcast = slow(with_partial_sends(rivals_and_a_crash, __name__, "partial_broadcast"))
 
 
+@slow
 @bounded(by=bfs(), within=rounds(2, "n2"), max_depth=sized(12, None))
 def in_order(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads and has a command, and n2 may start an election.
@@ -191,6 +195,7 @@ def in_order(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return first_leader(kind, network=ordered())
 
 
+@slow
 @bounded(by=bfs(), within=rounds(2, "n3"), max_depth=sized(11, None))
 def gap(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 has proposed two slots. n3 has accepted only the second, and may start an election."""
@@ -199,6 +204,7 @@ def gap(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return world.follow("deliver n1 -> n3 Prepare", "deliver n1 -> n3 Accept(slot=2")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(3, "n3"), max_depth=6)
 def overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads round 2 of five servers, unaware that n3 has preempted it and chosen slot 2.
@@ -217,6 +223,7 @@ def overtaken(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return choose(ask(elect(world, "n3", "n4", "n5"), "c3"), "n3", 2, "n4", "n5")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(3, "n1"), max_depth=4)
 def leads_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads rounds 1 and 3 of five servers. In round 3 it adopts n3's command from round 2.
@@ -230,6 +237,7 @@ def leads_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return elect(world, "n1", "n3", "n4")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(3, "n1"), max_depth=4)
 def proposes_twice(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """n1 leads rounds 1 and 3 of five servers, and proposes the same command in both.
@@ -251,6 +259,7 @@ def asked_again(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     return world.follow("fire n1 election")
 
 
+@slow
 @bounded(by=bfs(), within=rounds(3))
 def cluster_of_one(kind: type[MultiPaxosNode] = MultiPaxosNode) -> World:
     """One server, which may crash twice and lose unsynced writes."""

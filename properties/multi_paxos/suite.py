@@ -1,12 +1,11 @@
 """The suite of Multi-Paxos, for the shipped code."""
 
-import pytest
-
 from happysim import suites
 from properties.support.samples import fewer_runs
+from properties.support.sizes import slow
 
 suite = fewer_runs(suites.multi_paxos(), 8).marked(
-    pytest.mark.slow,
+    slow,
     except_in=[
         "permanent_crashes",
         "churn",

@@ -5,11 +5,10 @@ See Lamport, *Paxos made simple*, 2001, section 2.4. Rounds are not bounded here
 
 from __future__ import annotations
 
-import pytest
-
 from happysim import World, bounded, by_rank, eventually, must_break, patient
 from happysim.protocols.paxos import Accepted, Promise, Rejected
 from properties.paxos.safety import cluster
+from properties.support.sizes import slow
 
 
 def rivals(size: int = 3) -> World:
@@ -36,4 +35,4 @@ two_of_two_duel = must_break(
         view=by_rank("round", "round_seen"),
     )(a_value_is_chosen.function)
 )
-two_of_three_duel = pytest.mark.slow(must_break(two_of_two_duel.over(rivals_with_few_messages)))
+two_of_three_duel = slow(must_break(two_of_two_duel.over(rivals_with_few_messages)))

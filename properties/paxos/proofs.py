@@ -12,7 +12,7 @@ from happysim.proofs import state_sets
 from happysim.suites.protocols.paxos.invariants import nodes_of
 from happysim.suites.protocols.paxos.suite import max_round
 from properties.paxos import safety as paxos
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 
 def proposers(size: int, proposals: tuple[str, ...], kind: type[PaxosNode]) -> World:
@@ -36,12 +36,14 @@ def two_rounds(kind: type[PaxosNode] = PaxosNode) -> World:
     return proposers(3, ("x", "y"), kind)
 
 
+@slow
 @bounded(by=state_sets(), within=max_round(1))
 def four_nodes(kind: type[PaxosNode] = PaxosNode) -> World:
     """Three of four nodes have a value."""
     return proposers(4, ("x", "y", "z"), kind)
 
 
+@slow
 @bounded(by=state_sets(), within=max_round(0, n1=1, n2=1))
 def five_nodes(kind: type[PaxosNode] = PaxosNode) -> World:
     """Two of five nodes have a value, and the others start no ballot."""

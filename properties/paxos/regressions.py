@@ -18,8 +18,10 @@ from properties.support.scripted_runs import (
     scripted,
     scripted_world,
 )
+from properties.support.sizes import slow
 
 
+@slow
 @scripted
 def two_propose_twice(kind: type[PaxosNode] = PaxosNode) -> ScriptedRun:
     """In round 1 only n1 accepts its value. The value of n2 is chosen, but no node learns it."""

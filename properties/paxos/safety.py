@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from typing import Any
 
-import pytest
-
 from happysim import (
     Faults,
     Script,
@@ -31,7 +29,7 @@ from happysim.suites.protocols.paxos import invariants as rules
 from happysim.suites.protocols.paxos.invariants import nodes_of
 from happysim.suites.protocols.paxos.suite import max_round
 from properties.support.partial_sends import with_partial_sends
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 
 def cluster(
@@ -69,6 +67,7 @@ def duel(kind: type[PaxosNode] = PaxosNode, **options: Any) -> World:
     return cluster(3, kind=kind, proposals=("x", "y"), **options)
 
 
+@slow
 @bounded(by=bfs(), within=max_round(1, n1=2))
 def second_attempt(kind: type[PaxosNode] = PaxosNode) -> World:
     """n2 is in phase 2, and n1 may retry while messages of its first ballot are in flight."""
@@ -76,6 +75,7 @@ def second_attempt(kind: type[PaxosNode] = PaxosNode) -> World:
     return duel(kind).follow(*steps)
 
 
+@slow
 @bounded(by=bfs(), within=max_round(1))
 def acceptor_crashes(kind: type[PaxosNode] = PaxosNode) -> World:
     """n1 and n2 propose different values. The third acceptor may crash and lose unsynced writes."""
@@ -89,9 +89,10 @@ def proposer_crashes(kind: type[PaxosNode] = PaxosNode) -> World:
     return cluster(3, kind=kind, proposals=("x",), faults=faults)
 
 
-partial_broadcast = with_partial_sends(proposer_crashes, __name__, "partial_broadcast")
+partial_broadcast = slow(with_partial_sends(proposer_crashes, __name__, "partial_broadcast"))
 
 
+@slow
 @bounded(by=bfs(), within=max_round(1))
 def two_clients(kind: type[PaxosNode] = PaxosNode) -> World:
     """Two nodes have a client each, and every message may arrive any number of times."""
@@ -99,12 +100,14 @@ def two_clients(kind: type[PaxosNode] = PaxosNode) -> World:
     return cluster(3, *clients, kind=kind, network=duplicating())
 
 
+@slow
 @bounded(by=bfs(), within=max_round(1, n2=2))
 def one_proposer(kind: type[PaxosNode] = PaxosNode) -> World:
     """Only n1 has a client. n2 may finish the ballot that n1 began."""
     return cluster(3, client("c1", ("n1", "x")), kind=kind)
 
 
+@slow
 @bounded(by=bfs(), within=max_round(1, n1=2), max_depth=4)
 def second_attempt_of_five(kind: type[PaxosNode] = PaxosNode) -> World:
     """n3 has accepted a first proposal of n1, and n5 a higher one of n2. n1 proposes again."""
@@ -187,16 +190,16 @@ safety_of_five_nodes = safety.over(second_attempt_of_five)
 safety_with_clients = safety.over(two_clients)
 promises_are_kept_through_a_crash_of_an_acceptor = promises_are_kept.over(acceptor_crashes)
 promises_are_kept_through_a_crash_of_the_proposer = promises_are_kept.over(partial_broadcast)
-bystanders_ask = pytest.mark.slow(retry_is_scheduled.over(bystander))
+bystanders_ask = slow(retry_is_scheduled.over(bystander))
 # Undecided nodes ask for as long as the decision is delayed, so this needs fairness.
-everyone_learns_by_asking = pytest.mark.slow(eventually(bystander)(everyone_learns.function))
+everyone_learns_by_asking = slow(eventually(bystander)(everyone_learns.function))
 everyone_learns_after_a_crash = everyone_learns.over(partial_broadcast)
 
 
 # -- witnesses: the invariants are not vacuous ----------------------------------------------------
 
 
-@pytest.mark.slow
+@slow
 @reachable(bystander)
 def a_decision_is_lost_and_asked_for(world: World) -> bool:
     return world["n3"].accepted is None and world["n3"].chosen == "x"

@@ -1,7 +1,6 @@
 """The suite of the phi accrual failure detector, for the shipped code."""
 
-import pytest
-
 from happysim import suites
+from properties.support.sizes import slow
 
-phi_accrual = suites.phi_accrual().marked(pytest.mark.slow, except_in=["any_arrivals"])
+phi_accrual = suites.phi_accrual().marked(slow, except_in=["any_arrivals"])

@@ -16,8 +16,10 @@ from happysim.protocols.primary_backup import Mode, first_view
 from happysim.suites import leader_churn
 from happysim.suites.names import server_names
 from happysim.suites.protocols.primary_backup import invariants, monitors
+from properties.support.sizes import slow
 
 
+@slow
 @bounded(by=leader_churn.churn(runs=6), unknown_passes=True)
 def many_views(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer,

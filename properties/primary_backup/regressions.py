@@ -21,8 +21,10 @@ from properties.support.scripted_runs import (
     scripted_world,
     writers,
 )
+from properties.support.sizes import slow
 
 
+@slow
 @scripted
 def a_primary_returns(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, service: type[ViewService] = ViewService

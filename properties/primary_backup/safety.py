@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-import pytest
-
 from happysim import (
     Faults,
     Get,
@@ -38,7 +36,7 @@ from happysim.protocols.primary_backup import (
 from happysim.suites.clients import is_linearizable, send_requests
 from happysim.suites.names import server_names
 from happysim.suites.protocols.primary_backup import invariants
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 from properties.support.worlds import NETWORKS, ask, impatient, no_copy_in_flight
 
 X1, X2, X3, READ = Put("x", 1), Put("x", 2), Put("x", 3), Get("x")
@@ -117,6 +115,7 @@ def two_clients(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options
     return servers_and_service(2, *clients, kind=kind, suspects=False, **options)
 
 
+@slow
 @bounded(within=epochs(2), max_depth=sized(14, None))
 def failover(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
     """The service suspects both servers; a client writes at n1, another reads at n2."""
@@ -124,6 +123,7 @@ def failover(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: A
     return suspect(servers_and_service(2, *clients, kind=kind, **options))
 
 
+@slow
 @bounded(within=epochs(2), max_depth=sized(12, None))
 def failover_and_a_crash(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
@@ -154,6 +154,7 @@ def a_deposed_primary_returns(
     return world.follow("deliver views -> n1 Seal(epoch=3)", "deliver n1 -> views Sealed(epoch=3,")
 
 
+@slow
 @bounded(within=epochs(2))
 def a_deposed_primary_of_three(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
@@ -163,6 +164,7 @@ def a_deposed_primary_of_three(
     return succeed(suspect(world.follow(*ask("c1", "n1"))), "n2", "n3")
 
 
+@slow
 @bounded(within=epochs(2), max_depth=sized(12, None))
 def three_servers(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any) -> World:
     """Of two backups, n3 has a write and n2 does not. The primary n1 misses the view change."""
@@ -172,6 +174,7 @@ def three_servers(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **optio
     return world.follow("drop views -> n1 Seal", "deliver views -> n2 Seal")
 
 
+@slow
 @bounded(within=epochs(5), max_depth=6)
 def an_old_primary_is_back(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options: Any
@@ -276,6 +279,7 @@ def a_short_log(kind: type[PrimaryBackupServer] = PrimaryBackupServer, **options
     return servers_and_service(2, *clients, kind=kind, suspects=False, log_max=1, **options)
 
 
+@slow
 @bounded(within=no_copy_in_flight)
 def a_message_is_lost(
     kind: type[PrimaryBackupServer] = PrimaryBackupServer, mode: str = "sync", **options: Any
@@ -350,14 +354,14 @@ without_suspicion = safety.over(two_clients)
 async_in_one_view = linearizable.over(two_clients, mode="async")
 through_a_crash = safety.over(failover_and_a_crash)
 when_a_deposed_primary_returns = safety.over(a_deposed_primary_returns)
-on_three_servers = pytest.mark.slow(safety.over(three_servers))
+on_three_servers = slow(safety.over(three_servers))
 on_three_servers_semi_sync = safety.over(three_servers, mode="semi-sync")
 with_a_deposed_primary = safety.over(a_deposed_primary_of_three, mode="semi-sync")
 with_snapshots_of_a_deposed_primary = safety.over(
     a_deposed_primary_of_three, mode="semi-sync", log_max=0
 )
 when_an_old_primary_is_back = safety.over(an_old_primary_is_back)
-with_a_log_that_has_not_joined = pytest.mark.slow(safety.over(a_log_that_has_not_joined))
+with_a_log_that_has_not_joined = slow(safety.over(a_log_that_has_not_joined))
 when_a_server_comes_back = safety.over(a_server_comes_back)
 with_a_short_log_sync = safety.over(a_short_log, mode="sync")
 with_a_short_log = safety_of_async.over(a_short_log)

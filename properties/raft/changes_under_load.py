@@ -48,7 +48,7 @@ from properties.raft.membership import (
     configurations_in_force_intersect,
 )
 from properties.raft.under_load import is_server
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 # Faults are injected during this many seconds at the start of a run.
 FAULT_SECONDS = 8.0
@@ -165,6 +165,7 @@ UNDER_LOAD: dict[str, Any] = {
 }
 
 
+@slow
 @bounded(by=swarm(runs=sized(2, 20), menu=faults_and_clocks(), **UNDER_LOAD), unknown_passes=True)
 def changes_under_load(
     kind: type[RaftNode] = RaftNode,

@@ -24,16 +24,19 @@ from properties.raft.safety import (
     servers_of,
     single_leader_per_term,
 )
+from properties.support.sizes import slow
 
 CAREFUL = {"pre_vote": True, "check_quorum": True}
 
 
+@slow
 @bounded(by=bfs(), within=max_term(1, "n1", "n2"))
 def two_rivals(kind: type[RaftNode] = RaftNode) -> World:
     """n1 and n2 may campaign for term 1 any number of times, with pre-vote."""
     return cluster(3, kind=kind, network=duplicating(), pre_vote=True)
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2))
 def leader_and_follower_lose_touch(kind: type[RaftNode] = RaftNode) -> World:
     """Any leader may fail its quorum check, and step down."""
@@ -62,6 +65,7 @@ def n1_leads(world: World) -> bool:
     return leads(world, "n1")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2), assuming=n1_leads)
 def a_follower_loses_touch(kind: type[RaftNode] = RaftNode) -> World:
     """n2 and n3 have timed out on the leader n1, and n2 has granted n3 a pre-vote."""

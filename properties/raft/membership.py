@@ -9,8 +9,6 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any
 
-import pytest
-
 from happysim import (
     CasRegister,
     Faults,
@@ -53,7 +51,7 @@ from properties.raft.safety import (
 )
 from properties.raft.snapshots import snapshots_of_one_index_are_equal
 from properties.support.log_clients import ask, client
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 # A sequence of target configurations, each as (voters, learners).
 Targets = tuple[tuple[tuple[str, ...], tuple[str, ...]], ...]
@@ -107,6 +105,7 @@ def changes(names: tuple[str, ...], targets: Targets) -> Iterator[Any]:
 # -- scenarios ------------------------------------------------------------------------------------
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n1", "n2"))
 def one_joins(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads n1 and n2, and is asked to add n3. Then n2 may take over."""
@@ -114,6 +113,7 @@ def one_joins(kind: type[RaftNode] = RaftNode) -> World:
     return elect(world, "n1", "n2").follow("invoke a1")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2", "n3"))
 def the_leader_leaves(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads three servers, and is asked to remove itself. The change may be lost."""
@@ -123,6 +123,7 @@ def the_leader_leaves(kind: type[RaftNode] = RaftNode) -> World:
     return ask(world, "a1")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2"), max_depth=sized(16, None))
 def two_changes(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads three servers, and removes n3 and then n2, which may crash or start an election."""
@@ -174,6 +175,7 @@ def a_joint_change(kind: type[RaftNode] = RaftNode) -> World:
     return ask(world, "a1")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_joint_change_and_snapshots(kind: type[RaftNode] = RaftNode) -> World:
     """n1 is to make n3 the only voter and n2 a learner. n2 may campaign during joint consensus.
@@ -197,6 +199,7 @@ def a_newcomer_and_snapshots(kind: type[RaftNode] = RaftNode) -> World:
     return world.follow("fire n1 election")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def a_late_order(kind: type[RaftNode] = RaftNode) -> World:
     """n1 has aborted a transfer to n2 and makes it a learner, while `TimeoutNow` is in flight."""
@@ -326,13 +329,13 @@ safety_of_changes = together(
 
 safety_when_the_leader_leaves = safety_of_changes.over(the_leader_leaves)
 safety_of_two_changes = safety_of_changes.over(two_changes)
-safety_of_two_leaders = pytest.mark.slow(safety_of_changes.over(two_leaders_change_it))
+safety_of_two_leaders = slow(safety_of_changes.over(two_leaders_change_it))
 safety_of_a_newcomer = safety_of_changes.over(a_newcomer_and_snapshots)
 snapshots_of_a_newcomer_are_like_others = snapshots_of_one_index_are_equal.over(
     a_newcomer_and_snapshots
 )
 safety_of_a_late_order = safety_of_changes.over(a_late_order)
-safety_of_a_joint_change = pytest.mark.slow(safety_of_changes.over(a_joint_change))
+safety_of_a_joint_change = slow(safety_of_changes.over(a_joint_change))
 leader_append_only_while_one_joins = leader_append_only.over(one_joins)
 # A membership change is not a command, so it is invisible to other clients.
 linearizable_through_changes = linearizable.over(two_changes)
@@ -422,7 +425,7 @@ def one_server_is_left(world: World) -> bool:
     return committed(world, "n1") and world["n1"].state == 1
 
 
-@pytest.mark.slow
+@slow
 @reachable(two_leaders_change_it)
 def a_leader_without_a_commit_rejects_a_change(world: World) -> bool:
     """The new leader n2 rejects a membership change, because it has not committed its no-op yet."""
@@ -435,7 +438,7 @@ def a_removed_server_still_campaigns(world: World) -> bool:
     return world["n3"].role is Role.CANDIDATE and n1_and_n2_work(world)
 
 
-@pytest.mark.slow
+@slow
 @reachable(a_joint_change)
 def both_halves_have_agreed(world: World) -> bool:
     """A joint consensus completes: the voters are n1 and n4, and the client has its response."""
@@ -443,7 +446,7 @@ def both_halves_have_agreed(world: World) -> bool:
     return answers == [Configuration(frozenset({"n1", "n4"}))]
 
 
-@pytest.mark.slow
+@slow
 @reachable(a_joint_change)
 def the_old_voters_alone_cannot_elect(world: World) -> bool:
     """In joint consensus, a majority of the old voters alone (n2 and n3) does not elect n2."""

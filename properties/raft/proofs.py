@@ -13,7 +13,7 @@ from happysim.suites.protocols.raft.replication import differ
 from properties.raft import safety as raft
 from properties.raft.safety import cluster, leaders_of, servers_of
 from properties.support.log_clients import client, writing_clients
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 CRASH = Faults(crashes=1, unsynced_loss=True)
 
@@ -27,24 +27,28 @@ def writing_cluster(size: int, writes: int, kind: type[RaftNode], faults: Faults
 # -- scenarios ------------------------------------------------------------------------------------
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(sized(2, 3)))
 def three_terms(kind: type[RaftNode] = RaftNode) -> World:
     """Three servers and one write."""
     return writing_cluster(3, 1, kind)
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(4))
 def four_terms(kind: type[RaftNode] = RaftNode) -> World:
     """Three servers and two writes, without a crash: the size of figure 8 of the Raft paper."""
     return writing_cluster(3, 2, kind, Faults())
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(2))
 def three_writes(kind: type[RaftNode] = RaftNode) -> World:
     """Three servers, and a write at each."""
     return writing_cluster(3, 3, kind)
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(2, "n1", "n2"))
 def two_clients(kind: type[RaftNode] = RaftNode) -> World:
     """The candidates n1 and n2 get a read and a compare-and-set.
@@ -55,12 +59,14 @@ def two_clients(kind: type[RaftNode] = RaftNode) -> World:
     return cluster(3, *clients, kind=kind, heartbeats=True, faults=CRASH)
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(1))
 def five_servers(kind: type[RaftNode] = RaftNode) -> World:
     """Five servers and four writes."""
     return writing_cluster(5, 4, kind)
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(2))
 def five_candidates(kind: type[RaftNode] = RaftNode) -> World:
     """Five servers without clients."""

@@ -27,7 +27,7 @@ from properties.raft.safety import (
     servers_of,
     single_leader_per_term,
 )
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 WRITE, READ = ClientRequest(Write(1)), ReadRequest(Read())
 
@@ -49,6 +49,7 @@ def a_deposed_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
     return elect(world.follow(*exchange, "deliver n1 -> n3 AppendEntries"), "n2", "n3")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2"), max_depth=sized(14, None))
 def a_new_leader_is_asked(kind: type[RaftNode] = RaftNode) -> World:
     """n1 commits a write that n2 has but does not know to be committed. n2 may lead next."""

@@ -30,6 +30,7 @@ from properties.support.scripted_runs import (
     votes_once,
     writers,
 )
+from properties.support.sizes import slow
 
 
 class GoesFarBack(RaftNode):
@@ -42,6 +43,7 @@ class GoesFarBack(RaftNode):
 RAFT = {"machine": Text(), "check_quorum": False, "max_entries": 1, "trailing_entries": 0}
 
 
+@slow
 @scripted
 def a_log_is_overwritten(
     kind: type[RaftNode] = GoesFarBack, snapshots: int | None = None
@@ -61,6 +63,7 @@ def a_log_is_overwritten(
     return play(scripted_world(*servers, m=change, **writers(a="n1", b="n1", c="n1", d="n1")), plot)
 
 
+@slow
 @scripted
 def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
     """n1 confirms a read, hands over, is re-elected on its second try, and serves two reads."""
@@ -74,6 +77,7 @@ def a_raft_server_leads_again(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
     return play(scripted_world(*servers, t=("n1", TransferLeadership("n2")), **readers), plot)
 
 
+@slow
 @scripted
 def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
     """The follower n3 catches up without the first snapshot sent to it, and later by a second one.
@@ -92,6 +96,7 @@ def a_snapshot_is_late(kind: type[RaftNode] = RaftNode) -> ScriptedRun:
     return play(scripted_world(*servers, **writers(a="n1", b="n1", c="n1")), plot)
 
 
+@slow
 @scripted
 def a_snapshot_meets_a_stale_entry(kind: type[RaftNode] = GoesFarBack) -> ScriptedRun:
     """The old leader n1 has an unreplicated command when it gets a snapshot from the new leader n3.

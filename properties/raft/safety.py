@@ -56,7 +56,7 @@ from happysim.suites.protocols.raft import clusters, elect, max_term, replicatio
 from happysim.suites.protocols.raft.replication import differ
 from properties.support import log_clients
 from properties.support.log_clients import ask, client
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 # -- helpers for scenarios ------------------------------------------------------------------------
 
@@ -92,12 +92,14 @@ def entries_of(log: Log) -> dict[int, Entry]:
 # -- scenarios ------------------------------------------------------------------------------------
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2))
 def elections(kind: type[RaftNode] = RaftNode) -> World:
     """Three servers without clients. Messages are lost, reordered and duplicated."""
     return cluster(3, kind=kind, network=duplicating())
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2), max_depth=sized(10, None))
 def elections_and_a_crash(kind: type[RaftNode] = RaftNode) -> World:
     """As `elections`, and n3 may crash and lose unsynced writes."""
@@ -111,6 +113,7 @@ def four_servers(kind: type[RaftNode] = RaftNode) -> World:
     return cluster(4, kind=kind, network=duplicating())
 
 
+@slow
 @bounded(by=bfs(), within=max_term(1))
 def one_command(kind: type[RaftNode] = RaftNode) -> World:
     """Any server may lead term 1, and a client asks n1. No entry is overwritten."""
@@ -150,6 +153,7 @@ def rivals(kind: type[RaftNode] = RaftNode) -> World:
     return ask(elect(world, "n2", "n3"), "c2")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2"), max_depth=sized(15, None))
 def in_order(kind: type[RaftNode] = RaftNode) -> World:
     """n2 may challenge the leader n1, over FIFO links, where no message is held back forever."""
@@ -187,6 +191,7 @@ def late_reply(kind: type[RaftNode] = RaftNode) -> World:
     )
 
 
+@slow
 @bounded(by=bfs(), within=max_term(3, "n1"), max_depth=5)
 def early_reply(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads again in term 3, after n2 acknowledged its entries in term 1.
@@ -201,6 +206,7 @@ def early_reply(kind: type[RaftNode] = RaftNode) -> World:
     return elect(world, "n1", "n3", "n4").follow("deliver n1 -> n3 AppendEntries(term=3,")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(3))
 def cluster_of_one(kind: type[RaftNode] = RaftNode) -> World:
     """One server, which may crash twice and lose unsynced writes."""
@@ -209,6 +215,7 @@ def cluster_of_one(kind: type[RaftNode] = RaftNode) -> World:
     return cluster(1, asking, kind=kind, no_op=True, heartbeats=True, faults=faults)
 
 
+@slow
 @bounded(by=uniform(seed=1, runs=sized(8, 120), steps=80), within=max_term(4), unknown_passes=True)
 def random_faults(kind: type[RaftNode] = RaftNode) -> World:
     """Random runs with crashes and a partition. n1 leads first, and clients try each server."""

@@ -9,8 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-import pytest
-
 from happysim import (
     Cas,
     CasRegister,
@@ -46,7 +44,7 @@ from happysim.protocols.raft import (
 )
 from properties.raft.membership import changes, committed
 from properties.raft.safety import leaders_of, linearizable, servers_of
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 COMMANDS = 12
 NAMES = ("n1", "n2", "n3", "n4", "n5")
@@ -131,6 +129,7 @@ def leases_simulated(kind: type[RaftNode] = RaftNode) -> World:
     return cut_off(kind)
 
 
+@slow
 @bounded(
     by=simulated(
         seed=1,
@@ -201,6 +200,7 @@ def writes_at(wait: float, server: str, value: int) -> Iterator[Any]:
 BUSY = simulated(seed=1, runs=4, until=1.0, calm=1.0)
 
 
+@slow
 @bounded(by=BUSY, unknown_passes=True)
 def one_takes_in_another(kind: type[RaftNode] = RaftNode) -> World:
     """A distant n2 joins the cluster of n1 while clients write continuously."""
@@ -233,6 +233,7 @@ LATE_NEWS = simulated(
 )
 
 
+@slow
 @bounded(by=LATE_NEWS, unknown_passes=True)
 def leases_and_late_news(kind: type[RaftNode] = RaftNode) -> World:
     """n3 campaigns while n1 leads, and its vote request reaches n2 late.
@@ -305,10 +306,8 @@ def makes_lead(wait: float, to: str, *servers: str) -> Iterator[Any]:
         yield call(server, TransferLeadership(to), timeout=0.05)
 
 
-reads_of_a_re_elected_leader_are_linearizable = pytest.mark.slow(
-    linearizable.over(a_second_time_in_office)
-)
-reads_by_lease_are_linearizable = pytest.mark.slow(linearizable.over(leases_simulated))
+reads_of_a_re_elected_leader_are_linearizable = slow(linearizable.over(a_second_time_in_office))
+reads_by_lease_are_linearizable = slow(linearizable.over(leases_simulated))
 reads_by_a_clock_that_is_behind_are_linearizable = linearizable.over(
     leases_of_a_clock_that_is_behind
 )

@@ -33,6 +33,7 @@ from properties.raft.safety import (
     servers_of,
 )
 from properties.support.log_clients import ask, client
+from properties.support.sizes import slow
 
 
 def snapshots(
@@ -48,6 +49,7 @@ def asking(*commands: str) -> list[Script]:
     return [client(f"c{number}", ("n1", each)) for number, each in enumerate(commands, 1)]
 
 
+@slow
 @bounded(by=bfs(), within=max_term(2, "n2"))
 def left_behind(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads term 1 and has a command. n2 may lead term 2, and append a no-op after it."""
@@ -61,6 +63,7 @@ def a_change_is_under_way(kind: type[RaftNode] = RaftNode) -> World:
     return elect(snapshots(3, asking, kind=kind, no_op=True), "n1", "n2")
 
 
+@slow
 @bounded(by=bfs(reduce=True), within=max_term(1))
 def late_snapshots(kind: type[RaftNode] = RaftNode, commands: str = "abc") -> World:
     """n1 leads, and its snapshots and entries are reordered on their way to n2 and n3."""

@@ -10,14 +10,13 @@ from collections.abc import Iterator
 from itertools import cycle
 from typing import Any
 
-import pytest
-
 from happysim import CasRegister, Faults, Read, Script, Timing, World, Write, bounded, call
 from happysim.protocols.raft import ClientRequest, RaftNode, ReadRequest
 from properties.raft.safety import linearizable
+from properties.support.sizes import slow
 from properties.support.timed import NAMES
 
-pytestmark = pytest.mark.slow
+pytestmark = slow
 
 
 def writes_and_reads(rounds: int) -> Iterator[Any]:

@@ -21,6 +21,7 @@ from properties.raft.safety import (
     single_leader_per_term,
 )
 from properties.support.log_clients import ask, client
+from properties.support.sizes import slow
 
 
 def hands_over(server: str, *successors: str) -> Iterator[Any]:
@@ -36,6 +37,7 @@ def handing_over(kind: type[RaftNode] = RaftNode) -> World:
     return ask(elect(cluster(3, *clients, kind=kind, no_op=True), "n1", "n2"), "a1")
 
 
+@slow
 @bounded(by=bfs(), within=max_term(3, "n2", "n3"), max_worlds=60_000, unknown_passes=True)
 def late_orders(kind: type[RaftNode] = RaftNode) -> World:
     """n1 is asked for two transfers. The first `TimeoutNow` may arrive long after its abort."""

@@ -26,7 +26,7 @@ from happysim.protocols.raft import (
 from happysim.protocols.raft.state import BASIC_OPTIONS
 from happysim.suites.names import server_names
 from properties.raft.safety import election_timer_is_set, heartbeat_timer_is_set
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 
 # Faults are injected during this many seconds at the start of a run.
 FAULT_SECONDS = 10.0
@@ -68,6 +68,7 @@ def poll_servers(servers: tuple[str, ...]) -> Iterator[Any]:
         yield sleep(0.5)
 
 
+@slow
 @bounded(
     by=swarm(
         seed=1,

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-import pytest
-
 from happysim import (
     Choice,
     Crash,
@@ -44,7 +42,7 @@ from happysim.protocols.swim import (
 )
 from happysim.suites.protocols.swim import invariants
 from happysim.suites.protocols.swim.invariants import active, members_of, wrong_views
-from properties.support.sizes import sized
+from properties.support.sizes import sized, slow
 from properties.support.worlds import after_first
 
 # -- groups of members ----------------------------------------------------------------------------
@@ -121,6 +119,7 @@ def both_ways(ones: tuple[str, ...], others: tuple[str, ...]) -> frozenset[tuple
 # -- scenarios ------------------------------------------------------------------------------------
 
 
+@slow
 @bounded(by=bfs(), within=probes(4, 0, 0), max_depth=sized(9, 11))
 def one_prober(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m1 probes m2 and m3, which respond late or never, and may be suspected and declared dead."""
@@ -134,6 +133,7 @@ def one_prober_and_a_crash(kind: type[MembershipProtocol] = MembershipProtocol) 
     return group(3, kind, faults=faults, network=duplicating())
 
 
+@slow
 @bounded(by=bfs(), within=probes(4, 0, 0), max_depth=sized(8, 9))
 def a_member_leaves(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m2 is asked to leave."""
@@ -148,6 +148,7 @@ def one_has_left(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     return rounds(world.follow("invoke c", "deliver c"), 8)
 
 
+@slow
 @bounded(by=bfs(), max_depth=3)
 def back_from_the_dead(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m1 has just declared m2 dead, without any message getting through."""
@@ -182,6 +183,7 @@ RANDOM_FAULTS = simulated(
 )
 
 
+@slow
 @bounded(by=RANDOM_FAULTS, unknown_passes=True)
 def simulated_run(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """Five members in virtual time, with crashes and partitions and then a fault-free period."""
@@ -207,6 +209,7 @@ class Silent(Node):
     """A node without any protocol."""
 
 
+@slow
 @bounded(by=bfs(), max_depth=3)
 def hosts_are_watched(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m1 monitors the non-members n1 and n2. One may crash, and one message may be lost."""
@@ -232,6 +235,7 @@ def restarted(world: World, *names: str) -> World:
     return world.follow(*(f"restart {name}" for name in names))
 
 
+@slow
 @bounded(by=bfs(), max_depth=1)
 def the_first_was_away(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """While their seed m1 was down, m2 and m3 restarted, one after the other.
@@ -245,12 +249,14 @@ def the_first_was_away(kind: type[MembershipProtocol] = MembershipProtocol) -> W
     return restarted(world, "m1")
 
 
+@slow
 @bounded(by=bfs(), max_depth=sized(1, 2))
 def the_seed_is_gone(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m3 joined through m2, which is down permanently. m1 and m3 restarted at the same time."""
     return restarted(strangers(kind, (), ("m1",), ("m2",)).follow("crash m2"), "m1", "m3")
 
 
+@slow
 @bounded(by=bfs(), max_depth=2)
 def a_start_while_cut_off(kind: type[MembershipProtocol] = MembershipProtocol) -> World:
     """m3 and m4 started while partitioned from m1, and found only each other."""
@@ -260,6 +266,7 @@ def a_start_while_cut_off(kind: type[MembershipProtocol] = MembershipProtocol) -
     return rounds(world, 8, both_ways(("m1", "m2"), ("m3", "m4")))
 
 
+@slow
 @bounded(by=bfs(), max_depth=sized(1, 2))
 def four_at_the_start() -> World:
     """Four members, near their initial state: `four_members`, shallower for `make test`.
@@ -269,6 +276,7 @@ def four_at_the_start() -> World:
     return four_members()
 
 
+@slow
 @bounded(by=bfs(), max_depth=sized(2, 3))
 def soon_after_a_leave() -> World:
     """The first steps after m2 has left the group: `one_has_left`, shallower for `make test`.
@@ -329,7 +337,7 @@ def a_suspicion_heard_of_is_refuted(world: World) -> bool | str:
 # -- in synchronous rounds ------------------------------------------------------------------------
 
 
-@pytest.mark.slow
+@slow
 @always(first_steps)
 def completeness(world: World) -> bool | str:
     """Completeness: soon after faults stop, every member knows which members are alive."""
@@ -411,7 +419,7 @@ the_group_is_found_where_the_seed_is_gone = live_members_find_the_group.over(the
 the_group_is_found_after_a_start_apart = live_members_find_the_group.over(a_start_while_cut_off)
 
 
-@pytest.mark.slow
+@slow
 @always(the_first_comes_back)
 def a_departed_member_can_rejoin(world: World) -> bool | str:
     """A member that left and restarted finds the group again, although it has no seeds."""

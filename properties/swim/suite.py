@@ -1,12 +1,11 @@
 """The suite of SWIM, for the shipped code."""
 
-import pytest
-
 from happysim import suites
 from properties.support.samples import fewer_runs
+from properties.support.sizes import slow
 
 swim = fewer_runs(suites.swim(), 6).marked(
-    pytest.mark.slow,
+    slow,
     except_in=[
         "transient_faults",
         "any_gossip",

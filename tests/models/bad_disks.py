@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Any
 
 from happysim import Faults, Host, Node, World, always, durable, message, on, ordered, reachable
+from properties.support.sizes import slow
 from tests.models.faults import (
     VALUES,
     VOTERS,
@@ -70,6 +71,7 @@ class Voter2(Node):
             host.reply(Vote())
 
 
+@slow
 def electing(
     fault: str = "full disk",
     needs: int = 3,

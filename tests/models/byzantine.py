@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from happysim import Host, Node, World, always, bfs, bounded, message, on, quiescent, reachable
 from happysim.model.byzantine import byzantine
+from properties.support.sizes import slow
 
 # -- echo broadcast ------------------------------------------------------------------------------
 
@@ -74,10 +75,12 @@ def group(member: type[Member] = Member, **lies: int) -> World:
     return World.of(liar("s"), *(member(name) for name in "abc"))
 
 
+@slow
 def the_source_says_two_things() -> World:
     return group(equivocates=4)
 
 
+@slow
 @bounded(by=bfs(reduce=True))
 def the_source_speaks_for_others() -> World:
     return group(forges=1, equivocates=2)

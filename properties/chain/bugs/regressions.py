@@ -5,8 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-import pytest
-
 from happysim import ChainMaster, ChainServer, Host, must_break
 from happysim.protocols.chain.messages import Alive, CurrentChain
 from properties.chain import leader_churn as chain_leader_churn
@@ -18,6 +16,7 @@ from properties.chain.regressions import (
     no_step_misleads_a_chain,
     the_master_is_ahead,
 )
+from properties.support.sizes import slow
 from properties.support.variants import breaks, until_caught
 
 
@@ -44,7 +43,7 @@ class ForgetsLeases(ChainServer):
 
 
 a_tail_without_the_state_is_trusted = breaks(no_step_misleads_a_chain, master=TakesAnyJoining)
-an_ack_of_another_chain_counts = pytest.mark.slow(
+an_ack_of_another_chain_counts = slow(
     must_break(
         chain_leader_churn.sound_beliefs.over(
             until_caught(chain_leader_churn.many_chains), kind=IgnoresEpochs

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from happysim import Host, World, must_break
 from happysim.protocols.chain import (
     ChainMaster,
@@ -18,6 +16,7 @@ from happysim.protocols.chain import (
 from happysim.protocols.links import Unreachable
 from properties.chain import safety as chain
 from properties.chain import simulation as chain_simulation
+from properties.support.sizes import slow
 
 # -- the invariant --------------------------------------------------------------------------------
 
@@ -169,10 +168,10 @@ the_middle_servers_updates_are_lost = must_break(
 one_lost_message_stops_the_chain = must_break(
     chain.retransmission.over(chain.a_message_is_lost, kind=SendsOnce)
 )
-a_client_waits_for_an_update_that_is_gone = must_break(
-    chain.no_update_is_dropped.over(chain.the_head_returns, kind=DropsUpdatesInSilence)
+a_client_waits_for_an_update_that_is_gone = slow(
+    must_break(chain.no_update_is_dropped.over(chain.the_head_returns, kind=DropsUpdatesInSilence))
 )
-lost_news_stops_the_chain = pytest.mark.slow(
+lost_news_stops_the_chain = slow(
     must_break(
         chain_simulation.progress_with_lost_news.over(
             chain_simulation.news_is_lost, master=TellsOnlyNews

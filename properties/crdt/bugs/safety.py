@@ -16,6 +16,7 @@ from happysim.protocols.crdt.store import Digests, Key
 from happysim.suites.protocols.crdt_store.invariants import states
 from properties.crdt import safety as crdt
 from properties.crdt.safety import ONE, store_world
+from properties.support.sizes import slow
 
 # -- buggy types ---------------------------------------------------------------------------------
 
@@ -143,8 +144,8 @@ a_removed_element_would_come_back = must_break(
     crdt.observed_remove.over(crdt.sets, kind=StoreOfForgetfulSets)
 )
 a_number_comes_back_as_text = must_break(crdt.json_round_trip.over(crdt.sets, kind=StoreOfStrings))
-a_replica_writes_under_the_id_of_another = must_break(
-    crdt.unique_replica_ids.over(crdt.three_increments, kind=CopiesReplicaIds)
+a_replica_writes_under_the_id_of_another = slow(
+    must_break(crdt.unique_replica_ids.over(crdt.three_increments, kind=CopiesReplicaIds))
 )
 three_increments_count_as_two = must_break(
     crdt.exactly_once.over(crdt.three_increments, kind=CopiesReplicaIds)

@@ -14,6 +14,7 @@ from happysim.protocols.election import (
 from happysim.suites.protocols.election.suite import max_term
 from properties.election import safety as right
 from properties.election.safety import first_days, group, simulated_run, votes_left_to_others
+from properties.support.sizes import slow
 from properties.support.variants import until_caught
 
 # -- bugs in the member ---------------------------------------------------------------------------
@@ -116,9 +117,11 @@ class AnnouncesTheNextTerm(LeaderElection):
 a_victory_of_another_term = must_break(
     right.a_victory_carries_its_own_term.over(right.elections, kind=AnnouncesTheNextTerm)
 )
-elections_without_end = must_break(
-    right.a_fault_free_run_elects_a_leader.over(
-        first_days, strategy="ring", kind=AnnouncesTheNextTerm
+elections_without_end = slow(
+    must_break(
+        right.a_fault_free_run_elects_a_leader.over(
+            first_days, strategy="ring", kind=AnnouncesTheNextTerm
+        )
     )
 )
 

@@ -22,6 +22,7 @@ from happysim.protocols.lock import (
 from happysim.protocols.machine import Addressed, Answers
 from happysim.protocols.raft import RaftNode
 from properties.lock import safety as lock
+from properties.support.sizes import slow
 
 # -- expiry, nested holds and fencing ------------------------------------------------------------
 
@@ -82,14 +83,16 @@ an_inner_release_frees_the_outer_hold = must_break(
 a_stale_write_is_accepted = must_break(
     lock.the_store_is_written_in_order_of_tokens.over(lock.two_clients, store=TrustsStaleWriters)
 )
-a_client_that_overslept_writes = must_break(
-    lock.the_store_is_written_in_order_of_tokens.over(stale_writers_are_trusted_simulated)
+a_client_that_overslept_writes = slow(
+    must_break(
+        lock.the_store_is_written_in_order_of_tokens.over(stale_writers_are_trusted_simulated)
+    )
 )
-a_new_leader_repeats_a_token = must_break(
-    lock.mutual_exclusion.over(lock.a_new_leader, kind=CountsTokensAlone)
+a_new_leader_repeats_a_token = slow(
+    must_break(lock.mutual_exclusion.over(lock.a_new_leader, kind=CountsTokensAlone))
 )
-tokens_restart_after_a_failover = must_break(
-    lock.fencing_monotonic.over(lock.a_new_leader, kind=CountsTokensAlone)
+tokens_restart_after_a_failover = slow(
+    must_break(lock.fencing_monotonic.over(lock.a_new_leader, kind=CountsTokensAlone))
 )
 
 

@@ -17,6 +17,7 @@ from happysim.protocols.multi_leader import (
 from happysim.protocols.multi_leader.messages import Records
 from happysim.protocols.multi_leader.records import NOTHING, joined, union
 from properties.multi_leader import safety as multi_leader
+from properties.support.sizes import slow
 
 # -- writes ---------------------------------------------------------------------------------------
 
@@ -130,17 +131,21 @@ class AnswersFromThePast(MultiLeaderNode):
         return False
 
 
-two_writes_of_one_timestamp_undo_each_other = must_break(
-    multi_leader.one_write_wins.over(
-        multi_leader.two_writes_and_a_loss,
-        kind=KeepsItsOwnOfEqualTimestamps,
-        resolver="last writer wins",
-        drops=0,
+two_writes_of_one_timestamp_undo_each_other = slow(
+    must_break(
+        multi_leader.one_write_wins.over(
+            multi_leader.two_writes_and_a_loss,
+            kind=KeepsItsOwnOfEqualTimestamps,
+            resolver="last writer wins",
+            drops=0,
+        )
     )
 )
-the_winner_depends_on_the_merge_order = must_break(
-    multi_leader.commutative.over(
-        multi_leader.a_writer_has_read_elsewhere, kind=ForgetsWhenItsWriterRead
+the_winner_depends_on_the_merge_order = slow(
+    must_break(
+        multi_leader.commutative.over(
+            multi_leader.a_writer_has_read_elsewhere, kind=ForgetsWhenItsWriterRead
+        )
     )
 )
 a_client_does_not_read_its_write = must_break(
@@ -164,8 +169,10 @@ class ComparesOnce(MultiLeaderNode):
         pass
 
 
-trees_that_differ_have_one_root = must_break(
-    converges(multi_leader.two_writes_and_a_loss, value="records", kind=ComparesKeysOnly)
+trees_that_differ_have_one_root = slow(
+    must_break(
+        converges(multi_leader.two_writes_and_a_loss, value="records", kind=ComparesKeysOnly)
+    )
 )
 one_lost_push_diverges_forever = must_break(
     converges(multi_leader.two_writes_and_a_loss, value="records", kind=ComparesOnce)

@@ -53,6 +53,7 @@ from properties.multi_paxos.safety import (
     two_slots,
 )
 from properties.support.log_clients import ask, client
+from properties.support.sizes import slow
 
 
 class CountsAnswers(MultiPaxosNode):
@@ -266,7 +267,7 @@ def servers_that_forget_their_promise() -> World:
     return ask(elect(cluster(3, *asking, kind=ForgetsItsPromise, faults=faults), "n1", "n3"), "c1")
 
 
-promise_forgotten = must_break(replicas_agree.over(servers_that_forget_their_promise))
+promise_forgotten = slow(must_break(replicas_agree.over(servers_that_forget_their_promise)))
 
 
 class TakesOverAnything(MultiPaxosNode):
@@ -296,8 +297,8 @@ class LeadsOnAfterBeingOvertaken(MultiPaxosNode):
         learning.handle_chosen(self, host, news)
 
 
-overtaken_entry_committed = must_break(
-    replicas_agree.over(overtaken, kind=LeadsOnAfterBeingOvertaken)
+overtaken_entry_committed = slow(
+    must_break(replicas_agree.over(overtaken, kind=LeadsOnAfterBeingOvertaken))
 )
 
 

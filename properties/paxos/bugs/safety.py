@@ -37,6 +37,7 @@ from properties.paxos.safety import (
     two_clients,
     validity,
 )
+from properties.support.sizes import slow
 
 
 class ProposesAgain(PaxosNode):
@@ -62,7 +63,7 @@ def a_proposer_that_proposed_again() -> World:
 two_values_in_a_ballot = must_break(one_value_per_ballot.over(second_attempt, kind=ProposesAgain))
 # 15 steps in total. In the last seven, n3 accepts one value, n1 counts that for the other, and n3
 # continues.
-two_values_of_a_ballot_chosen = must_break(agreement.over(a_proposer_that_proposed_again))
+two_values_of_a_ballot_chosen = slow(must_break(agreement.over(a_proposer_that_proposed_again)))
 
 
 class CountsLateAnswers(PaxosNode):
@@ -164,8 +165,8 @@ class AnswersBeforeItIsOnDisk(PaxosNode):
         pass
 
 
-accepted_value_lost_in_a_crash = must_break(
-    agreement.over(acceptor_crashes, kind=AnswersBeforeItIsOnDisk)
+accepted_value_lost_in_a_crash = slow(
+    must_break(agreement.over(acceptor_crashes, kind=AnswersBeforeItIsOnDisk))
 )
 
 
@@ -220,7 +221,9 @@ def acceptors_that_accept_without_promising() -> World:
     return duel(AcceptsWithoutPromising)
 
 
-accepted_value_overwritten = must_break(agreement.over(acceptors_that_accept_without_promising))
+accepted_value_overwritten = slow(
+    must_break(agreement.over(acceptors_that_accept_without_promising))
+)
 
 
 class InsistsOnItsValue(PaxosNode):
@@ -260,7 +263,7 @@ def half_of_four_nodes() -> World:
     return cluster(4, kind=HalfIsEnough, proposals=("x", "y"))
 
 
-two_halves_decide = must_break(agreement.over(half_of_four_nodes))
+two_halves_decide = slow(must_break(agreement.over(half_of_four_nodes)))
 
 
 @bounded(by=bfs(), within=max_round(1))
@@ -280,7 +283,7 @@ def a_node_of_the_old_configuration() -> World:
     )
 
 
-old_configuration_decides = must_break(agreement.over(a_node_of_the_old_configuration))
+old_configuration_decides = slow(must_break(agreement.over(a_node_of_the_old_configuration)))
 
 
 class CountsItsFirstAttempt(PaxosNode):

@@ -5,13 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-import pytest
-
 from happysim import Host, PrimaryBackupServer, ViewService
 from properties.primary_backup import cut_links
 from properties.primary_backup import leader_churn as primary_backup_leader_churn
 from properties.primary_backup import regressions as primary_backup_regressions
 from properties.primary_backup.bugs import safety as primary_backup
+from properties.support.sizes import slow
 from properties.support.variants import breaks
 
 the_primary_stalls = breaks(cut_links.also_by_a_primary, kind=primary_backup.NeverComplains)
@@ -46,6 +45,4 @@ a_view_is_settled_early = breaks(
 confirmations_are_left_over = breaks(
     primary_backup_leader_churn.sound_beliefs, kind=KeepsConfirmations
 )
-a_backup_is_left_behind = pytest.mark.slow(
-    breaks(primary_backup_leader_churn.converges, kind=SendsNoSnapshot)
-)
+a_backup_is_left_behind = slow(breaks(primary_backup_leader_churn.converges, kind=SendsNoSnapshot))

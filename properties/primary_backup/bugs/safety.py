@@ -36,6 +36,7 @@ from properties.primary_backup.safety import (
     three_servers,
     two_clients,
 )
+from properties.support.sizes import slow
 
 # -- replica consistency --------------------------------------------------------------------------
 
@@ -204,8 +205,10 @@ an_old_log_leads = must_break(
 an_answer_is_lost_to_a_newer_entry = must_break(
     primary_backup.durability.over(an_old_primary_is_back, service=TakesTheNewestEntry)
 )
-an_answer_is_lost_with_a_log_that_had_not_joined = must_break(
-    primary_backup.durability.over(a_log_that_has_not_joined, kind=CountsLogsThatHaveNotJoined)
+an_answer_is_lost_with_a_log_that_had_not_joined = slow(
+    must_break(
+        primary_backup.durability.over(a_log_that_has_not_joined, kind=CountsLogsThatHaveNotJoined)
+    )
 )
 an_answer_is_lost_to_a_view_that_was_not_settled = must_break(
     primary_backup.durability.over(a_server_comes_back, service=SettlesByOldNews)

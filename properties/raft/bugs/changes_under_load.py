@@ -10,6 +10,7 @@ from properties.raft.changes_under_load import (
     configurations_in_force_intersect_under_load,
     state_machine_safety,
 )
+from properties.support.sizes import slow
 from properties.support.variants import until_caught
 
 buggy_changes = until_caught(changes_under_load)
@@ -17,6 +18,6 @@ buggy_changes = until_caught(changes_under_load)
 two_clusters_decide_under_load = must_break(
     configurations_in_force_intersect_under_load.over(buggy_changes, kind=ChangesManyVotes)
 )
-a_snapshot_loses_the_sessions = must_break(
-    state_machine_safety.over(buggy_changes, kind=ForgetsWhatItAnswered)
+a_snapshot_loses_the_sessions = slow(
+    must_break(state_machine_safety.over(buggy_changes, kind=ForgetsWhatItAnswered))
 )

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-import pytest
-
 from happysim import Host, World, bfs, bounded, must_break, on
 from happysim.protocols.raft import (
     ChangeMembership,
@@ -40,6 +38,7 @@ from properties.raft.membership import (
 )
 from properties.raft.safety import leader_completeness
 from properties.support.log_clients import ask
+from properties.support.sizes import slow
 
 
 class ChangesAtOnce(RaftNode):
@@ -57,10 +56,12 @@ def leaders_that_change_it_at_once() -> World:
     return two_leaders_change_it(ChangesAtOnce, no_op=False)
 
 
-majorities_are_disjoint = must_break(
-    configurations_in_force_intersect.over(leaders_that_change_it_at_once)
+majorities_are_disjoint = slow(
+    must_break(configurations_in_force_intersect.over(leaders_that_change_it_at_once))
 )
-a_committed_change_is_lost = must_break(leader_completeness.over(leaders_that_change_it_at_once))
+a_committed_change_is_lost = slow(
+    must_break(leader_completeness.over(leaders_that_change_it_at_once))
+)
 
 
 class WaitsForTheCommit(RaftNode):
@@ -74,7 +75,7 @@ class WaitsForTheCommit(RaftNode):
         self.configure(host)
 
 
-an_old_majority_elects_a_leader = pytest.mark.slow(
+an_old_majority_elects_a_leader = slow(
     must_break(leader_completeness.over(two_changes, kind=WaitsForTheCommit))
 )
 
@@ -164,8 +165,8 @@ class CountsTheOldHalf(RaftNode):
         return super().electorates()[-1:]
 
 
-the_new_half_goes_on_alone = must_break(
-    leader_completeness.over(a_joint_change, kind=CountsTheOldHalf)
+the_new_half_goes_on_alone = slow(
+    must_break(leader_completeness.over(a_joint_change, kind=CountsTheOldHalf))
 )
 
 
@@ -177,8 +178,8 @@ class ObeysAnyOrder(RaftNode):
             elections.start_election(self, host, at_once=True)
 
 
-a_learner_leads = must_break(
-    a_leader_that_has_left_leads_no_more.over(a_late_order, kind=ObeysAnyOrder)
+a_learner_leads = slow(
+    must_break(a_leader_that_has_left_leads_no_more.over(a_late_order, kind=ObeysAnyOrder))
 )
 
 

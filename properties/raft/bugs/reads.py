@@ -7,6 +7,7 @@ from happysim.protocols.raft import RaftNode
 from happysim.protocols.raft import reads as reading
 from properties.raft.reads import a_deposed_leader_is_asked, a_new_leader_is_asked
 from properties.raft.safety import linearizable
+from properties.support.sizes import slow
 
 
 class TrustsItself(RaftNode):
@@ -42,6 +43,6 @@ class KnowsNothingYet(RaftNode):
         return True
 
 
-a_new_leader_misses_a_write = must_break(
-    linearizable.over(a_new_leader_is_asked, kind=KnowsNothingYet)
+a_new_leader_misses_a_write = slow(
+    must_break(linearizable.over(a_new_leader_is_asked, kind=KnowsNothingYet))
 )

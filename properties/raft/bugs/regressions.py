@@ -10,6 +10,7 @@ from happysim.protocols.raft import membership
 from properties.raft import regressions as raft_regressions
 from properties.raft.bugs.reads import KnowsNothingYet
 from properties.raft.leases import it_leads_just_while_it_hears, no_read_is_old
+from properties.support.sizes import slow
 from properties.support.variants import breaks
 
 
@@ -43,8 +44,8 @@ class UsesWhatIsCommitted(RaftNode):
         membership.adopt(self, *membership.configuration_at(self, host, self.commit_index))
 
 
-an_old_confirmation_counts = breaks(
-    raft_regressions.steps_are_safe_for_a_re_elected_leader, kind=TakesAnyConfirmation
+an_old_confirmation_counts = slow(
+    breaks(raft_regressions.steps_are_safe_for_a_re_elected_leader, kind=TakesAnyConfirmation)
 )
 a_stale_suffix_is_confirmed = breaks(raft_regressions.replies_are_true, kind=ConfirmsOneTooMany)
 an_old_configuration_is_used = breaks(

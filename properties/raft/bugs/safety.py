@@ -38,6 +38,7 @@ from properties.raft.safety import (
     state_machine_safety,
 )
 from properties.support.log_clients import client
+from properties.support.sizes import slow
 
 
 class ForgetsItsVote(RaftNode):
@@ -97,7 +98,7 @@ def leaders_that_count_late_replies() -> World:
 
 
 # 28 steps in total: 27 of the protocol, and one command sent.
-late_reply_counted = must_break(leader_completeness.over(leaders_that_count_late_replies))
+late_reply_counted = slow(must_break(leader_completeness.over(leaders_that_count_late_replies)))
 
 
 class AnswersByIndex(RaftNode):
@@ -120,7 +121,7 @@ def servers_that_answer_by_index() -> World:
     return first_leader(AnswersByIndex, heartbeats=True, network=duplicating())
 
 
-anothers_result = must_break(linearizable.over(servers_that_answer_by_index))
+anothers_result = slow(must_break(linearizable.over(servers_that_answer_by_index)))
 
 
 class SaysNothing(RaftNode):
@@ -226,7 +227,7 @@ def leaders_that_count_alone() -> World:
 
 
 # 22 steps in total. Then n2 restores its own entry and counts that too.
-old_entry_committed = must_break(leader_completeness.over(leaders_that_count_alone))
+old_entry_committed = slow(must_break(leader_completeness.over(leaders_that_count_alone)))
 old_entry_applied = must_break(state_machine_safety.over(leaders_that_count_alone))
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from happysim import Host, must_break
 from happysim.protocols.raft import RaftNode
 from properties.raft.bugs.elections import TrustsTheTermItIsIn
@@ -16,6 +14,7 @@ from properties.raft.simulation import (
     leases_simulated,
     one_takes_in_another,
 )
+from properties.support.sizes import slow
 
 
 class HoldsItsLeaseTooLong(RaftNode):
@@ -34,7 +33,7 @@ class KeepsOldConfirmations(RaftNode):
         self.rounds = rounds
 
 
-a_read_is_confirmed_by_an_earlier_term = pytest.mark.slow(
+a_read_is_confirmed_by_an_earlier_term = slow(
     must_break(linearizable.over(a_second_time_in_office, kind=KeepsOldConfirmations))
 )
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-import pytest
-
 from happysim import Host, must_break
 from happysim.protocols.raft import RaftNode, Snapshot
 from properties.raft.safety import commit_index_monotonic, committed_entries_are_on_a_majority
@@ -16,6 +14,7 @@ from properties.raft.snapshots import (
     one_server_and_a_crash,
     snapshots_of_one_index_are_equal,
 )
+from properties.support.sizes import slow
 
 
 class ForgetsWhatItAnswered(RaftNode):
@@ -37,8 +36,8 @@ class ThrowsAwayItsLog(RaftNode):
         return False
 
 
-confirmed_entries_are_thrown_away = must_break(
-    committed_entries_are_on_a_majority.over(late_snapshots, kind=ThrowsAwayItsLog)
+confirmed_entries_are_thrown_away = slow(
+    must_break(committed_entries_are_on_a_majority.over(late_snapshots, kind=ThrowsAwayItsLog))
 )
 
 
@@ -49,7 +48,7 @@ class TakesAnySnapshot(RaftNode):
         return True
 
 
-an_older_snapshot_is_taken = pytest.mark.slow(
+an_older_snapshot_is_taken = slow(
     must_break(commit_index_monotonic.over(late_snapshots, kind=TakesAnySnapshot, commands="abcd"))
 )
 

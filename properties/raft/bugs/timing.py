@@ -5,15 +5,14 @@ from __future__ import annotations
 from functools import wraps
 from typing import Any
 
-import pytest
-
 from happysim import RaftNode, World, bounded
 from properties.raft.bugs.leases import ForgetsThatClocksDrift
 from properties.raft.bugs.simulation import HoldsItsLeaseTooLong
 from properties.raft.timing import lease_reads_are_linearizable, leases
+from properties.support.sizes import slow
 from properties.support.variants import breaks
 
-pytestmark = pytest.mark.slow
+pytestmark = slow
 
 
 class HasNoMargin(RaftNode):

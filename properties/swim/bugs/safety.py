@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from happysim import Host, must_break
 from happysim.protocols.swim import (
     Ack,
@@ -15,6 +13,7 @@ from happysim.protocols.swim import (
     Status,
     Update,
 )
+from properties.support.sizes import slow
 from properties.support.variants import until_caught
 from properties.swim import safety as right
 from properties.swim.safety import (
@@ -215,14 +214,14 @@ a_member_never_heard_of_stays_alive = must_break(
 an_indirect_probe_is_a_plain_ping = must_break(
     right.indirect_probes.over(one_prober, kind=PingsTheDelegate)
 )
-a_cut_link_condemns_two = must_break(
-    right.a_cut_link_causes_no_suspicion.over(four_members, kind=PingsTheDelegate)
+a_cut_link_condemns_two = slow(
+    must_break(right.a_cut_link_causes_no_suspicion.over(four_members, kind=PingsTheDelegate))
 )
 a_refutation_does_not_override = must_break(
     right.a_suspicion_heard_of_is_refuted.over(back_from_the_dead, kind=NeverRaises)
 )
-healthy_members_stay_dead = must_break(
-    right.after_a_partition_all_are_back.over(four_members, kind=NeverRaises)
+healthy_members_stay_dead = slow(
+    must_break(right.after_a_partition_all_are_back.over(four_members, kind=NeverRaises))
 )
 all_are_suspected_without_faults = must_break(right.accuracy.over(four_members, kind=MissesItsAcks))
 an_update_is_gossiped_once = must_break(right.dissemination.over(one_prober, kind=TellsOnce))
@@ -243,13 +242,13 @@ an_old_claim_comes_back = must_break(right.monotonic_claims.over(one_prober, kin
 an_incarnation_is_forgotten = must_break(
     right.monotonic_incarnations.over(one_prober_and_a_crash, kind=ForgetsItsIncarnation)
 )
-two_sides_never_meet_again = must_break(
-    right.after_a_partition_all_are_back.over(four_members, kind=LeavesTheDeadAlone)
+two_sides_never_meet_again = slow(
+    must_break(right.after_a_partition_all_are_back.over(four_members, kind=LeavesTheDeadAlone))
 )
-one_member_misses_the_answer = must_break(
-    right.a_late_member_catches_up.over(four_members, kind=RefutesOnce)
+one_member_misses_the_answer = slow(
+    must_break(right.a_late_member_catches_up.over(four_members, kind=RefutesOnce))
 )
-a_departed_member_is_declared_dead = pytest.mark.slow(
+a_departed_member_is_declared_dead = slow(
     must_break(
         right.a_returning_member_learns_of_a_leave.over(one_has_left, kind=LeavesItToWhoLeft)
     )
@@ -257,7 +256,7 @@ a_departed_member_is_declared_dead = pytest.mark.slow(
 a_returning_member_stays_isolated = must_break(
     right.a_departed_member_can_rejoin.over(the_first_comes_back, kind=LeavesWhoLeftAlone)
 )
-the_first_member_is_alone = pytest.mark.slow(
+the_first_member_is_alone = slow(
     must_break(
         right.live_members_find_the_group.over(right.the_first_was_away, kind=KnowsItsSeedsAlone)
     )
@@ -271,7 +270,7 @@ two_members_never_meet_again = must_break(
 a_watched_node_stays_dead = must_break(
     right.a_watcher_knows_the_live_nodes.over(right.hosts_are_watched, kind=WaitsForARefutation)
 )
-healthy_members_stay_dead_simulated = pytest.mark.slow(
+healthy_members_stay_dead_simulated = slow(
     must_break(
         right.a_majority_agrees_on_the_members.over(until_caught(simulated_run), kind=NeverRaises)
     )

@@ -8,9 +8,8 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-import pytest
-
 from happysim import DiskFull, Host, must_break, on
+from properties.support.sizes import slow
 from tests.models import bad_disks
 from tests.models.bad_disks import Rejoiner, Voter2, electing, rejoining
 from tests.models.faults import AskVote, Vote, Voter
@@ -55,14 +54,14 @@ two_are_elected_by_votes_in_memory = must_break(
     bad_disks.one_is_elected_at_the_most.over(electing, fault="crash", voter=VotesInMemory)
 )
 # The quick tests replay the saved traces of these two.
-two_are_elected_by_votes_that_did_not_fit = pytest.mark.slow(
+two_are_elected_by_votes_that_did_not_fit = slow(
     must_break(
         bad_disks.one_is_elected_at_the_most.over(
             electing, fault="full disk", voter=VotesThoughTheDiskIsFull
         )
     )
 )
-two_are_elected_by_votes_of_two_versions = pytest.mark.slow(
+two_are_elected_by_votes_of_two_versions = slow(
     must_break(
         bad_disks.one_is_elected_at_the_most.over(
             electing, fault="upgrade", later=ForgetsWhatWasRenamed

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from happysim import Host, World, bounded, must_break, on, simulated
 from happysim.sim.simulated_strategy import Simulated
+from properties.support.sizes import slow
 from tests.models import bad_links
 from tests.models.bad_links import (
     NAMES,
@@ -207,15 +208,21 @@ def everything_is_sent_again() -> World:
 both_sides_of_a_partition_lead = must_break(
     bad_links.no_two_lead_for_long.over(a_majority_of_the_reachable)
 )
-a_mute_leader_keeps_leading = must_break(bad_links.no_two_lead_for_long.over(sends_are_trusted))
-a_deaf_member_is_supported = must_break(bad_links.somebody_leads.over(support_ignores_one_way_cuts))
+a_mute_leader_keeps_leading = slow(
+    must_break(bad_links.no_two_lead_for_long.over(sends_are_trusted))
+)
+a_deaf_member_is_supported = slow(
+    must_break(bad_links.somebody_leads.over(support_ignores_one_way_cuts))
+)
 a_bridge_votes_on_both_sides = must_break(
     bad_links.no_two_lead_for_long.over(every_connected_peer_votes)
 )
-a_ring_has_no_leader = must_break(bad_links.somebody_leads.over(all_are_to_be_seen))
+a_ring_has_no_leader = slow(must_break(bad_links.somebody_leads.over(all_are_to_be_seen)))
 a_write_comes_late = must_break(bad_links.writes_are_in_order_of_tokens.over(old_writes_are_taken))
-a_version_falls_back = must_break(bad_links.no_version_falls.over(the_first_peer_is_trusted))
-a_slow_network_has_no_leader = must_break(bad_links.somebody_leads.over(answers_are_due_at_once))
+a_version_falls_back = slow(must_break(bad_links.no_version_falls.over(the_first_peer_is_trusted)))
+a_slow_network_has_no_leader = slow(
+    must_break(bad_links.somebody_leads.over(answers_are_due_at_once))
+)
 a_lost_write_is_never_sent_again = must_break(
     bad_links.all_is_eventually_stored.over(only_silence_is_loss)
 )
@@ -223,6 +230,6 @@ a_copy_counts_twice = must_break(bad_links.each_write_counts_once.over(copies_ar
 an_older_write_is_shown = must_break(
     bad_links.a_shelf_shows_the_newest.over(the_last_is_the_newest)
 )
-a_link_is_full_of_copies = must_break(
-    bad_links.all_is_eventually_stored.over(everything_is_sent_again)
+a_link_is_full_of_copies = slow(
+    must_break(bad_links.all_is_eventually_stored.over(everything_is_sent_again))
 )

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from happysim import Host, World, bounded, must_break, on, simulated
 from happysim.sim.simulated_strategy import Simulated
+from properties.support.sizes import slow
 from tests.models import bad_clocks, bad_nodes
 from tests.models.bad_clocks import LEASE, MARGIN, SILENCE, Author, Buffer, Holder, Lent, Watcher
 from tests.models.bad_nodes import SECOND, Append, Asker, Log, Question
@@ -168,8 +169,8 @@ a_buffer_is_never_emptied = must_break(bad_clocks.no_buffer_grows_too_large.over
 all_are_suspected_at_once = must_break(
     bad_clocks.no_live_node_is_suspected.over(one_look_is_enough)
 )
-a_slow_node_is_overloaded = must_break(
-    bad_nodes.questions_are_eventually_answered.over(all_is_asked_again)
+a_slow_node_is_overloaded = slow(
+    must_break(bad_nodes.questions_are_eventually_answered.over(all_is_asked_again))
 )
 a_slow_disk_falls_behind = must_break(
     bad_nodes.entries_are_eventually_stored.over(each_entry_is_synced)
