@@ -48,7 +48,7 @@ class Worker(Node):
 
     lock: str = "L"
     asks: int = 1  # how often it may send its request
-    renewals: int = 0  # how often it may renew its lease
+    renewals: int = 0  # how often a `Renewer` may renew its lease
     last_hold: int = durable(default=0)  # hold numbers are never reused
     holds: set[int] = set()  # requested and not yet released
     token: int = 0  # of its latest grant
@@ -71,15 +71,6 @@ class Worker(Node):
             self.token = grant.token
             host.send("store", FencedWrite(grant.token, self.name))
 
-    @action(when=lambda self: self.renewals and self.token and self.holds)
-    def renew(self, host: Host) -> None:
-        self.renewals -= 1
-        host.send("lock", Renew(self.lock, self.token, min(self.holds)))
-
-    @on(Renewed)
-    def go_on(self, host: Host, sender: str, answer: Renewed) -> None:
-        """Ignore the confirmed renewal, because the write to the store is already in flight."""
-
     @on(LockLost)
     def give_up(self, host: Host, sender: str, answer: LockLost) -> None:
         if answer.token == self.token:
@@ -95,6 +86,19 @@ class Worker(Node):
     @on(Released)
     def rest(self, host: Host, sender: str, answer: Released) -> None:
         """Do nothing, because the worker has finished."""
+
+
+class Renewer(Worker):
+    """May also renew its lease."""
+
+    @action(when=lambda self: self.renewals and self.token and self.holds)
+    def renew(self, host: Host) -> None:
+        self.renewals -= 1
+        host.send("lock", Renew(self.lock, self.token, min(self.holds)))
+
+    @on(Renewed)
+    def go_on(self, host: Host, sender: str, answer: Renewed) -> None:
+        """Ignore the confirmed renewal, because the write to the store is already in flight."""
 
 
 class Nester(Node):
@@ -188,7 +192,7 @@ def three_workers() -> World:
 
 @slow
 def two_locks_and_renewals() -> World:
-    return lock_world(Worker("w1", "L", renewals=1), Worker("w2", "L"), Worker("w3", "M"))
+    return lock_world(Renewer("w1", "L", renewals=1), Worker("w2", "L"), Worker("w3", "M"))
 
 
 @slow
