@@ -24,11 +24,13 @@ from happysim.suites.protocols.crdt_store.invariants import states
 from happysim.suites.protocols.lock.clients import acquire
 from happysim.suites.protocols.opening import delivered
 from happysim.suites.protocols.raft import elect, max_term
+from properties.support.sizes import slow
 
 SERVERS = ("n1", "n2", "n3")
 FAULTS = Faults(crashes=1, partitions=1, unsynced_loss=True)
 
 
+@slow
 @bounded(by=state_sets(), within=max_term(2))
 def raft(kind: type[RaftNode] = RaftNode) -> World:
     """Servers as in figure 2 of the Raft paper, from their initial state."""
@@ -49,6 +51,7 @@ def one_failover_without_expiry(world: World) -> bool:
     return max_term(2, "n3")(world)
 
 
+@slow
 @bounded(by=state_sets(), within=one_failover_without_expiry)
 def lock(kind: type[RaftNode] = RaftNode) -> World:
     """n1 leads, and c1 has held the lock. n3 has heard nothing yet, and c2 is about to ask it."""
@@ -61,6 +64,7 @@ def lock(kind: type[RaftNode] = RaftNode) -> World:
     return delivered(acquired.follow("invoke c1"), lagging="n3")
 
 
+@slow
 @bounded(by=state_sets())
 def crdt(kind: type[CRDTStore] = CRDTStore) -> World:
     """Two of the stores get a write to the same register."""

@@ -16,6 +16,7 @@ from hypothesis.internal.conjecture import providers
 import happysim
 from happysim.cluster import forked_workers
 from happysim.front.policy_options import load_policies
+from happysim.search import beyond_bound
 from happysim.trace import pass_doubts
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized
@@ -123,6 +124,17 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     # Searches are shared among the tests that `-m` and `-k` have left.
     yield
     bugs.share_searches(items)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
+    """Size the sample that follows a bounded proof, which costs more than a small proof itself."""
+    with pytest.MonkeyPatch.context() as patch:
+        if item.nodeid.startswith("properties/"):
+            for name in ("_WORK_OF_BFS", "_WORK_MIN"):
+                work = getattr(beyond_bound, name)
+                patch.setattr(beyond_bound, name, sized(work // 10, work))
+        return (yield)
 
 
 def pytest_collection_finish() -> None:

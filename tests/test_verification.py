@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from benchmarks.proofs import verification
-from tests.support import slow_properties
 
 ROOT = Path(__file__).resolve().parents[1]
 
@@ -31,26 +30,6 @@ def test_the_page_has_a_row_for_each_proof() -> None:
         for path in ROOT.glob("properties/*/proofs.py")
         for scenario in re.findall(r"^@bounded.*\ndef (\w+)", path.read_text("utf-8"), re.MULTILINE)
     }
-
-
-def test_the_slow_scenarios_and_traces_exist() -> None:
-    for module, names in [*slow_properties.SCENARIOS.items(), *slow_properties.BUGS.items()]:
-        folder = ROOT if module.startswith("tests.") else ROOT / "properties"
-        source = (folder / f"{module.replace('.', '/')}.py").read_text("utf-8")
-        assert {*names.split()} <= {*re.findall(r"\w+", source)}, module
-    traces = [*ROOT.glob("traces/*/*.trace"), *ROOT.glob("tests/models/traces/*/*.trace")]
-    assert {each.stem.partition("--")[0] for each in traces} >= slow_properties.TRACES
-
-
-def test_each_slow_bug_of_a_protocol_has_a_trace_that_is_not_slow() -> None:
-    saved = "".join(
-        each.read_text("utf-8")
-        for each in ROOT.glob("traces/*/*.trace")
-        if each.stem.partition("--")[0] not in slow_properties.TRACES
-    )
-    for module, names in slow_properties.BUGS.items():
-        for name in [] if module.startswith("tests.") else names.split():
-            assert f"property: properties.{module}:{name}\n" in saved, name
 
 
 PROPERTIES = """

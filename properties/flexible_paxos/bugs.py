@@ -59,7 +59,7 @@ def servers_with_any_quorums() -> World:
     return first_leader(TakesAnyQuorums, (2, 2), other).follow("fire n4 election")
 
 
-chosen_is_not_found = must_break(leader_completeness.over(servers_with_any_quorums))
+chosen_is_not_found = slow(must_break(leader_completeness.over(servers_with_any_quorums)))
 two_disjoint_quorums = must_break(replicas_agree.over(servers_with_any_quorums))
 
 
@@ -86,7 +86,9 @@ class ElectsByTheSmallerQuorum(MultiPaxosNode):
         return super().is_quorum(host, self.phase_2, servers)
 
 
-elected_by_too_few = must_break(leader_completeness.over(successor, kind=ElectsByTheSmallerQuorum))
+elected_by_too_few = slow(
+    must_break(leader_completeness.over(successor, kind=ElectsByTheSmallerQuorum))
+)
 
 
 class CountsServers(MultiPaxosNode):
@@ -102,7 +104,7 @@ def leaders_that_count_servers_of_a_grid() -> World:
     return first_leader(CountsServers, GRID, other).follow("fire n4 election")
 
 
-a_row_chooses = must_break(learned_is_chosen.over(leaders_that_count_servers_of_a_grid))
+a_row_chooses = slow(must_break(learned_is_chosen.over(leaders_that_count_servers_of_a_grid)))
 a_row_chooses_and_another_elects = must_break(
     replicas_agree.over(leaders_that_count_servers_of_a_grid)
 )

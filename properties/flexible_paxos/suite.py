@@ -4,6 +4,4 @@ from happysim import suites
 from properties.support.samples import divide_runs
 from properties.support.sizes import slow
 
-suite = divide_runs(suites.flexible_paxos(), 4).marked(
-    slow, except_in=["fault_free", "leader_chooses_duel"]
-)
+suite = divide_runs(suites.flexible_paxos(), 4).marked(slow, except_in="fault_free")

@@ -12,4 +12,4 @@ raft_elections = with_partial_sends(raft.elections_and_a_crash, __name__, "raft_
 raft_of_one_is_safe = raft.safety_of_one_server.over(raft_alone)
 raft_is_safe = raft.safety_under_random_faults.over(raft_at_random)
 raft_is_linearizable = raft.linearizable_under_random_faults.over(raft_at_random)
-raft_elects_one_leader = slow(raft.single_leader_per_term_through_a_crash.over(raft_elections))
+raft_elects_one_leader = raft.single_leader_per_term_through_a_crash.over(raft_elections)

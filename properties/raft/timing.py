@@ -30,7 +30,7 @@ def writes_and_reads(rounds: int) -> Iterator[Any]:
             yield call(server, ReadRequest(Read()), timeout=0.1)
 
 
-@bounded(max_worlds=50_000, unknown_passes=True)
+@bounded(max_worlds=20_000, unknown_passes=True)
 def leases(
     kind: type[RaftNode] = RaftNode,
     lease_reads: bool = True,

@@ -9,6 +9,7 @@ from happysim.protocols.chain import AskVersion, ChainServer, Entry, Query, Vers
 from properties.chain import craq
 from properties.chain import craq_simulation as chain_craq_simulation
 from properties.chain import safety as chain
+from properties.support.sizes import slow
 
 
 class KeepsDirtyKeys(ChainServer):
@@ -97,8 +98,8 @@ class AnswersWhenTakenOut(ChainServer):
         pass
 
 
-the_first_commit_cleans_two_versions = must_break(
-    craq.clean_keys_are_committed.over(craq.two_writes, kind=KeepsDirtyKeys)
+the_first_commit_cleans_two_versions = slow(
+    must_break(craq.clean_keys_are_committed.over(craq.two_writes, kind=KeepsDirtyKeys))
 )
 a_read_goes_back_behind_two_writes = must_break(
     craq.linearizable.over(craq.two_writes, kind=KeepsDirtyKeys)
@@ -106,23 +107,25 @@ a_read_goes_back_behind_two_writes = must_break(
 a_version_of_all_keys_is_overlooked = must_break(
     craq.clean_keys_are_committed.over(craq.all_keys_at_once, kind=LooksForOneKey)
 )
-a_clean_check_comes_too_early = must_break(
-    craq.linearizable.over(craq.two_writes, kind=ChecksThenReads)
+a_clean_check_comes_too_early = slow(
+    must_break(craq.linearizable.over(craq.two_writes, kind=ChecksThenReads))
 )
 a_dirty_version_is_answered = must_break(
     craq.linearizable.over(craq.two_writes, kind=AsksTheTailAndReadsItsOwn)
 )
-a_middle_server_speaks_for_the_tail = must_break(
-    craq.linearizable.over(craq.reads_down_the_chain, kind=SaysWhatItHasHeard)
+a_middle_server_speaks_for_the_tail = slow(
+    must_break(craq.linearizable.over(craq.reads_down_the_chain, kind=SaysWhatItHasHeard))
 )
 a_lost_question_hangs_a_read = must_break(
     chain.retransmission.over(craq.a_dirty_read_at_the_end, kind=AsksOnce)
 )
-a_removed_server_serves_an_uncommitted_write = must_break(
-    craq.linearizable.over(craq.a_reader_is_taken_out, kind=AnswersWhenTakenOut)
+a_removed_server_serves_an_uncommitted_write = slow(
+    must_break(craq.linearizable.over(craq.a_reader_is_taken_out, kind=AnswersWhenTakenOut))
 )
-a_removed_server_serves_a_stale_read = must_break(
-    chain_craq_simulation.a_removed_server_is_silent.over(
-        chain_craq_simulation.a_server_is_cut_off, kind=AnswersByTheLeaseOfTheTail
+a_removed_server_serves_a_stale_read = slow(
+    must_break(
+        chain_craq_simulation.a_removed_server_is_silent.over(
+            chain_craq_simulation.a_server_is_cut_off, kind=AnswersByTheLeaseOfTheTail
+        )
     )
 )

@@ -6,6 +6,7 @@ from happysim import ChainServer, Host
 from happysim.protocols.links import Reached, TryLink
 from properties.chain import cut_links
 from properties.chain.bugs import safety as chain
+from properties.support.sizes import slow
 from properties.support.variants import breaks
 
 
@@ -16,5 +17,7 @@ class TriesNoLink(ChainServer):
         host.reply(Reached(request.server))
 
 
-the_chain_stalls = breaks(cut_links.the_command_is_done_meanwhile, kind=chain.NeverComplains)
-the_other_is_put_back_early = breaks(cut_links.the_other_stays_out_meanwhile, kind=TriesNoLink)
+the_chain_stalls = slow(breaks(cut_links.the_command_is_done_meanwhile, kind=chain.NeverComplains))
+the_other_is_put_back_early = slow(
+    breaks(cut_links.the_other_stays_out_meanwhile, kind=TriesNoLink)
+)

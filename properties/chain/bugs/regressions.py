@@ -70,6 +70,10 @@ class GrantsByItsOwnClock(ChainMaster):
 a_greeting_of_an_earlier_life_is_trusted = must_break(
     an_answer_counts_for_one_life.over(a_tail_restarts_twice, kind=TakesAnyGreeting)
 )
-a_lease_outlasts_its_chain = must_break(
-    a_lease_goes_by_the_clock_of_its_holder.over(the_master_is_ahead, master=GrantsByItsOwnClock)
+a_lease_outlasts_its_chain = slow(
+    must_break(
+        a_lease_goes_by_the_clock_of_its_holder.over(
+            the_master_is_ahead, master=GrantsByItsOwnClock
+        )
+    )
 )

@@ -181,24 +181,32 @@ lost_news_stops_the_chain = slow(
 an_answered_update_is_on_no_server = must_break(
     chain.durability.over(chain.the_only_full_server_fails, master=LeavesNobodyWithTheState)
 )
-a_live_tail_answers_from_the_past = must_break(
-    chain_simulation.an_old_tail_is_silent.over(
-        chain_simulation.the_tail_is_cut_off, kind=AnswersWithoutALease
+a_live_tail_answers_from_the_past = slow(
+    must_break(
+        chain_simulation.an_old_tail_is_silent.over(
+            chain_simulation.the_tail_is_cut_off, kind=AnswersWithoutALease
+        )
     )
 )
-a_lease_of_a_newer_chain_is_trusted = must_break(
-    chain_simulation.a_tail_that_returns_is_silent.over(
-        chain_simulation.the_tail_returns_unknowingly, kind=TakesAnyLease
+a_lease_of_a_newer_chain_is_trusted = slow(
+    must_break(
+        chain_simulation.a_tail_that_returns_is_silent.over(
+            chain_simulation.the_tail_returns_unknowingly, kind=TakesAnyLease
+        )
     )
 )
-a_tail_is_taken_out_before_its_lease_ends = must_break(
-    chain_simulation.a_tail_behind_a_cut_is_silent.over(
-        chain_simulation.the_tail_is_asked_behind_a_cut, master=DoesNotWaitForLeases
+a_tail_is_taken_out_before_its_lease_ends = slow(
+    must_break(
+        chain_simulation.a_tail_behind_a_cut_is_silent.over(
+            chain_simulation.the_tail_is_asked_behind_a_cut, master=DoesNotWaitForLeases
+        )
     )
 )
-one_lost_answer_takes_a_server_out = must_break(
-    chain_simulation.one_lost_message_removes_no_server.over(
-        chain_simulation.one_ping_is_lost, master=PingsOnce
+one_lost_answer_takes_a_server_out = slow(
+    must_break(
+        chain_simulation.one_lost_message_removes_no_server.over(
+            chain_simulation.one_ping_is_lost, master=PingsOnce
+        )
     )
 )
 one_cut_link_stops_the_chain = must_break(

@@ -17,6 +17,7 @@ from properties.clients.retries import (
     redirects_are_bounded,
     sent_to_the_old_primary,
 )
+from properties.support.sizes import slow
 
 
 class ForgetsToNumber(ClusterClient):
@@ -34,8 +35,8 @@ def counting_until_it_goes_wrong(
     return counting_up(client=client, size=size)
 
 
-a_repeated_command_counts_twice = must_break(
-    each_command_takes_effect_once.over(counting_until_it_goes_wrong)
+a_repeated_command_counts_twice = slow(
+    must_break(each_command_takes_effect_once.over(counting_until_it_goes_wrong))
 )
 
 
@@ -46,8 +47,8 @@ class GoesWhereItIsSent(ClusterClient):
         return next_server(self.servers, self.leader, answer)
 
 
-two_servers_redirect_forever = must_break(
-    redirects_are_bounded.over(sent_to_the_old_primary, client=GoesWhereItIsSent)
+two_servers_redirect_forever = slow(
+    must_break(redirects_are_bounded.over(sent_to_the_old_primary, client=GoesWhereItIsSent))
 )
 
 
@@ -63,6 +64,8 @@ def counting_everywhere_until_it_goes_wrong(size: int = 3) -> World:
     return counting_everywhere(GoesByTheCall, size)
 
 
-a_repeated_increment_counts_twice = must_break(
-    a_client_reads_each_of_its_increments_once.over(counting_everywhere_until_it_goes_wrong)
+a_repeated_increment_counts_twice = slow(
+    must_break(
+        a_client_reads_each_of_its_increments_once.over(counting_everywhere_until_it_goes_wrong)
+    )
 )

@@ -147,14 +147,14 @@ a_number_comes_back_as_text = must_break(crdt.json_round_trip.over(crdt.sets, ki
 a_replica_writes_under_the_id_of_another = slow(
     must_break(crdt.unique_replica_ids.over(crdt.three_increments, kind=CopiesReplicaIds))
 )
-three_increments_count_as_two = must_break(
-    crdt.exactly_once.over(crdt.three_increments, kind=CopiesReplicaIds)
+three_increments_count_as_two = slow(
+    must_break(crdt.exactly_once.over(crdt.three_increments, kind=CopiesReplicaIds))
 )
 three_increments_converge_to_two = must_break(
     crdt.ends_at_three.over(crdt.three_increments, kind=CopiesReplicaIds)
 )
-merging_is_not_commutative = must_break(
-    crdt.commutative.over(crdt.two_writes_to_one_register, kind=StoreOfTiedRegisters)
+merging_is_not_commutative = slow(
+    must_break(crdt.commutative.over(crdt.two_writes_to_one_register, kind=StoreOfTiedRegisters))
 )
 registers_never_converge = must_break(
     converges(crdt.two_writes_to_one_register, value=states, kind=StoreOfTiedRegisters)

@@ -77,9 +77,11 @@ class KeepsItsVote(LeaderElection):
         self.voted_for = kept
 
 
-no_leader_is_ever_elected = must_break(
-    right.a_fault_free_run_elects_a_leader.over(
-        first_days, strategy="randomized", kind=KeepsItsVote
+no_leader_is_ever_elected = slow(
+    must_break(
+        right.a_fault_free_run_elects_a_leader.over(
+            first_days, strategy="randomized", kind=KeepsItsVote
+        )
     )
 )
 
@@ -90,8 +92,8 @@ def members_that_keep_their_vote_simulated() -> World:
     return simulated_run("randomized", KeepsItsVote)
 
 
-no_leader_is_elected_simulated = must_break(
-    right.most_follow_one_leader.over(members_that_keep_their_vote_simulated)
+no_leader_is_elected_simulated = slow(
+    must_break(right.most_follow_one_leader.over(members_that_keep_their_vote_simulated))
 )
 
 
@@ -144,8 +146,10 @@ class VotesBeforeItIsOnDisk(LeaderElection):
         pass
 
 
-a_vote_is_lost_in_a_crash = must_break(
-    right.single_leader_per_term.over(right.votes_and_a_crash, kind=VotesBeforeItIsOnDisk)
+a_vote_is_lost_in_a_crash = slow(
+    must_break(
+        right.single_leader_per_term.over(right.votes_and_a_crash, kind=VotesBeforeItIsOnDisk)
+    )
 )
 
 # -- bugs in the strategies -----------------------------------------------------------------------
@@ -201,8 +205,8 @@ a_senior_follows_a_junior = must_break(
 two_halves_elect_two_leaders = must_break(
     right.single_leader_per_term.over(voters_content_with_half)
 )
-an_old_vote_elects_a_second_leader = must_break(
-    right.single_leader_per_term.over(right.elections, strategy=CountsOldVotes)
+an_old_vote_elects_a_second_leader = slow(
+    must_break(right.single_leader_per_term.over(right.elections, strategy=CountsOldVotes))
 )
 a_token_waits_at_a_dead_member = must_break(
     right.a_fault_free_run_elects_a_leader.over(right.first_days, strategy=WaitsForTheDead)

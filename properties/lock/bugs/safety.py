@@ -74,8 +74,8 @@ def stale_writers_are_trusted_simulated() -> World:
 
 
 a_lease_never_expires = must_break(lock.leases_expire.over(lock.two_clients, table=NeverExpires))
-a_dead_holder_keeps_its_lock = must_break(
-    lock.everyone_gets_the_lock.over(leases_never_expire_simulated)
+a_dead_holder_keeps_its_lock = slow(
+    must_break(lock.everyone_gets_the_lock.over(leases_never_expire_simulated))
 )
 an_inner_release_frees_the_outer_hold = must_break(
     lock.only_time_or_its_holder_takes_a_lock.over(lock.a_nested_hold, table=ForgetsOuterHolds)
@@ -155,14 +155,18 @@ a_lost_release_keeps_the_lock = must_break(
 a_renewal_keeps_a_released_hold = must_break(
     lock.holds_expire_separately.over(lock.two_clients, table=RenewsThemTogether)
 )
-servers_differ_by_their_clocks = must_break(
-    lock.tables_agree.over(lock.a_new_leader, kind=TrustsItsOwnClock)
+servers_differ_by_their_clocks = slow(
+    must_break(lock.tables_agree.over(lock.a_new_leader, kind=TrustsItsOwnClock))
 )
 a_lease_ends_before_its_time = must_break(
     lock.only_time_or_its_holder_takes_a_lock.over(lock.two_clients, table=AgesAtOnce)
 )
-a_lease_ends_with_an_old_round = must_break(
-    lock.a_timely_renewal_keeps_the_lock.over(lock.an_old_round_is_chosen, table=CountsOldRounds)
+a_lease_ends_with_an_old_round = slow(
+    must_break(
+        lock.a_timely_renewal_keeps_the_lock.over(
+            lock.an_old_round_is_chosen, table=CountsOldRounds
+        )
+    )
 )
 
 
@@ -206,8 +210,8 @@ class WaitsForEver(LockTable):
 a_waiter_is_granted_twice = must_break(
     lock.waiters_are_blocked.over(lock.two_clients, table=LeavesWaitersInTheQueue)
 )
-a_late_comer_overtakes = must_break(
-    lock.first_come_first_served.over(lock.three_clients, table=LastComeFirstServed)
+a_late_comer_overtakes = slow(
+    must_break(lock.first_come_first_served.over(lock.three_clients, table=LastComeFirstServed))
 )
 an_old_release_frees_the_next_holders_lock = must_break(
     lock.only_time_or_its_holder_takes_a_lock.over(lock.two_clients, table=TakesAnyRelease)
@@ -224,6 +228,8 @@ class RenewsInWordsAlone(LockTable):
         return state, super().renew(state, command)[1]
 
 
-a_renewed_lock_is_taken = must_break(
-    lock.a_renewed_lock_is_not_granted_again.over(lock.a_lock_is_kept, table=RenewsInWordsAlone)
+a_renewed_lock_is_taken = slow(
+    must_break(
+        lock.a_renewed_lock_is_not_granted_again.over(lock.a_lock_is_kept, table=RenewsInWordsAlone)
+    )
 )

@@ -85,7 +85,7 @@ class IgnoresReports(MultiPaxosNode):
         super().lead(host)
 
 
-reports_ignored = must_break(leader_completeness.over(successor, kind=IgnoresReports))
+reports_ignored = slow(must_break(leader_completeness.over(successor, kind=IgnoresReports)))
 reports_ignored_and_overwritten = must_break(replicas_agree.over(successor, kind=IgnoresReports))
 
 
@@ -235,7 +235,7 @@ class AcceptsAnything(MultiPaxosNode):
         return True
 
 
-promise_broken = must_break(promises_are_kept.over(successor, kind=AcceptsAnything))
+promise_broken = slow(must_break(promises_are_kept.over(successor, kind=AcceptsAnything)))
 lower_ballot_accepted = must_break(replicas_agree.over(successor, kind=AcceptsAnything))
 
 
@@ -284,7 +284,7 @@ def followers_that_take_over_anything() -> World:
     return elect(world, "n1", "n2")
 
 
-news_of_another_slot = must_break(replicas_agree.over(followers_that_take_over_anything))
+news_of_another_slot = slow(must_break(replicas_agree.over(followers_that_take_over_anything)))
 
 
 class LeadsOnAfterBeingOvertaken(MultiPaxosNode):

@@ -154,7 +154,7 @@ class ForgetsInACrash(PaxosNode):
     accepted: Proposal | None = None
 
 
-promise_forgotten = must_break(promises_are_kept.over(acceptor_crashes, kind=ForgetsInACrash))
+promise_forgotten = slow(must_break(promises_are_kept.over(acceptor_crashes, kind=ForgetsInACrash)))
 accepted_value_forgotten = must_break(agreement.over(acceptor_crashes, kind=ForgetsInACrash))
 
 
@@ -183,7 +183,7 @@ class ForgetsWhatWasDecided(PaxosNode):
         super().learn(host, value)
 
 
-decision_forgotten = must_break(agreement.over(acceptor_crashes, kind=ForgetsWhatWasDecided))
+decision_forgotten = slow(must_break(agreement.over(acceptor_crashes, kind=ForgetsWhatWasDecided)))
 
 
 class SharesBallots(PaxosNode):
@@ -248,7 +248,7 @@ def proposers_that_trust_the_last_report() -> World:
     return duel(TrustsTheLastReport)
 
 
-lower_report_adopted = must_break(agreement.over(proposers_that_trust_the_last_report))
+lower_report_adopted = slow(must_break(agreement.over(proposers_that_trust_the_last_report)))
 
 
 class HalfIsEnough(PaxosNode):

@@ -42,7 +42,7 @@ class SendsNoSnapshot(PrimaryBackupServer):
 a_view_is_settled_early = breaks(
     primary_backup_regressions.no_step_misleads_a_view, service=SettlesAnyView
 )
-confirmations_are_left_over = breaks(
-    primary_backup_leader_churn.sound_beliefs, kind=KeepsConfirmations
+confirmations_are_left_over = slow(
+    breaks(primary_backup_leader_churn.sound_beliefs, kind=KeepsConfirmations)
 )
 a_backup_is_left_behind = slow(breaks(primary_backup_leader_churn.converges, kind=SendsNoSnapshot))

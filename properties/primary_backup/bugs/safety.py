@@ -102,8 +102,8 @@ class AnswersBeforeItIsOnDisk(PrimaryBackupServer):
 a_sync_write_is_on_no_backup = must_break(
     primary_backup.replication_quorum.over(two_clients, kind=AnswersAtOnce)
 )
-a_copied_request_is_answered_too_early = must_break(
-    primary_backup.linearizable.over(failover, kind=AnswersCopiesAtOnce)
+a_copied_request_is_answered_too_early = slow(
+    must_break(primary_backup.linearizable.over(failover, kind=AnswersCopiesAtOnce))
 )
 a_confirmed_entry_is_lost_in_a_crash = must_break(
     primary_backup.replication_quorum.over(
@@ -195,23 +195,23 @@ a_deposed_primary_still_answers = must_break(
         a_deposed_primary_of_three, kind=ObeysDeposedPrimaries, mode="semi-sync"
     )
 )
-an_unsettled_view_answers = must_break(primary_backup.durability.over(views_are_not_settled))
+an_unsettled_view_answers = slow(must_break(primary_backup.durability.over(views_are_not_settled)))
 a_view_of_too_few_forgets_an_answer = must_break(
     primary_backup.durability.over(three_servers, service=TakesAnySealForEnough, mode="semi-sync")
 )
 an_old_log_leads = must_break(
     primary_backup.durability.over(three_servers, service=TakesTheFirstToAnswer, mode="semi-sync")
 )
-an_answer_is_lost_to_a_newer_entry = must_break(
-    primary_backup.durability.over(an_old_primary_is_back, service=TakesTheNewestEntry)
+an_answer_is_lost_to_a_newer_entry = slow(
+    must_break(primary_backup.durability.over(an_old_primary_is_back, service=TakesTheNewestEntry))
 )
 an_answer_is_lost_with_a_log_that_had_not_joined = slow(
     must_break(
         primary_backup.durability.over(a_log_that_has_not_joined, kind=CountsLogsThatHaveNotJoined)
     )
 )
-an_answer_is_lost_to_a_view_that_was_not_settled = must_break(
-    primary_backup.durability.over(a_server_comes_back, service=SettlesByOldNews)
+an_answer_is_lost_to_a_view_that_was_not_settled = slow(
+    must_break(primary_backup.durability.over(a_server_comes_back, service=SettlesByOldNews))
 )
 
 

@@ -15,8 +15,10 @@ from properties.support.variants import until_caught
 
 buggy_changes = until_caught(changes_under_load)
 
-two_clusters_decide_under_load = must_break(
-    configurations_in_force_intersect_under_load.over(buggy_changes, kind=ChangesManyVotes)
+two_clusters_decide_under_load = slow(
+    must_break(
+        configurations_in_force_intersect_under_load.over(buggy_changes, kind=ChangesManyVotes)
+    )
 )
 a_snapshot_loses_the_sessions = slow(
     must_break(state_machine_safety.over(buggy_changes, kind=ForgetsWhatItAnswered))

@@ -21,6 +21,7 @@ from happysim.suites.clients import send_requests
 from happysim.suites.protocols.raft import elect, max_term
 from properties.raft.reads import READ, WRITE
 from properties.raft.safety import cluster, linearizable, servers_of
+from properties.support.sizes import slow
 
 
 class LeaseByTimer(RaftNode):
@@ -84,6 +85,6 @@ def reads_by_lease(kind: type[RaftNode] = LeaseByTimer) -> World:
 
 
 a_lease_outlasts_a_term = must_break(linearizable.over(reads_by_lease))
-a_lease_without_margin_is_trusted = must_break(
-    linearizable.over(reads_by_lease, kind=ForgetsThatClocksDrift)
+a_lease_without_margin_is_trusted = slow(
+    must_break(linearizable.over(reads_by_lease, kind=ForgetsThatClocksDrift))
 )

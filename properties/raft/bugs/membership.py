@@ -124,8 +124,10 @@ class ForgetsWhoAsked(RaftNode):
         super().append(host, entry)
 
 
-a_change_is_never_answered = must_break(
-    a_change_that_is_made_is_answered.over(a_joint_change_and_snapshots, kind=ForgetsWhoAsked)
+a_change_is_never_answered = slow(
+    must_break(
+        a_change_that_is_made_is_answered.over(a_joint_change_and_snapshots, kind=ForgetsWhoAsked)
+    )
 )
 
 
@@ -153,8 +155,8 @@ class CountsTheNewHalf(RaftNode):
         return super().electorates()[:1]
 
 
-the_old_half_elects_another = must_break(
-    leader_completeness.over(a_joint_change, kind=CountsTheNewHalf)
+the_old_half_elects_another = slow(
+    must_break(leader_completeness.over(a_joint_change, kind=CountsTheNewHalf))
 )
 
 
@@ -193,8 +195,8 @@ class ClingsToItsLeader(RaftNode):
             self.leader = leader
 
 
-clients_are_sent_to_a_silent_leader = must_break(
-    only_a_live_leader_is_named.over(a_late_order, kind=ClingsToItsLeader)
+clients_are_sent_to_a_silent_leader = slow(
+    must_break(only_a_live_leader_is_named.over(a_late_order, kind=ClingsToItsLeader))
 )
 
 

@@ -75,11 +75,11 @@ def followers_that_confirmed_too_much() -> World:
 
 
 # 12 steps in total: 8 of the protocol, and two commands sent and delivered. Then a third election.
-stale_tail_counted = must_break(
-    committed_entries_are_on_a_majority.over(followers_that_confirm_too_much)
+stale_tail_counted = slow(
+    must_break(committed_entries_are_on_a_majority.over(followers_that_confirm_too_much))
 )
-stale_tail_counted_and_lost = must_break(
-    leader_completeness.over(followers_that_confirmed_too_much)
+stale_tail_counted_and_lost = slow(
+    must_break(leader_completeness.over(followers_that_confirmed_too_much))
 )
 
 
@@ -156,8 +156,8 @@ def leaders_that_step_down_for_good() -> World:
     return cluster(3, kind=StepsDownForGood, no_op=True)
 
 
-no_timer_after_stepping_down = must_break(
-    election_timer_is_set.over(leaders_that_step_down_for_good)
+no_timer_after_stepping_down = slow(
+    must_break(election_timer_is_set.over(leaders_that_step_down_for_good))
 )
 
 
@@ -208,7 +208,7 @@ def servers_that_forget_in_a_crash() -> World:
     return cluster(3, kind=AnswersBeforeItIsOnDisk, no_op=True, faults=faults)
 
 
-vote_lost_in_a_crash = must_break(single_leader_per_term.over(servers_that_forget_in_a_crash))
+vote_lost_in_a_crash = slow(must_break(single_leader_per_term.over(servers_that_forget_in_a_crash)))
 entry_lost_in_a_crash = must_break(
     committed_entries_are_on_a_majority.over(servers_that_forget_in_a_crash)
 )
@@ -228,7 +228,7 @@ def leaders_that_count_alone() -> World:
 
 # 22 steps in total. Then n2 restores its own entry and counts that too.
 old_entry_committed = slow(must_break(leader_completeness.over(leaders_that_count_alone)))
-old_entry_applied = must_break(state_machine_safety.over(leaders_that_count_alone))
+old_entry_applied = slow(must_break(state_machine_safety.over(leaders_that_count_alone)))
 
 
 class RemembersWhatWasHeld(RaftNode):

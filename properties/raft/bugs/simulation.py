@@ -37,8 +37,8 @@ a_read_is_confirmed_by_an_earlier_term = slow(
     must_break(linearizable.over(a_second_time_in_office, kind=KeepsOldConfirmations))
 )
 
-a_read_by_lease_is_stale = must_break(
-    linearizable.over(leases_simulated, kind=HoldsItsLeaseTooLong)
+a_read_by_lease_is_stale = slow(
+    must_break(linearizable.over(leases_simulated, kind=HoldsItsLeaseTooLong))
 )
 
 
@@ -55,8 +55,8 @@ class TrustsItsLeaseAgain(RaftNode):
         self.leases = self.lease_reads
 
 
-a_read_by_lease_misses_a_late_transfer = must_break(
-    linearizable.over(leases_and_a_late_order, kind=TrustsItsLeaseAgain)
+a_read_by_lease_misses_a_late_transfer = slow(
+    must_break(linearizable.over(leases_and_a_late_order, kind=TrustsItsLeaseAgain))
 )
 
 

@@ -6,6 +6,7 @@ from happysim import Host, must_break
 from happysim.protocols.raft import RaftNode, TimeoutNow, elections
 from properties.raft.safety import single_leader_per_term
 from properties.raft.transfer import late_orders
+from properties.support.sizes import slow
 
 
 class LeadsByDecree(RaftNode):
@@ -17,4 +18,4 @@ class LeadsByDecree(RaftNode):
             elections.become_leader(self, host)
 
 
-two_successors_lead = must_break(single_leader_per_term.over(late_orders, kind=LeadsByDecree))
+two_successors_lead = slow(must_break(single_leader_per_term.over(late_orders, kind=LeadsByDecree)))

@@ -223,7 +223,9 @@ a_refutation_does_not_override = must_break(
 healthy_members_stay_dead = slow(
     must_break(right.after_a_partition_all_are_back.over(four_members, kind=NeverRaises))
 )
-all_are_suspected_without_faults = must_break(right.accuracy.over(four_members, kind=MissesItsAcks))
+all_are_suspected_without_faults = slow(
+    must_break(right.accuracy.over(four_members, kind=MissesItsAcks))
+)
 an_update_is_gossiped_once = must_break(right.dissemination.over(one_prober, kind=TellsOnce))
 an_update_is_not_passed_on = must_break(right.dissemination.over(one_prober, kind=KeepsItToItself))
 a_member_dies_unsuspected = must_break(
@@ -253,30 +255,40 @@ a_departed_member_is_declared_dead = slow(
         right.a_returning_member_learns_of_a_leave.over(one_has_left, kind=LeavesItToWhoLeft)
     )
 )
-a_returning_member_stays_isolated = must_break(
-    right.a_departed_member_can_rejoin.over(the_first_comes_back, kind=LeavesWhoLeftAlone)
+a_returning_member_stays_isolated = slow(
+    must_break(
+        right.a_departed_member_can_rejoin.over(the_first_comes_back, kind=LeavesWhoLeftAlone)
+    )
 )
 the_first_member_is_alone = slow(
     must_break(
         right.live_members_find_the_group.over(right.the_first_was_away, kind=KnowsItsSeedsAlone)
     )
 )
-two_groups_start_apart_and_stay_so = must_break(
-    right.live_members_find_the_group.over(right.a_start_while_cut_off, kind=AsksWhileAlone)
+two_groups_start_apart_and_stay_so = slow(
+    must_break(
+        right.live_members_find_the_group.over(right.a_start_while_cut_off, kind=AsksWhileAlone)
+    )
 )
-two_members_never_meet_again = must_break(
-    right.live_members_find_the_group.over(right.the_seed_is_gone, kind=ForgetsWhomItMet)
+two_members_never_meet_again = slow(
+    must_break(
+        right.live_members_find_the_group.over(right.the_seed_is_gone, kind=ForgetsWhomItMet)
+    )
 )
-a_watched_node_stays_dead = must_break(
-    right.a_watcher_knows_the_live_nodes.over(right.hosts_are_watched, kind=WaitsForARefutation)
+a_watched_node_stays_dead = slow(
+    must_break(
+        right.a_watcher_knows_the_live_nodes.over(right.hosts_are_watched, kind=WaitsForARefutation)
+    )
 )
 healthy_members_stay_dead_simulated = slow(
     must_break(
         right.a_majority_agrees_on_the_members.over(until_caught(simulated_run), kind=NeverRaises)
     )
 )
-two_sides_never_meet_again_simulated = must_break(
-    right.a_majority_agrees_on_the_members.over(
-        until_caught(simulated_run), kind=LeavesTheDeadAlone
+two_sides_never_meet_again_simulated = slow(
+    must_break(
+        right.a_majority_agrees_on_the_members.over(
+            until_caught(simulated_run), kind=LeavesTheDeadAlone
+        )
     )
 )

@@ -226,9 +226,9 @@ a_slow_network_has_no_leader = slow(
 a_lost_write_is_never_sent_again = must_break(
     bad_links.all_is_eventually_stored.over(only_silence_is_loss)
 )
-a_copy_counts_twice = must_break(bad_links.each_write_counts_once.over(copies_are_marked))
-an_older_write_is_shown = must_break(
-    bad_links.a_shelf_shows_the_newest.over(the_last_is_the_newest)
+a_copy_counts_twice = slow(must_break(bad_links.each_write_counts_once.over(copies_are_marked)))
+an_older_write_is_shown = slow(
+    must_break(bad_links.a_shelf_shows_the_newest.over(the_last_is_the_newest))
 )
 a_link_is_full_of_copies = slow(
     must_break(bad_links.all_is_eventually_stored.over(everything_is_sent_again))

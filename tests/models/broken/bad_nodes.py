@@ -162,7 +162,9 @@ def a_log_is_in_memory() -> World:
 
 
 a_read_is_stale_after_a_pause = must_break(bad_clocks.no_read_is_stale.over(a_timer_is_trusted))
-a_read_is_stale_by_another_clock = must_break(bad_clocks.no_read_is_stale.over(clocks_are_to_agree))
+a_read_is_stale_by_another_clock = slow(
+    must_break(bad_clocks.no_read_is_stale.over(clocks_are_to_agree))
+)
 a_read_is_stale_by_a_slow_clock = must_break(bad_clocks.no_read_is_stale.over(a_margin_is_fixed))
 a_write_is_lost_to_the_past = must_break(bad_clocks.the_last_write_wins.over(time_is_to_go_on))
 a_buffer_is_never_emptied = must_break(bad_clocks.no_buffer_grows_too_large.over(time_is_to_pass))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from happysim import Host, must_break, on
+from properties.support.sizes import slow
 from tests.models import byzantine
 from tests.models.byzantine import Account, Deposit, Echo, Init, Member, group
 
@@ -45,8 +46,8 @@ two_values_are_delivered_by_forged_echoes = must_break(
         group, member=TrustsNames, forges=1, equivocates=2
     )
 )
-one_silence_stops_all = must_break(
-    byzantine.all_deliver_if_all_echoed.over(group, member=WaitsForAll, silent=1)
+one_silence_stops_all = slow(
+    must_break(byzantine.all_deliver_if_all_echoed.over(group, member=WaitsForAll, silent=1))
 )
 a_deposit_counts_twice = must_break(
     byzantine.no_deposit_counts_twice.over(
