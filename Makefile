@@ -49,7 +49,7 @@ quick: $(READY) ## Run the tests of the core, and each strategy once from a bug 
 test: $(READY) ## Run the tests that are not marked slow, with small samples
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=$(SAMPLES) $(RUN) -m pytest -q -rsfE --numprocesses auto --dist worksteal \
-		-p tests.support.brief
+		-p tests.support.brief -p tests.support.no_warnings
 
 # `--dist load` keeps the properties of a scenario on one worker, so that they share their search.
 # `make check` has the main invariants.
