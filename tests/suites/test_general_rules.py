@@ -278,15 +278,19 @@ def test_strict_mode_accepts_a_suite_without_a_place_for_its_faults():
 
 
 class Decider:
-    def __init__(self):
+    def __init__(self, name, send):
         self.decided = None
+        send(name, "hello")
+
+    def receive(self, sender, message):
+        pass
 
     def submit(self, value):
         self.decided = self.decided or value
 
 
 def test_strict_mode_accepts_that_a_suite_crashes_no_constructor():
-    server = connect(Decider, durable=["decided"])
+    server = connect(Decider, receive="receive", durable=["decided"])
     made = suites.consensus(server, submit="submit", decided="impl.decided", nodes=1)
     verdict = check(made["never_stuck[transient_faults]"], max_worlds=50)
     assert not fails_strict(verdict)
