@@ -113,6 +113,7 @@ clean: ## Remove the virtual environment, build products and caches
 	@rm -rf build dist *.egg-info .hypothesis .mypy_cache .pytest_cache .ruff_cache
 	@find . -name .git -prune -o -type d -name __pycache__ -prune -exec rm -rf {} +
 
+# pip is upgraded first, because that of Python 3.11 takes three times as long to read the index.
 # Few of these packages' modules are ever imported, so each is compiled only then.
 $(NEEDS): pyproject.toml $(LOCK)
 	@test -x $(RUN) && python=$(RUN) || python=$(PYTHON); \
@@ -124,6 +125,7 @@ $(NEEDS): pyproject.toml $(LOCK)
 	}
 	@echo "setting up $(VENV)" >&2
 	@$(RUN) -m pip --version >/dev/null 2>&1 || $(PYTHON) -m venv $(VENV)
+	@$(PIP) install --no-compile --upgrade pip
 	$(call require,project["dependencies"] + build["requires"],--no-compile)
 
 # It builds with the tools in the environment, which pip would otherwise install for each build.
