@@ -129,9 +129,10 @@ $(NEEDS): pyproject.toml $(LOCK)
 	$(call require,project["dependencies"] + build["requires"],--no-compile)
 
 # It builds with the tools in the environment, which pip would otherwise install for each build.
+# Warnings are hidden, because the build backend prints one for every editable install.
 $(BUILT): $(NEEDS) $(SOURCES)
 	@! command -v cargo >/dev/null || echo "building the native kernel; the first build takes a minute or two" >&2
-	@$(PIP) install --no-build-isolation --no-deps --editable .
+	@PYTHONWARNINGS=ignore $(PIP) install --no-build-isolation --no-deps --editable .
 	@$(RUN) -c 'import happysim.kernel._native' 2>/dev/null || \
 		echo "the native kernel needs Rust (cargo); searches will use the slower reference kernel" >&2
 	@touch $@
