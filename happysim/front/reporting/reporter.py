@@ -164,8 +164,9 @@ class Reporter:
         is_new = _key_of(verdict) not in self._kept
         self._announce_once(verdict, SHRINKING)
         self.keep(verdict, origin)
-        for line in self._kept_path(verdict) if is_new else ():
-            self.screen.write(line)
+        if is_new:
+            for line in self._kept_path(verdict):
+                self.screen.write(line)
 
     def _announce_once(self, verdict: Broken, then: str) -> None:
         """Print what is not yet said of `verdict`: a line, and in a slow check its message."""

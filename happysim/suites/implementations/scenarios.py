@@ -19,8 +19,10 @@ from happysim.suites.suite import Case, Suite
 # Returns the scenario of the given name: its clients, faults, checks and search strategy.
 Build = Callable[[Subject, str], Case]
 
-# The steps of all timed runs of a quick suite: of nodes without clients, and of programs.
-_TIMED_STEPS, _PROGRAM_STEPS = 200_000, 27_000
+# The steps of all timed runs of a quick suite, for nodes without clients.
+_TIMED_STEPS = 200_000
+# The same for programs, whose steps cost more.
+_PROGRAM_STEPS = 27_000
 # The most adversarial runs of a scenario, because a start costs as much as many steps.
 _ADVERSARIAL_RUNS = 200
 

@@ -23,9 +23,11 @@ from happysim.sandbox.intercept import here
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sandbox.type_calls import View
 
-# An operation on a proxy is cached if its arguments are of the first classes, whose equal values
-# are the same, and its result is an atom or of the second classes.
-_TEXTS, _FIXED = frozenset({str, bytes, int}), (View, enum.Enum)
+# An operation on a proxy is cached if its arguments are of these classes, whose equal values
+# are the same.
+_TEXTS = frozenset({str, bytes, int})
+# Its result must also be an atom, or of one of these classes.
+_FIXED = (View, enum.Enum)
 _SEQUENCES = frozenset({list, tuple, set, frozenset, deque, bytearray})
 
 

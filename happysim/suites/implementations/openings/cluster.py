@@ -165,8 +165,9 @@ class Cluster:
         return max(servers, key=sent.__getitem__)
 
     def _try_write(self, server: str, releases: bool) -> bool:
-        for holder in self.holders() if releases else ():
-            self._await_response(self.call([holder], server))
+        if releases:
+            for holder in self.holders():
+                self._await_response(self.call([holder], server))
         holders = self.holders()
         writers = [client for client in self.service.writers if client not in holders]
         if not writers:

@@ -297,7 +297,9 @@ class Read(Step):
     patience: float = 1
 
     def take(self, cluster: Cluster, faults: list[Fault]) -> None:
-        for server in cluster[self.role] if cluster.service.readers else ():
+        if not cluster.service.readers:
+            return
+        for server in cluster[self.role]:
             reader = cluster.call(cluster.service.readers, server)
             cluster.wait(self.patience, partial(cluster.is_idle, reader))
 
