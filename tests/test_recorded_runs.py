@@ -52,7 +52,7 @@ def test_a_seed_gives_its_recorded_runs(name: str) -> None:
     compare_with_record(name, transcript)
 
 
-@pytest.mark.parametrize("name", sized(["guided_viewstamped", "guided_monitor"], GUIDED))
+@pytest.mark.parametrize("name", sized(["guided_crdt", "guided_monitor"], GUIDED))
 def test_the_reference_kernel_makes_the_same_guided_runs(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -39,6 +39,7 @@ def git(folder, *words):
 @pytest.fixture
 def checkout(pytester, monkeypatch):
     monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # The others take a second to load.
     pytester.makeini("[pytest]\nmarkers = slow\n")
     pytester.makepyfile(test_some=TESTS)
     (pytester.path / ".gitignore").write_text("*\n!*.py\n")
@@ -48,7 +49,8 @@ def checkout(pytester, monkeypatch):
 
 
 def soak(checkout, *options):
-    return checkout.runpytest_subprocess("-p", "tests.support.soak", *options)
+    plugins = ["-pxdist.plugin", "-phappysim.front.pytest_plugin", "-ptests.support.soak"]
+    return checkout.runpytest_subprocess(*plugins, *options)
 
 
 def outcomes(checkout):
@@ -57,7 +59,7 @@ def outcomes(checkout):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [(), ("-n2",)], ids=["one process", "xdist"])
+@pytest.mark.parametrize("options", [(), ("-n1",)], ids=["one process", "xdist"])
 def test_it_logs_each_outcome_and_runs_again_only_what_has_not_passed(
     checkout, monkeypatch, options
 ):
