@@ -11,7 +11,7 @@ from itertools import product
 from math import inf
 from typing import Any
 
-from happysim.model.faults import Faults, unlimited
+from happysim.model.faults import Faults
 from happysim.model.latency import exponential
 from happysim.model.link import Link
 from happysim.sim.faults import Fault
@@ -30,13 +30,11 @@ from happysim.suites.implementations.options import Style
 from happysim.suites.implementations.subject import Subject
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
-from happysim.suites.protocols.environment import Environment, Plan, TimeScale, churn, lan
+from happysim.suites.protocols.environment import Plan, TimeScale, churn, lan
 from happysim.suites.protocols.stuck import Goal
 from happysim.suites.suite import Case, Check
 from happysim.worlds.world import World
 
-# A simulation has no budgets, so this only selects its kinds of fault.
-_ALL_KINDS = Faults(crashes=1, unsynced_loss=True, duplicates=1, partitions=1, drops=unlimited)
 # The quick runs of nodes, and the steps after which no long run begins.
 _RUNS, _OUTAGE_STEPS = 4, 14_000
 # The runs of a store or a lock, whose bugs show only if one of a few calls meets them.
@@ -63,18 +61,6 @@ _STEADY = 40
 _START = 3
 
 
-def environment_of_faults(subject: Subject) -> Environment:
-    """Return the environment whose `faults` are the kinds that a simulation may inject."""
-    return replace(subject.env, faults=kinds_of_fault(subject))
-
-
-def kinds_of_fault(subject: Subject) -> Faults:
-    """Return budgets that are not 0 for the kinds of fault that a simulation may inject."""
-    # On other networks, partitions and drops together imply one-way cuts.
-    cuts = 1 if subject.env.has_connections else 0
-    return subject.faults(replace(_ALL_KINDS, cuts=cuts, mends=cuts))
-
-
 def _resets(subject: Subject, timeouts: float) -> list[Plan]:
     """Return the plan of a reset every so many `timeouts`, if the network has connections."""
     if not subject.env.has_connections:
@@ -87,7 +73,7 @@ def can_heal(subject: Subject) -> bool:
 
     Crashes do not matter, because it injects none that could not be followed by a restart.
     """
-    faults = kinds_of_fault(subject)
+    faults = subject.kinds_of_fault
     return bool((faults.heals or not faults.partitions) and (faults.mends or not faults.cuts))
 
 
@@ -97,7 +83,7 @@ def random_faults(subject: Subject, name: str) -> Case:
     scale = TimeScale(2 * timeout, timeout / 100, _FAULTY * timeout, _CALM * timeout)
     one_way = randomly(Partition(one_way=True), every=10 * timeout, lasting=4 * timeout)
     plans = [*churn(scale), one_way, *subject.env.pauses(scale.until), *_resets(subject, 1)]
-    network, faults = lan(scale.latency, tested.network), kinds_of_fault(subject)
+    network, faults = lan(scale.latency, tested.network), subject.kinds_of_fault
 
     def make(size: int = sizes[0]) -> World:
         return tested.world(size, subject.spec.retrying(size), True, network, faults)
@@ -105,7 +91,7 @@ def random_faults(subject: Subject, name: str) -> Case:
     is_timed = subject.style is not Style.NODES
     runs = _STORE_RUNS if subject.spec.load and not subject.spec.proposing(1) else _RUNS
     runs, calm = (_TIMED_RUNS, DefaultCalm(scale.calm)) if is_timed else (runs, None)
-    by = environment_of_faults(subject).simulated(runs, scale.until, plans, calm, {"size": sizes})
+    by = subject.environment_of_faults.simulated(runs, scale.until, plans, calm, {"size": sizes})
     progress = checks_of(eventually, **subject.goals) if is_timed and can_heal(subject) else {}
     return Case(name, make, subject.safety | progress, by)
 
@@ -116,7 +102,7 @@ def reconnections(subject: Subject, name: str) -> Case:
     crashes = randomly(Crash(), every=4 * timeout, lasting=timeout / 100, at_work=True)
     plans = [*_resets(subject, 0.1), crashes]
     clients = [replace(client, pause=_in_bursts) for client in subject.spec.retrying(subject.size)]
-    by: Any = environment_of_faults(subject).simulated(
+    by: Any = subject.environment_of_faults.simulated(
         _RECONNECTION_RUNS, _SHORT_FAULTY * timeout, plans
     )
     by = replace(by, steps_max=subject.env.runs(_RECONNECTION_STEPS))
@@ -165,7 +151,7 @@ def _churn(subject: Subject) -> list[Plan]:
     return [
         *churn(scale),
         one_way,
-        *environment_of_faults(subject).pauses(until),
+        *subject.environment_of_faults.pauses(until),
         *_resets(subject, 1),
     ]
 
@@ -179,7 +165,7 @@ def _short(
     faulty: int = _SHORT_FAULTY,
 ) -> Case:
     """Return simulations. With a `core` to heal, a fault-free period follows `faulty` timeouts."""
-    env, faults = environment_of_faults(subject), kinds_of_fault(subject)
+    env, faults = subject.environment_of_faults, subject.kinds_of_fault
     until, calm = faulty * subject.timeout, DefaultCalm(_SHORT_CALM * subject.timeout)
     busy = subject.spec.retrying(subject.size)
     clients = [replace(each, faulty_timeouts=faulty) for each in busy] if core else busy
@@ -210,7 +196,7 @@ def _in_step(
 
     If a cluster of programs is not up after `expected` timeouts, both wait for it.
     """
-    faults, startup = kinds_of_fault(subject), subject.startup(clients, is_up)
+    faults, startup = subject.kinds_of_fault, subject.startup(clients, is_up)
 
     def make(start: float = 0.0) -> World:
         return subject.tested.lan_world([replace(each, start=start) for each in clients], faults)
@@ -241,7 +227,7 @@ def permanent_cuts(subject: Subject, name: str) -> Case:
 
 def depositions(subject: Subject) -> list[Fault]:
     """Return up to two faults that depose a leader and then end, within the user's budgets."""
-    if can_heal(subject) and environment_of_faults(subject).allows(Partition()):
+    if can_heal(subject) and subject.environment_of_faults.allows(Partition()):
         return [Partition()] * 2
     given = subject.tested.options.get("faults") or Faults(crashes=2)
     return [Crash()] * int(min(2, given.crashes, given.restarts or 0)) if given.down_max else []
@@ -259,7 +245,7 @@ def leader_changes(subject: Subject, name: str) -> Case:
 
 def _at_leader(subject: Subject, start: float, fault: Fault, length: float = 0, **how: Any) -> Plan:
     """Return the plan of an `AtLeader`. Its `start` and `length` are in timeouts; 0 is for good."""
-    crashable = kinds_of_fault(subject).crashable if isinstance(fault, Crash) else ()
+    crashable = subject.kinds_of_fault.crashable if isinstance(fault, Crash) else ()
     servers = tuple(crashable or server_names(subject.size))
     aimed = AtLeader(fault, servers, subject.spec.leaders, **how)
     return at(start * subject.timeout, aimed, length * subject.timeout or None)
@@ -281,7 +267,7 @@ def steady_state(subject: Subject, name: str) -> Case:
     """Return one run without faults, in which there is no reason to repeat or to elect."""
     clients, until = subject.spec.retrying(subject.size), _STEADY * subject.timeout
     calm = DefaultCalm(_SHORT_CALM * subject.timeout)
-    by: Any = environment_of_faults(subject).simulated(1, until, [], calm)
+    by: Any = subject.environment_of_faults.simulated(1, until, [], calm)
     checks = dict(subject.spec.steady)
     if not can_heal(subject):
         checks.pop("never_stuck", None)  # Its only member would hide that no recovery is checked.
@@ -369,7 +355,7 @@ def needs_of_leaders(subject: Subject) -> str:
 
 def _needs_of_outages(subject: Subject) -> str:
     """Likewise for progress after an outage. It loses messages, which need not be survived."""
-    faults = kinds_of_fault(subject)
+    faults = subject.kinds_of_fault
     if (faults.drops or faults.resets) and faults.all_can_end:
         return ""
     return f"faults= with {subject.losses}, all of which end"
@@ -385,14 +371,14 @@ def _outages(subject: Subject, timeouts: float) -> Iterator[Plan]:
     yield Randomly(Degrade(Link(exponential(timeout / 8))), until / 2, until / 4)
     yield Randomly(Echo(), until / 2, until / 6)
     yield Randomly(LoseUnsynced(), timeout, until)
-    yield from environment_of_faults(subject).pauses(until)
+    yield from subject.environment_of_faults.pauses(until)
     # A partition of `tcp()` loses messages only by a reset, so several fall into each.
     yield from _resets(subject, timeouts / 20)
 
 
 def _long(subject: Subject, name: str, load: Load, plans: Sequence[Plan], needs: str = "") -> Case:
     """Return runs of `load`. Its goals are left out if they have `needs`."""
-    env = environment_of_faults(subject)
+    env = subject.environment_of_faults
     checks = {key: each for key, each in load.safety.items() if not isinstance(each, str)}
     if needs:
         subject.left_out[f"progress in {name}"] = needs

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Any
 
-from happysim.model.faults import Faults
+from happysim.model.faults import Faults, unlimited
 from happysim.spec.evidence import Sometimes
 from happysim.spec.suite import Startup
 from happysim.suites.implementations.clients import Client
@@ -19,6 +19,9 @@ from happysim.suites.implementations.options import Style
 from happysim.suites.protocols.stuck import Goal, lasting
 from happysim.suites.suite import Check
 from happysim.worlds.world import World
+
+# A simulation has no budgets, so this only selects its kinds of fault.
+_ALL_KINDS = Faults(crashes=1, unsynced_loss=True, duplicates=1, partitions=1, drops=unlimited)
 
 
 @dataclass(frozen=True)
@@ -86,6 +89,8 @@ class Subject:
         minority: How many servers a majority can do without.
         lasting_crashes: How many of them the user's faults let stay down.
         lasting_cuts: How many one-way cuts they let last, if progress is required under those.
+        kinds_of_fault: Budgets that are not 0 for the kinds of fault that a simulation may inject.
+        environment_of_faults: The environment whose `faults` are those.
         first_run: The run without faults that precedes all scenarios, if the servers are programs.
     """
 
@@ -99,6 +104,10 @@ class Subject:
         self.lasting_cuts = 2 if tested.options.get("progress_under_cuts") and self.minority else 0
         if (faults := self.env.faults) is not None:
             self.lasting_cuts = int(min(self.lasting_cuts, lasting(faults.cuts, faults.mends)))
+        # On other networks, partitions and drops together imply one-way cuts.
+        cuts = 1 if self.env.has_connections else 0
+        self.kinds_of_fault = self.faults(replace(_ALL_KINDS, cuts=cuts, mends=cuts))
+        self.environment_of_faults = replace(self.env, faults=self.kinds_of_fault)
         self.safety = {name: e for name, e in spec.safety.items() if not isinstance(e, str)}
         self.goals = {name: e for name, e in spec.goals.items() if not isinstance(e, str)}
         both = {**spec.safety, **spec.goals}

@@ -9,7 +9,6 @@ from math import inf
 from happysim.sim.faults import Fault
 from happysim.sim.faults.network import Clog, Partition
 from happysim.sim.faults.node import Crash, Pause
-from happysim.suites.implementations.simulations import environment_of_faults
 from happysim.suites.implementations.subject import Subject
 from happysim.suites.names import server_names
 
@@ -23,7 +22,7 @@ class AllowedFaults:
 
     def __init__(self, subject: Subject) -> None:
         self._subject = subject
-        self._env = environment_of_faults(subject)
+        self._env = subject.environment_of_faults
         self._given = subject.env.faults
         self._spent = Counter[str]()
 

@@ -28,7 +28,6 @@ from happysim.suites.implementations.openings.allowed_faults import AllowedFault
 from happysim.suites.implementations.openings.cluster import Cluster
 from happysim.suites.implementations.openings.steps import NoSuccessor, Restart
 from happysim.suites.implementations.openings.table import FAILOVERS, OPENINGS, Opening
-from happysim.suites.implementations.simulations import kinds_of_fault
 from happysim.suites.implementations.subject import Subject
 from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
@@ -103,7 +102,7 @@ def openings(subject: Subject, name: str) -> Case:
 
     def make(exact_sleeps: bool = False) -> World:
         polls = 0 if exact_sleeps else subject.poll_seconds
-        return subject.tested.lan_world(service.clients, kinds_of_fault(subject), polls)
+        return subject.tested.lan_world(service.clients, subject.kinds_of_fault, polls)
 
     by = _in_turn(subject, possible(subject), _STEPS)
     checks = service.safety or subject.safety
@@ -112,7 +111,7 @@ def openings(subject: Subject, name: str) -> Case:
 
 def failovers(subject: Subject, name: str) -> Case:
     """Return the runs of `FAILOVERS`, after which there must be a leader."""
-    make = partial(subject.tested.lan_world, (), kinds_of_fault(subject), 0)
+    make = partial(subject.tested.lan_world, (), subject.kinds_of_fault, 0)
     calm = DefaultCalm(_CALM * subject.timeout)
     by = _in_turn(subject, possible(subject, FAILOVERS), _FAILOVER_STEPS, calm)
     return Case(name, make, checks_of(eventually, never_stuck=subject.goals["never_stuck"]), by)
@@ -134,7 +133,7 @@ def _in_turn(
 
 
 def _knobs_of(subject: Subject, opening: Opening, calm: float | None) -> Knobs:
-    faults = kinds_of_fault(subject)
+    faults = subject.kinds_of_fault
     has_restart = any(isinstance(step, Restart) for step in opening.steps)
     forgetful = server_names(subject.size) if has_restart and faults.unsynced_loss else ()
     run_class = SteeredRun if forgetful or opening.has_races else PromptRun
