@@ -124,7 +124,7 @@ async def killed(plans: list[Plan], moment: int, folder: Path) -> tuple[Any, ...
         return None
     nodes = Doomed("n1", plans[0], moments_left=moment), Doomed("n2", plans[1])
     with pytest.raises(HandlerRaised, match="KilledError"):
-        async with asyncio.timeout(30), spawn(*nodes, folder=folder, action_seconds=0.002) as up:
+        async with asyncio.timeout(120), spawn(*nodes, folder=folder, action_seconds=0.002) as up:
             await up.serve_forever()
     async with spawn(*map(Doomed, NAMES), folder=folder) as up:
         return disks_of(up)

@@ -12,6 +12,7 @@ from happysim.cluster.forked_workers import results
 from happysim.sandbox import watchdog
 from happysim.sandbox.watchdog import Hang, OutOfBudget, Watchdog, interruptible
 from happysim.spec.budget import Budget
+from properties.support.sizes import sized
 from tests.support.tables import slow_case
 
 
@@ -63,8 +64,11 @@ def in_scenario() -> World:
     ids=["handler", "program", "scenario", "property"],
 )
 def test_a_call_that_never_returns_ends_the_search(asked: Any, call: str) -> None:
+    # The first worlds of a process import modules, which on a busy machine outlasts the limit.
+    in_handler()
+    in_program()
     budget = Budget()
-    budget.cap_seconds = 0.2
+    budget.cap_seconds = sized(0.3, 1.5)
     report = explore(*asked, budget=budget)
     (hang,) = (each.detail for each in report.warnings if isinstance(each.detail, Hang))
     assert report.stopped == "seconds"

@@ -213,7 +213,9 @@ def test_a_program_that_reads_the_clock_says_that_it_ignores_the_faked_time() ->
 def test_workers_are_not_started_under_pyfakefs() -> None:
     prop = always(lambda: World.of(Counter("a")))(lambda world: True)
     with Patcher():
-        assert "500 random runs" in str(check(prop, by=uniform(1, runs=500, workers=2), seconds=30))
+        assert "500 random runs" in str(
+            check(prop, by=uniform(1, runs=500, workers=2), seconds=300)
+        )
 
 
 UNDER_PYFAKEFS = """

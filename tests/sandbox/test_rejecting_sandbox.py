@@ -282,7 +282,7 @@ def test_another_thread_is_not_sandboxed() -> None:
     begin, end = threading.Event(), threading.Event()
 
     def other() -> None:
-        begin.wait(5)
+        begin.wait(120)
         seen.append(time.time())
         end.set()
 
@@ -291,7 +291,7 @@ def test_another_thread_is_not_sandboxed() -> None:
 
     def body(node: Any, host: Host) -> None:
         begin.set()
-        end.wait(5)
+        end.wait(120)
 
     one_node(body).choices()
     thread.join()

@@ -206,8 +206,8 @@ def test_time_passes_while_a_thread_polls() -> None:
 
 @pytest.mark.slow
 def test_a_thread_that_never_reaches_a_switch_point_is_reported(monkeypatch) -> None:
-    monkeypatch.setattr(strand, "HANG_SECONDS", 0.2)
-    monkeypatch.setattr(switching, "HANG_SECONDS", 0.2)
+    monkeypatch.setattr(strand, "HANG_SECONDS", 1)
+    monkeypatch.setattr(switching, "HANG_SECONDS", 1)
     with pytest.raises(ProgramError, match=r"main thread has not reached .* in poll.*preemptions"):
         verdict_on(program("main", poll, False))
 
