@@ -14,7 +14,7 @@ def fewer_runs(suite: Suite, divisor: int) -> Suite:
 def divide_runs(suite: Suite, divisor: int) -> Suite:
     """Divide the runs of each sampled scenario of `suite` by `divisor`.
 
-    A search for dead states gets fewer states instead.
+    A search for dead states gets fewer states, and fewer of its planned runs.
 
     It changes and returns `suite`, whose scenarios must be its own, as those of `suites` are.
     """
@@ -24,5 +24,8 @@ def divide_runs(suite: Suite, divisor: int) -> Suite:
             fewer = replace(bounds.by, runs=max(1, runs // divisor))
             function.happysim_bounds = replace(bounds, by=fewer)
         elif bounds.unknown_passes and bounds.max_worlds and bounds.within is None:
+            if planned := getattr(bounds.by, "planned", None):
+                fewer = replace(planned, runs=max(1, planned.runs // divisor))
+                bounds = replace(bounds, by=replace(bounds.by, planned=fewer))
             function.happysim_bounds = replace(bounds, max_worlds=bounds.max_worlds // divisor)
     return suite

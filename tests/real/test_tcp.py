@@ -117,6 +117,7 @@ def ask(name, request):
 
 
 @on_linux
+@pytest.mark.slow
 def test_a_run_with_killed_processes_is_a_run_of_tcp(tmp_path):
     logs = asyncio.run(asyncio.wait_for(run_with_kills(0, tmp_path), 120))
     assert [event.kind for event in logs[1]].count("crash") == 2

@@ -27,6 +27,7 @@ from happysim import (
 from happysim.invariants import monotonic
 from happysim.sans_io import connect
 from happysim.suites.crdts.strategy import CrdtSearch
+from tests.support.tables import slow_case
 
 
 class Panic(BaseException):
@@ -118,7 +119,9 @@ def outcome(prop, **options):
 
 
 @pytest.mark.parametrize(
-    "by", [bfs(), uniform(runs=2), simulated(runs=1, until=20)], ids=["bfs", "uniform", "simulated"]
+    "by",
+    [bfs(), slow_case(uniform(runs=2)), simulated(runs=1, until=20)],
+    ids=["bfs", "uniform", "simulated"],
 )
 @pytest.mark.parametrize(
     "world", [in_handler, in_guard, in_connected, in_script, in_program, in_task, in_thread, in_job]
@@ -186,12 +189,12 @@ class Counter:
         self.value += amount
 
 
-@pytest.mark.parametrize(("most", "is_opaque"), [(1, False), (1, True), (4, False)])
+@pytest.mark.parametrize(("most", "is_opaque"), [(1, False), slow_case(1, True), (4, False)])
 def test_a_panic_of_a_crdt_is_found_by_the_search_or_the_sample(most, is_opaque):
     suite = suites.op_crdt(
         lambda name: Counter(name, most, is_opaque), updates=Counter.add, replicas=2
     )
-    assert "Panic: out of bounds" in check(suite.converges).reason
+    assert "Panic: out of bounds" in check(suite.converges, by=CrdtSearch(runs=100)).reason
 
 
 @pytest.mark.parametrize(("kind", "is_skipped"), [(BaseException, True), (Panic, False)])

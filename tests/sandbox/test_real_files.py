@@ -174,6 +174,7 @@ def run(tmp_path, runner, ways, source, fails=False):
     return done, changed_ways(tmp_path / "data", before)
 
 
+@pytest.mark.slow
 def test_each_way_changes_its_files_without_a_check(tmp_path) -> None:
     source = "for way in WAYS:\n    try: way()\n    except TypeError: pass"
     done, changed = run(tmp_path, ["app.py"], WAYS, source)

@@ -28,6 +28,7 @@ from happysim import (
 )
 from happysim.sandbox.sqlite_guard import SQLITE_GUARD
 from tests.support.programs import outcomes_of, verdict_on
+from tests.support.tables import combinations
 
 INSERT = "insert into t values ('new')"
 ROWS = [(b"old",)]
@@ -118,8 +119,7 @@ WRITES = {
 }
 
 
-@pytest.mark.parametrize("way", WRITES)
-@pytest.mark.parametrize("is_in_memory", [False, True])
+@pytest.mark.parametrize(("way", "is_in_memory"), combinations(WRITES, [False, True]))
 def test_a_handler_cannot_change_an_older_database(tmp_path, way, is_in_memory) -> None:
     with closing(filled(":memory:" if is_in_memory else tmp_path / "data")) as db:
         assert in_handler(lambda: rows(db)).holds

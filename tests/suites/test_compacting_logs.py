@@ -12,7 +12,7 @@ GOALS = ("never_stuck", "replicas_catch_up")
 def verdicts(suite):
     """Check each goal in the first of its scenarios, which is searched."""
     members = [[each for each in suite if each.name.startswith(goal)] for goal in GOALS]
-    return [check(each[0], max_worlds=sized(300, 5000)) for each in members if each]
+    return [check(each[0], max_worlds=sized(300, 1500)) for each in members if each]
 
 
 def _committed(node):

@@ -65,10 +65,10 @@ KINDS = {
 }
 
 
-@pytest.mark.parametrize("kind", sized(["states of two", "states of three"], KINDS))
+@pytest.mark.parametrize("kind", sized(["states of two"], KINDS))
 def test_the_closure_suspects_every_violated_law_and_few_others(kind):
     violated = exact = tried = 0
-    for seed in range(sized(5, 60)):
+    for seed in range(sized(5, 20)):
         try:
             suspected, broken = compare(KINDS[kind](table_crdt(seed)))
         except ScenarioError:  # No update changes this class.

@@ -23,6 +23,7 @@ from happysim.errors import ScenarioError
 from happysim.model.network import causal
 from happysim.notes import NoteKind
 from happysim.sans_io import connect
+from happysim.search.programs import exact_sleeps
 from happysim.spec.suite import may_oversleep
 from properties.support.sizes import sized
 from tests.suites import general_canaries as servers
@@ -250,7 +251,11 @@ class Impatient:
 
 @pytest.mark.parametrize("late", [slow_case("raises"), "leads", slow_case("always")])
 @pytest.mark.parametrize("scenario", ["3_nodes", slow_case("random_faults")])
-def test_a_violation_counts_only_if_it_also_happens_with_exact_sleeps(scenario, late):
+def test_a_violation_counts_only_if_it_also_happens_with_exact_sleeps(scenario, late, monkeypatch):
+    # These servers do the same in each run, so a few runs confirm or refute.
+    monkeypatch.setattr(exact_sleeps, "_RUNS", 2)
+    monkeypatch.setattr(exact_sleeps, "_RUNS_MIN", 2)
+
     def server(name, peers):
         made = Impatient("always" if name == "n1" else late)
         return program(name, made)

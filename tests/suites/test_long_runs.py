@@ -9,6 +9,7 @@ import pytest
 
 from happysim import Faults, ScenarioError, Timing, check, explore, ordered, suites
 from happysim.sans_io import connect
+from happysim.sim import overtime
 from properties.support.samples import divide_runs
 from properties.support.sizes import sized
 from tests.support.compacting_servers import Raft, abd, lease, raft_log, raft_store
@@ -67,7 +68,6 @@ BUGS = [
         partial(abd, "one stamp for two writes", effort="thorough"), "linearizable[3_nodes_roaming]"
     ),
     slow_case(partial(raft_log, "keeps a stale log"), "logs_agree[long_outages]"),
-    slow_case(partial(raft_log, "window stays full"), "never_stuck[long_run]"),
     slow_case(
         partial(raft_store, "snapshot has no value", effort="thorough"),
         "linearizable[long_outages]",
@@ -81,6 +81,14 @@ BUGS = [
 @pytest.mark.parametrize(("make", "member"), BUGS)
 def test_a_planted_bug_breaks_its_member(make: Any, member: str) -> None:
     prop = make()[member]
+    assert explore(prop.scenario, prop).verdicts[prop].broken
+
+
+@slow
+def test_a_window_that_stays_full_is_stuck(monkeypatch: pytest.MonkeyPatch) -> None:
+    # Each step copies a log that keeps growing. `compacted` has an overtime of the usual length.
+    monkeypatch.setattr(overtime, "_CALLS_MIN", 1000)
+    prop = raft_log("window stays full")["never_stuck[long_run]"]
     assert explore(prop.scenario, prop).verdicts[prop].broken
 
 

@@ -4,6 +4,7 @@ import pytest
 
 from happysim import Faults, check
 from happysim.suites import Suite
+from properties.support.samples import fewer_runs
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import suite
 from tests.support.tables import slow_case
@@ -97,7 +98,7 @@ def test_a_grant_that_a_retry_cannot_recover_is_found():
 @pytest.mark.parametrize("style", STYLES)
 def test_a_lock_that_keeps_its_sessions_passes(style):
     lock = suite(LOCK, HeldUntilReleased, style, expires=False)
-    assert check(members_in("lost_replies", lock)).unknown
+    assert check(members_in("lost_replies", fewer_runs(lock, 4))).unknown
 
 
 def test_one_crash_is_enough():

@@ -3,6 +3,7 @@
 import sys
 from collections import Counter
 from dataclasses import replace
+from functools import cache
 
 import pytest
 
@@ -10,6 +11,7 @@ from happysim import Faults, Timing, explore
 from happysim.front.cli import main
 from happysim.model.choice import Kind
 from happysim.networks import ordered, tcp
+from happysim.sandbox.intercept import patched
 from happysim.sim.single_run import run_once
 from happysim.suites.implementations.openings.table import FAILOVERS, OPENINGS
 from tests.suites import general_canaries as general
@@ -56,9 +58,15 @@ def runs_of(made, words="", seeds=1):
         members = [member for member in made if member.name.endswith(f"[{name}]")]
         for knobs in members[0].scenario.bounds.by.kinds if members else ():
             for seed in range(seeds if words in knobs.description else 0):
-                world = members[0].scenario.worlds[""]
-                run, broken = run_once(world, members, replace(knobs, seed=seed), trace=True)
+                with patched():  # Or each of the run's many waits would install the patches.
+                    world = members[0].scenario.worlds[""]
+                    run, broken = run_once(world, members, replace(knobs, seed=seed), trace=True)
                 yield run.schedule, broken
+
+
+@cache
+def twin_of(name, style, **options):
+    return suite(name, TWINS[name], style, **options)
 
 
 def test_every_opening_has_one_canary():
@@ -73,7 +81,7 @@ def test_an_opening_catches_its_canary_and_passes_the_twin(words, style):
     options = OPTIONS.get(words, {})
     if style != "asyncio" or words not in NEED_LOSS:
         assert any(broken for _, broken in runs_of(suite(name, kind, style, **options), words, 20))
-    twin = suite(name, TWINS[name], style, **options)
+    twin = twin_of(name, style, **options)
     assert not any(broken for _, broken in runs_of(twin, words))
 
 
@@ -107,6 +115,7 @@ def test_no_message_is_held_back_beyond_its_latency_and_no_server_pauses_unasked
     assert kinds & {Kind.CUT, Kind.CLOG, Kind.PAUSE} == {Kind.CUT}
 
 
+@pytest.mark.slow
 def test_only_a_crashable_server_crashes():
     made = suite(ELECTION, general.Log, "nodes", faults=Faults(crashes=3, crashable=["n2"]))
     steps = [step for schedule, _ in runs_of(made, "restart", 8) for step in schedule]

@@ -28,12 +28,13 @@ class Polling:
     """It polls its clock under a lock, and leads term 1 after `wait` seconds."""
 
     term, leads, polls = 1, False, 0
+    period = 0.01
 
     def run(self, wait):
         lock, began = threading.Lock(), time.monotonic()
         threading.Timer(3600, print).start()
         while True:
-            time.sleep(0.01)
+            time.sleep(self.period)
             with lock:
                 self.polls += 1
                 self.leads = time.monotonic() - began > wait
@@ -63,7 +64,12 @@ def world_of(scenario):
 
 @pytest.mark.slow
 def test_the_healthy_run_lasts_until_the_first_election_and_checks_the_invariants():
-    verdict = unshrunk(election()["single_leader_per_term[2_nodes]"])
+    class Leisurely(Polling):
+        period = 0.05
+
+    member = election(Leisurely)["single_leader_per_term[2_nodes]"]
+    verdict = unshrunk(member)
+    assert probe_of(member.scenario).has_overslept
     assert verdict.broken
     assert any(re.fullmatch(r"run 0, seed \d+: no faults", each) for each in verdict.notes)
     # It has recurred with exact sleeps, so it does not assume that polls oversleep.

@@ -8,9 +8,7 @@ import pytest
 from happysim import check, explore
 from happysim.model.note import NoteKind
 from happysim.suites import Suite
-from properties.support.sizes import sized
 from tests.support.redis import needs_redis
-from tests.support.tables import slow_case
 
 pytest.importorskip("fcntl")  # Real servers need Unix.
 locks = pytest.importorskip("tests.suites.lock_canaries")
@@ -72,7 +70,6 @@ SAMPLED = [
     Canary("mutual_exclusion", "lost_replies", locks.FailsOpen, ALL),
 ]
 CANARIES = PLANNED + SAMPLED
-SAMPLE = {("two_clients", "sync"), ("late_release", "async")}
 
 
 def cases(fields, canaries=CANARIES):
@@ -82,8 +79,7 @@ def cases(fields, canaries=CANARIES):
         for style in canary.styles:
             values = [getattr(canary, each) for each in fields]
             name = "-".join([*(getattr(each, "__name__", str(each)) for each in values), style])
-            marks = () if (canary.scenario, style) in SAMPLE else slow
-            found[name] = pytest.param(*values, style, id=name, marks=marks)
+            found[name] = pytest.param(*values, style, id=name)
     return pytest.mark.parametrize((*fields, "style"), found.values())
 
 
@@ -102,12 +98,12 @@ def test_every_scenario_has_a_canary(style) -> None:
 @pytest.mark.slow
 @cases(("invariant", "scenario", "kind", "run"), PLANNED)
 def test_a_planned_run_catches_its_canary(invariant, scenario, kind, run, style) -> None:
-    for seed in range(1, 1 + sized(1, 3)):
-        suite = locks.suite(kind, style, has_token=invariant.startswith("fencing"), seed=seed)
-        member = suite[f"{invariant}[{scenario}]"]
-        report = explore(member.scenario, member)
-        assert report[member].broken
-        assert report.runs == run
+    seed = 1 + ALL.index(style)  # A plan must work with any seed, so each style has its own.
+    suite = locks.suite(kind, style, has_token=invariant.startswith("fencing"), seed=seed)
+    member = suite[f"{invariant}[{scenario}]"]
+    report = explore(member.scenario, member)
+    assert report[member].broken
+    assert report.runs == run
 
 
 @pytest.mark.slow
@@ -153,7 +149,7 @@ def test_runs_count_their_handovers(kind, has_handovers) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, *(slow_case(each) for each in (2, 3, 4))])
+@pytest.mark.parametrize("seed", [1, 2, 3, 4])
 @pytest.mark.parametrize(
     ("scenario", "wanted"),
     [("dead_holder", "takeovers"), ("lost_replies", "drops")],

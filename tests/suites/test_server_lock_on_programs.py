@@ -247,6 +247,7 @@ def test_tokens_survive_pauses_of_the_server_and_of_its_clients():
     assert check(members_in("pauses", suite(Sessions(), clients, token="token"))).unknown
 
 
+@slow
 def test_the_default_latency_of_a_program_does_not_use_up_a_short_lease():
     class Brief(Table):
         def acquire(self, name):

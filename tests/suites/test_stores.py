@@ -186,5 +186,7 @@ class Largest(Merged):
     ],
 )
 def test_other_sizes_and_options_raise_no_false_alarm(kind, arguments):
-    verdict = check_sample(suite_of(kind, **arguments))
-    assert verdict.unknown
+    suite = suite_of(kind, **arguments)
+    # The laws of the data types depend on none of these arguments.
+    members = [member for member in suite if not member.name.endswith("_type]")]
+    assert check_sample(suites.Suite(suite.name, members)).unknown

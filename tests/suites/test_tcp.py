@@ -8,6 +8,7 @@ from happysim import Faults, ScenarioError, check, explore, external, message, o
 from happysim.front.cli import main
 from happysim.networks import tcp
 from properties.support.samples import divide_runs
+from properties.support.sizes import sized
 from tests.suites import general_canaries as servers
 from tests.suites.canary_styles import suite
 from tests.support.tables import slow_case
@@ -67,13 +68,13 @@ def test_correct_servers_pass_with_evidence_of_resets(scenario, style):
 
 @pytest.mark.parametrize("style", ["nodes", "timed"])
 def test_only_the_given_faults_are_injected(style):
-    def verdict(faults):
+    def verdict(faults, divisor):
         made = suite(LOG, servers.TrustsDelivery, style, network=tcp(), faults=faults)
-        member = divide_runs(made, 4)["logs_agree[random_faults]"]
+        member = divide_runs(made, divisor)["logs_agree[random_faults]"]
         return explore(member.scenario, member)[member]
 
-    assert verdict(Faults(resets=1)).broken
-    assert not verdict(Faults(partitions=1)).broken
+    assert verdict(Faults(resets=1), 1).broken
+    assert not verdict(Faults(partitions=1), sized(16, 4)).broken
 
 
 def test_external_nodes_lose_a_message_by_a_reset():
@@ -118,7 +119,7 @@ def test_the_suite_of_a_shipped_protocol_names_another_way(make, advice, options
         make(**options)
 
 
-@pytest.mark.parametrize(("network", "times"), [("ordered", 1), ("tcp", 0)])
+@pytest.mark.parametrize(("network", "times"), [("ordered", 1), slow_case("tcp", 0)])
 def test_a_suite_on_ordered_links_says_once_what_it_assumes(network, times, tmp_path, capsys):
     path = tmp_path / f"store_on_{network}.py"
     path.write_text(

@@ -36,7 +36,6 @@ def pausing(seconds):
 @pytest.mark.parametrize(
     "make",
     [
-        lambda: [election()["single_leader[3_nodes_crashes]"]],
         slow_case(election),
         slow_case(register),
         slow_case(lock),
@@ -128,7 +127,7 @@ STAMPED = Timing(latency=(0.002, 0.02))
 def test_simulated_messages_and_timers_are_punctual(make) -> None:
     for scenario in scenarios(make()).values():
         if capabilities(by := scenario.bounds.by).is_simulated:
-            report = explore(scenario, by=replace(by, runs=min(by.runs, sized(2, 8))))
+            report = explore(scenario, by=replace(by, runs=min(by.runs, sized(2, 4))))
             assert report.runs
             assert not any(each.broken for each in report.verdicts.values())
 

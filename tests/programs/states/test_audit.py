@@ -12,6 +12,7 @@ from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.heap.fingerprint_rules import register_rules
 from happysim.programs.states.instance import Instance
 from happysim.sandbox import watchdog
+from happysim.search.programs import rounds
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.spec.stop_reason import stop_in
 from tests.support.programs import arrival, verdict_on
@@ -112,23 +113,23 @@ async def holds_it_forever():
 
 
 @pytest.mark.slow
-def test_an_unknown_names_what_kept_states_apart():
+def test_an_unknown_names_what_kept_states_apart(monkeypatch):
+    monkeypatch.setattr(rounds, "_LAST_STEPS", 50)  # The program never ends.
     verdict = check(fine(program("p", holds_it_forever)), max_worlds=20)
     assert "Sealed" in str(verdict)
     assert stop_in(verdict.reason).cause == "worlds"
 
 
-async def counts(fails_at=None):
+async def counts(steps=10_000):
     async def count():
-        for number in range(10_000):
+        for _ in range(steps):
             await arrival()
-            assert number != fails_at
 
     await asyncio.gather(count(), asyncio.sleep(10_000))
 
 
 async def may_fail_early():
-    late = asyncio.create_task(counts())
+    late = asyncio.create_task(counts(100))
     first = asyncio.create_task(arrival())
     await arrival()
     assert not first.done()
@@ -138,7 +139,7 @@ async def may_fail_early():
 @pytest.mark.slow
 def test_a_search_ends_when_a_program_raises():
     prop = fine(program("p", may_fail_early))
-    report = explore(prop.scenario, prop, max_worlds=300)
+    report = explore(prop.scenario, prop, max_worlds=60)
     assert report.stopped == "done"
     assert report.worlds < 50
 
