@@ -205,11 +205,11 @@ def _unload(root: Path) -> dict[str, ModuleType]:
         # its `__path__` would look up its parent, which may be unloaded.
         folders = getattr(path := known.get("__path__", ()), "_path", path)
         file = known.get("__file__") or next((f"{each}/_.py" for each in folders), "")
-        is_own = str(file).endswith(".py") and Path(file).is_relative_to(root)
         if (
-            is_own
+            str(file).endswith(".py")
             and name.partition(".")[0] not in ("__main__", "happysim")
             and not is_installed(file)
+            and Path(file).is_relative_to(root)
         ):
             found.append(name)
     return {name: sys.modules.pop(name) for name in found}
