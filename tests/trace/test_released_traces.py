@@ -45,19 +45,15 @@ def replays_as_recorded(trace: Trace) -> bool:
 
 @pytest.mark.slow
 def test_each_is_a_current_trace_under_an_old_name_or_replays(released: list[Trace]) -> None:
-    """pytest replays the current traces anyway, so only the others are replayed here."""
+    """pytest replays the current traces anyway, so only a sample of those is replayed here."""
 
     def is_current(trace: Trace) -> bool:
         paths = [ROOT / folder / trace.name for folder in ("traces", "tests/models/traces")]
         return any(path.exists() and read(path) == trace for path in paths)
 
     others = [each for each in released if not is_current(renamed(each, ROOT))]
+    others += released[::20]
     assert not [each.source for each in others if not replays_as_recorded(each)]
-
-
-@pytest.mark.slow
-def test_each_replays_as_recorded(released: list[Trace]) -> None:
-    assert not [each.source for each in released if not replays_as_recorded(each)]
 
 
 def test_every_entry_of_the_rename_table_leads_to_a_name_that_exists() -> None:
