@@ -16,9 +16,11 @@ from happysim.cluster import executor_workers, forked_workers, job_pool
 from happysim.cluster.executor_workers import Problem
 from happysim.cluster.job_pool import DIED, JobPool
 from happysim.model.note import NoteKind
+from happysim.runner import seeded_jobs
 from happysim.search.guided import guided_search
 from tests.search.guided.protocols import dials
 from tests.support.dice import Die
+from tests.support.few_jobs import end_after_jobs
 from tests.support.kernels import needs_native
 from tests.support.tables import slow_case
 
@@ -128,8 +130,10 @@ def test_a_suite_is_checked_although_the_executor_keeps_its_scenarios(good, prob
 def test_a_long_check_warns_if_only_its_jobs_are_affected(monkeypatch):
     monkeypatch.setattr(guided_search, "_WORK_ALONE", 10**12)
     monkeypatch.setattr(forked_workers, "can_fork", lambda: True)
+    monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
+    end_after_jobs(monkeypatch, 1)
     by = guided(runs=1)
-    verdict = check(never_negative, by=by, duration=1, executor=breaking())
+    verdict = check(never_negative, by=by, duration="1h", executor=breaking())
     assert verdict.unknown
     assert has_warning(verdict.notes, Problem.BROKEN)
 

@@ -11,18 +11,27 @@ import pytest
 
 from happysim.front.commands import check_results
 from happysim.front.reporting import progress, search_listener
-from happysim.trace import bug_search, whole_scenario_search
+from tests.support.cheap_traces import only_new_modules, short_replays
 from tests.support.project import LOCK, Project
+
+__all__ = ["only_new_modules", "short_replays"]
 
 
 @pytest.fixture(autouse=True)
 def _other_imports(monkeypatch: pytest.MonkeyPatch) -> None:
     """Hide this repository's own `properties`; every project has a package of that name."""
     for name in list(sys.modules):
-        if name.partition(".")[0] == "properties":
+        if "properties" in name and name.partition(".")[0] == "properties":
             monkeypatch.delitem(sys.modules, name)
     # Files are changed within one second; a stale .pyc would hide that.
     monkeypatch.setattr(sys, "dont_write_bytecode", True)
+
+
+@pytest.fixture(autouse=True)
+def _own_modules(request: pytest.FixtureRequest) -> None:
+    """Look for the properties of a project in its own modules, as a new process would."""
+    if "project" in request.fixturenames or "pytester" in request.fixturenames:
+        request.getfixturevalue("only_new_modules")
 
 
 @pytest.fixture(autouse=True)
@@ -40,16 +49,6 @@ def _ctrl_c_restored() -> Iterator[None]:
     handler = signal.getsignal(signal.SIGINT)
     yield
     signal.signal(signal.SIGINT, handler)
-
-
-@pytest.fixture
-def short_replays(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Give the searches behind a passing replay a small part of their budgets."""
-    for name in ("PLAN_WORK", "GUIDED_WORK"):
-        monkeypatch.setattr(bug_search, name, 1_000)
-    monkeypatch.setattr(whole_scenario_search, "CALLS_MAX", 100)
-    monkeypatch.setattr(whole_scenario_search, "_FIRST_STATES", 100)
-    monkeypatch.setattr(whole_scenario_search, "_TIMED_STATES", 500)
 
 
 @pytest.fixture

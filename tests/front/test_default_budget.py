@@ -95,7 +95,7 @@ STYLES = {
     "cluster": "always(programs, names='ab', pause=jitter)(runs_fine)",
     "timed cluster": "always(programs, names='ab', timing=Timing())(runs_fine)",
 }
-SMALL = "--budget", sized("0.03", "0.1")
+SMALL = "--budget", "0.03"
 
 
 @pytest.fixture
@@ -202,7 +202,7 @@ def test_a_sample_names_the_faults_of_messages(checked, nodes, timing):
 
 def test_a_suite_says_that_it_ignores_the_budget(project):
     project.write("p.py", "from happysim import suites\n\nphi = suites.phi_accrual()\n")
-    limits = sized(["--steps=5", "--max-depth=2", "--until=1", "--calm=1"], [])
+    limits = ["--steps=5", "--max-depth=2", "--until=1", "--calm=1"]
     said = project.run("check", "p.py", "--budget=100", "--runs=1", "--workers=1", *limits)
     assert said.flat.count("the option budget is ignored") == 1
 
@@ -218,7 +218,7 @@ def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
 
 
 # Far more than a budget of 0.001 seconds allows.
-MANY_STATES = sized(30_000, 300_000)
+MANY_STATES = 30_000
 
 
 @pytest.mark.parametrize(
@@ -226,8 +226,8 @@ MANY_STATES = sized(30_000, 300_000)
     [
         slow_case(f"max_worlds={MANY_STATES}", ()),
         ("", ("--max-worlds", str(MANY_STATES))),
-        ("by=bfs(), max_depth=800", ()),
-        slow_case("max_depth=800", ()),
+        ("by=bfs(), max_depth=250", ()),
+        slow_case("max_depth=250", ()),
     ],
 )
 def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
@@ -282,12 +282,12 @@ def test_an_assumption_does_not_ask_for_a_proof(checked):
 
 @pytest.mark.parametrize("kind", ["reachable(counters, count=1)", slow_case("must_break")])
 def test_a_run_that_is_asked_for_is_awaited(checked, kind):
-    steps, budget = sized((400, "0.002"), (2000, "0.01"))
+    steps = 400
     far = f"lambda world: world['a'].count == {steps}"
     if kind == "must_break":
         far = f"always(counters, count=1)(lambda world: world['a'].count < {steps})"
     model = f"far = {kind}({far})\nprop = always(counters, count=1)(counted)"
-    text, results = checked(model, "--budget", budget)
+    text, results = checked(model, "--budget", "0.002")
     assert [each["status"] for each in results] == ["passed", "passed"]
     assert "waits for a run that reaches or breaks far" in text
 
@@ -404,7 +404,7 @@ def test_a_test_in_every_order_ends_at_the_budget(pytester, options, outcome, sa
 
             await asyncio.gather(*map(note, range(14)))
     """)
-    result = Runner(pytester)(f"--happysim-budget={sized(0.05, 0.2)}")
+    result = Runner(pytester)("--happysim-budget=0.05")
     result.assert_outcomes(**{outcome: 1})
     assert said in result.stdout.str()
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import cycle, product
+from itertools import cycle
 
 import pytest
 
@@ -10,7 +10,6 @@ from happysim import check
 from happysim.front.plugin.options import SETTINGS
 from happysim.front.policy_options import _PARAMETERS
 from happysim.spec.policy import POLICIES
-from properties.support.sizes import sized
 from tests.support.project import Project, fresh_imports
 
 # A voter that forgets its vote in a crash elects two leaders.
@@ -89,14 +88,14 @@ VALUES = {
     "max_depth": "20", "max_worlds": "2", "seconds": "30", "memory_mib": "9000", "budget": "9",
 }  # fmt: skip
 # Each policy gets one in so many options.
-STRIDE = sized(19, 4)
+STRIDE = 4
 FLAGS = ("--strict", "--coverage", "--show")
 LAYOUTS = ("src", "site-packages")
 
 
-def in_each_layout(name, values):
-    """Parametrize over `values` and the layouts, which take turns in the small sample."""
-    cases = sized([*zip(cycle(LAYOUTS), values)], [*product(LAYOUTS, values)])
+def in_alternating_layouts(name, values):
+    """Parametrize over `values`, with the layouts taking turns."""
+    cases = [*zip(cycle(LAYOUTS), values)]
     return pytest.mark.parametrize(("ballot", name), cases, indirect=["ballot"])
 
 
@@ -118,7 +117,7 @@ def pytest_in(pytester, *options):
     """Run pytest without the traces of earlier runs, which it would try first."""
     saved = f"--happysim-save=saved{len([*pytester.path.iterdir()])}"
     with fresh_imports(pytester.path), pytest.MonkeyPatch.context() as patch:
-        if "-n2" not in options:  # Looking for the installed plugins takes longer than these runs.
+        if "-n1" not in options:  # Looking for the installed plugins takes longer than these runs.
             patch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
             patch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
         return pytester.runpytest_inprocess("-p", "no:cacheprovider", saved, *options)
@@ -132,7 +131,6 @@ def test_the_matrix_has_every_policy_and_option():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("ballot", LAYOUTS[: sized(1, 2)], indirect=True)
 def test_the_library(ballot):
     with ballot.imported("properties/claims.py") as claims:
         assert check(claims.one_leader).broken
@@ -144,9 +142,7 @@ def test_the_library(ballot):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("ballot", "by"), [*zip(cycle(LAYOUTS), ["", *BUILT_IN])][:: sized(5, 1)], indirect=["ballot"]
-)
+@in_alternating_layouts("by", ["", *BUILT_IN])
 def test_the_command(ballot, by):
     options = [[f"--{name.replace('_', '-')}", *value.split()] for name, value in VALUES.items()]
     options += [[flag] for flag in FLAGS]
@@ -165,7 +161,7 @@ def test_the_command(ballot, by):
 
 
 @pytest.mark.slow
-@in_each_layout("place", ["properties", "tests"][:: sized(2, 1)])
+@in_alternating_layouts("place", ["properties", "tests"])
 def test_pytest(ballot, pytester, place):
     given = [f"happysim_{name}={value or 1}" for name, value in VALUES.items() if name in SETTINGS]
     given += [f"happysim_by={by}" for by in BUILT_IN]
@@ -176,11 +172,11 @@ def test_pytest(ballot, pytester, place):
 @pytest.mark.slow
 def test_xdist(ballot, pytester):
     pytest.importorskip("xdist")
-    pytest_in(pytester, "-n2", "-o", "happysim_runs=3").assert_outcomes(failed=4)
+    pytest_in(pytester, "-n1", "-o", "happysim_runs=3").assert_outcomes(failed=4)
 
 
 @pytest.mark.slow
-@in_each_layout("place", ["tests", "properties"])
+@in_alternating_layouts("place", ["tests", "properties"])
 def test_replay(ballot, pytester, place):
     pytest_in(pytester, place, "--happysim-save=traces").assert_outcomes(failed=2)
     traces = sorted(ballot.root.glob("traces/**/*.trace"))

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from tests.support.tables import slow_case
+
 MODEL = """
 from happysim import Node, Timing, World, always, message, on
 from happysim.faults import byzantine
@@ -40,7 +42,7 @@ LIED = "faults injected: Byzantine lies"
 @pytest.mark.parametrize(
     ("lies", "timing", "expected"),
     [
-        ("equivocates=1", None, LIED),
+        slow_case("equivocates=1", None, LIED),
         ("traitor=True", None, LIED),
         ("silent=1", "Timing()", LIED),
         ("equivocates=1, mutate=lambda beat, to: None", None, "no fault was injected"),

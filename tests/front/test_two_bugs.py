@@ -15,6 +15,8 @@ from happysim.trace.replay import replay
 from tests.support.project import fresh_imports
 from tests.support.two_bugs import MODELS, source_with
 
+pytestmark = pytest.mark.usefixtures("short_replays")
+
 BUGS = "deep", "shallow"
 QUICK = "specification", "together", "liveness", "library exceptions", "simulation"
 

@@ -9,6 +9,8 @@ from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.trace.file.record import trace_of
 from happysim.trace.saved_failure import is_saved_failure
 
+pytestmark = pytest.mark.usefixtures("only_new_modules")
+
 
 class Queue(Node):
     lost: int = 0

@@ -14,6 +14,8 @@ from tests.support.project import fresh_imports
 from tests.support.tables import slow_case
 from tests.trace.test_replay import Project
 
+pytestmark = pytest.mark.usefixtures("short_replays")
+
 LOCK = """
 from happysim import Node, World, action
 from happysim.invariants import mutual_exclusion

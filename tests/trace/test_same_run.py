@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from happysim import always, check, eventually, simulated
 from happysim.model.raised import AfterRaise
 from happysim.trace.same_run import violation_on
 from tests.sim.models import ticking
 from tests.support.nodes import chain
 from tests.trace.export.test_formats import dials, gets_to_three
+
+pytestmark = pytest.mark.usefixtures("only_new_modules")
 
 
 def hears_fewer_than(count):

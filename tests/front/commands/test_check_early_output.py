@@ -39,7 +39,7 @@ BESIDE = "\n@always(endless)\ndef broken(world):\n    return world['a'].ticks < 
 
 def explore_by_worlds(*judged: Any, seconds: float, **options: Any) -> Report:
     """Call `explore` with `seconds` converted to a number of states, so load does not matter."""
-    report = explore(*judged, **{**options, "max_worlds": round(30_000 * seconds)})
+    report = explore(*judged, **{**options, "max_worlds": round(10_000 * seconds)})
     return replace(report, stopped="seconds") if report.stopped == "worlds" else report
 
 

@@ -4,13 +4,15 @@ import json
 import os
 import shlex
 import sys
-from itertools import islice
 
 import pytest
 
 from happysim.cluster import job_pool
 from happysim.errors import ScheduleError
 from happysim.runner import long_check, seeded_jobs, series
+from tests.support.few_jobs import end_after_jobs
+
+pytestmark = pytest.mark.usefixtures("short_replays")
 
 MODEL = """
 import os
@@ -42,16 +44,14 @@ TWO_BUGS = 'f"a is ahead by {a}" if a > b == 0 else b < 5 or f"b is at {b}, and 
 @pytest.fixture(autouse=True)
 def _few_small_jobs(monkeypatch):
     """End a check after some jobs, however busy the machine is."""
-    jobs = long_check.LongCheck._jobs
-    monkeypatch.setattr(long_check.LongCheck, "_jobs", lambda *given: islice(jobs(*given), 5))
+    end_after_jobs(monkeypatch, 5)
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
 
 
 @pytest.fixture
 def one_job_here(_few_small_jobs, monkeypatch):
     """Make about as many runs in one job and without a fork, which costs less."""
-    jobs = long_check.LongCheck._jobs
-    monkeypatch.setattr(long_check.LongCheck, "_jobs", lambda *given: islice(jobs(*given), 1))
+    end_after_jobs(monkeypatch, 1)
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 60_000)
     monkeypatch.setattr(job_pool, "must_stay_here", lambda: True)
 
@@ -70,7 +70,7 @@ def test_a_finding_is_described_by_the_message_of_its_trace(project):
         assert "b is at 0" in path.read_text()
 
 
-def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(project):
+def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(project, request):
     said, first = night(project, "--new-only", "--markdown", "summary.md")
     assert said.code == 1
     kinds = {each["kind"]: each["steps"] for each in first["findings"] if not each["known"]}
@@ -80,6 +80,7 @@ def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(projec
     assert (project.root / "summary.md").read_text().count("| **new** |") == 2
     assert len([*project.root.rglob("*.trace")]) == 2
 
+    request.getfixturevalue("one_job_here")
     said, second = night(project, "--new-only", seed="2")
     assert said.code == 0
     assert [each["known"] for each in second["findings"]] == [True, True]

@@ -12,6 +12,7 @@ import pytest
 
 from happysim.runner import seeded_jobs, worker_searches
 from tests.support import dice
+from tests.support.few_jobs import end_after_jobs
 
 DICE = Path(dice.__file__).read_text()
 SUITE = (
@@ -40,11 +41,12 @@ def repeats_in(text):
 
 
 @pytest.mark.slow
-def test_each_failure_is_saved_and_found_again_while_the_others_go_on(project):
+def test_each_failure_is_saved_and_found_again_while_the_others_go_on(project, monkeypatch):
+    end_after_jobs(monkeypatch, 16)
     project.write("dice.py", DICE)
     targets = "dice.py::no_triple_five", "dice.py::no_straight"
     assert project.run("check", *targets).code == 0
-    said = project.run("check", *targets, "--for", "10s", "--seed", "3")
+    said = project.run("check", *targets, "--for", "1h", "--seed", "3")
     assert said.code == 1
     assert "2 failed" in said.out
     traces = sorted(project.root.glob(".happysim/*/*.trace"))

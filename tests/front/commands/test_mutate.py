@@ -12,8 +12,6 @@ from happysim.cluster import forked_workers
 from happysim.front.commands.mutate import forking
 from happysim.front.commands.mutate.forking import Job, run_forked
 from happysim.front.commands.mutate.selection import PRAGMA
-from happysim.sandbox.forking import can_fork
-from properties.support.sizes import sized
 from tests.support.project import Project
 from tests.support.tables import slow_case
 
@@ -43,8 +41,8 @@ shines = reachable(room)(lambda world: world["a"].state == "on")
 
 @pytest.fixture(autouse=True)
 def _forks(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Fork under xdist too in the small sample, because a new interpreter takes a second."""
-    monkeypatch.setattr(forking, "can_fork", sized(forked_workers.can_fork, forking.can_fork))
+    """Fork under xdist too, because a new interpreter takes a second."""
+    monkeypatch.setattr(forking, "can_fork", forked_workers.can_fork)
 
 
 @pytest.fixture
@@ -55,8 +53,12 @@ def lamp(project: Project) -> Project:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("workers", ["1", "3"])
-def test_mutants_are_reported_in_source_order(lamp: Project, workers: str) -> None:
+@pytest.mark.parametrize(("workers", "forks"), [("1", True), ("3", True), ("3", False)])
+def test_mutants_are_reported_in_source_order(
+    lamp: Project, monkeypatch: pytest.MonkeyPatch, workers: str, forks: bool
+) -> None:
+    if not forks:
+        monkeypatch.setattr(forking, "can_fork", lambda: False)
     before = lamp.files()
     said = lamp.run("mutate", "lamp.py", "--show", "--workers", workers)
     assert said.out.splitlines()[:8] == [
@@ -84,7 +86,7 @@ def test_it_passes_once_all_mutants_are_killed_or_excluded(lamp: Project) -> Non
 @pytest.mark.slow
 def test_no_mutant_is_left_as_bytecode(lamp: Project, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "dont_write_bytecode", False)
-    monkeypatch.setattr(forking, "can_fork", can_fork)
+    monkeypatch.setattr(forking, "can_fork", lambda: False)
     assert "mutants: 2 of 3;" in lamp.run("mutate", "lamp.py", "--sample", "2").out
     assert not list(lamp.root.rglob("lamp*.pyc"))
 

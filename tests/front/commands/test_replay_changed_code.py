@@ -110,6 +110,7 @@ def test_the_captions_of_a_program_s_events_do_not_matter(project: Project, name
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("short_replays")
 def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
     path = saved(project, FAILURES["paid twice"].source)
     project.edit("system.py", ("# more fields", "serial: int = 7"), ("= False", "= True"))
@@ -124,6 +125,7 @@ PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "amount", "wake", 
 @pytest.mark.parametrize(
     ("name", "old"), sized([("paid twice", "Request")], [*product(PAID, GONE)])
 )
+@pytest.mark.usefixtures("short_replays")
 def test_a_name_that_is_gone_is_an_error_if_no_violation_is_found(
     project: Project, name: str, old: str
 ) -> None:

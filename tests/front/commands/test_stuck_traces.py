@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from happysim.spec.liveness import dead_states
-from properties.support.sizes import sized
 from tests.models import stalls
 from tests.support.json_output import document_of
 from tests.support.project import without_search_size
@@ -38,7 +37,7 @@ EXPLANATION = [
 
 @pytest.fixture(autouse=True)
 def _shorter_evidence(monkeypatch):
-    monkeypatch.setattr(dead_states, "_LONG_WORK", sized(4000, dead_states._LONG_WORK))
+    monkeypatch.setattr(dead_states, "_LONG_WORK", 4000)
 
 
 def write(project):
@@ -155,8 +154,7 @@ def test_a_stall_that_needs_a_phase_is_followed_through_a_round_trip(project):
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_replays")
-def test_a_replay_that_cannot_decide_says_so(project, monkeypatch):
-    monkeypatch.setattr(dead_states, "_LONG_WORK", 4000)
+def test_a_replay_that_cannot_decide_says_so(project):
     write(project)
     path = project.trace("p.py::granted")
     source = Path("p.py").read_text(encoding="utf-8")

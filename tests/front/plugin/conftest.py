@@ -16,6 +16,10 @@ def project(pytester: pytest.Pytester, capsys: pytest.CaptureFixture[str]) -> Pr
     return Project(pytester.path, capsys)
 
 
+def _load_none(manager: object, group: str, name: str | None = None) -> int:
+    return 0
+
+
 class Runner:
     """Runs pytest in the project, in this process, with fresh imports."""
 
@@ -28,6 +32,7 @@ class Runner:
                 # Looking for the installed plugins takes longer than most of these runs.
                 patch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
                 patch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
+                patch.setattr(pytest.PytestPluginManager, "load_setuptools_entrypoints", _load_none)
             return self.pytester.runpytest_inprocess("-p", "no:cacheprovider", *options)
 
     def collected(self, *options: str) -> list[str]:

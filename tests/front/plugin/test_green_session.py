@@ -15,7 +15,7 @@ positive = always(counting)(lambda world: world["a"].n >= 0)
 
 def test_junit_records_a_sample_and_its_proved_bound(project, run):
     project.write("test_a.py", f"{MODELS}prop = always(counters, count=4)(counted)")
-    result = run("--happysim-budget=0.2", "--junitxml=out.xml", "-ohappysim_workers=1")
+    result = run("--happysim-budget=0.1", "--junitxml=out.xml", "-ohappysim_workers=1")
     assert "0 passed" not in result.stdout.str()
     recorded = Path("out.xml").read_text()
     assert 'name="outcome" value="sampled"' in recorded

@@ -2,14 +2,13 @@
 
 import re
 import shlex
-from itertools import islice
 
 import pytest
 
 from happysim.cluster import job_pool
 from happysim.runner import seeded_jobs, worker_searches
-from happysim.runner.long_check import LongCheck
 from tests.front.commands.test_check_for import DICE, SUITE
+from tests.support.few_jobs import end_after_jobs
 from tests.support.tables import slow_case
 
 
@@ -20,8 +19,7 @@ def _small_jobs(monkeypatch):
 
 @pytest.mark.slow
 def test_jobs_fail_their_tests_and_the_command_finds_it_again(project, run, monkeypatch):
-    jobs = LongCheck._jobs
-    monkeypatch.setattr(LongCheck, "_jobs", lambda *given: islice(jobs(*given), 12))
+    end_after_jobs(monkeypatch, 12)
     project.write("mine.py", SUITE)
     run("mine.py").assert_outcomes(passed=3)
     result = run("mine.py", "--happysim-for", "8h", "--happysim-seed", "3")
@@ -37,14 +35,15 @@ def test_jobs_fail_their_tests_and_the_command_finds_it_again(project, run, monk
 
 
 @pytest.mark.slow
-def test_each_test_has_its_own_fixtures_during_its_jobs(project, run):
+def test_each_test_has_its_own_fixtures_during_its_jobs(project, run, monkeypatch):
+    end_after_jobs(monkeypatch, 6)
     patched = """
 import pytest
 BAD = []
 
 @pytest.fixture
 def bad(monkeypatch):
-    monkeypatch.setitem(globals(), "BAD", [(5, 5, 5)])
+    monkeypatch.setitem(globals(), "BAD", [(5, 5)])
 
 @always(three_rolls)
 def plain(world):
@@ -53,7 +52,8 @@ def plain(world):
 patched = pytest.mark.usefixtures("bad")(plain.over(three_rolls))
 """
     project.write("dice.py", DICE + patched)
-    options = "--happysim-for", "12s", "--happysim-seed", "3"
+    run("dice.py::patched").assert_outcomes(passed=1)
+    options = "--happysim-for", "8h", "--happysim-seed", "3"
     result = run("dice.py::plain", "dice.py::patched", *options)
     result.assert_outcomes(passed=1, failed=1)
     result.stdout.fnmatch_lines(["FAILED dice.py::patched*"])

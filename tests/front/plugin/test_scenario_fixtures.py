@@ -11,6 +11,8 @@ from tests.front.plugin.conftest import Runner
 from tests.front.plugin.test_property_host import replay_lines, typed
 from tests.support.project import Project
 
+pytestmark = pytest.mark.usefixtures("short_replays")
+
 SCENARIO = """
 import pytest
 

@@ -29,7 +29,12 @@ CHECK = "properties", "--happysim-save", "traces"
     ],
 )
 def test_the_trace_and_the_last_failure_find_a_refactored_bug_without_a_new_search(
-    project: Project, run: Runner, searches: list[Any], name: str, refactoring: str
+    project: Project,
+    run: Runner,
+    searches: list[Any],
+    name: str,
+    refactoring: str,
+    request: pytest.FixtureRequest,
 ) -> None:
     project.write("properties/system.py", FAILURES[name].source)
     run(*CHECK).assert_outcomes(failed=1)
@@ -40,6 +45,7 @@ def test_the_trace_and_the_last_failure_find_a_refactored_bug_without_a_new_sear
     run(*CHECK).assert_outcomes(failed=1)
     assert len(searches) == 1
     project.edit("properties/system.py", ("FIXED = False", "FIXED = True"))
+    request.getfixturevalue("short_replays")
     result = run("traces", "-rP")
     assert result.ret == 0
     result.stdout.fnmatch_lines(["the schedule was *; searched * near it*exhaustive*"])

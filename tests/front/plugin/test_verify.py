@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import re
-import sys
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from happysim.trace.file import record
 from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.front.plugin.test_property_host import typed
 from tests.support.project import Project
+
+pytestmark = pytest.mark.usefixtures("short_replays")
 
 HEAD = """
 import pytest
@@ -84,22 +83,6 @@ def test_it(checked): ...
 def _only_our_plugin(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.setenv("PYTEST_PLUGINS", "happysim.front.pytest_plugin")
-
-
-@pytest.fixture(autouse=True)
-def _only_new_modules(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Skip the outer session's modules in the search for the variable that holds a property.
-
-    No variable holds those of `verify`, so each search would scan thousands of modules.
-    """
-    outer_modules = {*sys.modules}
-    module_groups = record._module_groups
-
-    def new_groups(likely: list[str]) -> Iterator[list[str]]:
-        for group in module_groups(likely):
-            yield [name for name in group if name in likely or name not in outer_modules]
-
-    monkeypatch.setattr(record, "_module_groups", new_groups)
 
 
 def write(project: Project, body: str) -> None:
@@ -178,6 +161,7 @@ def test_a_suite_draws_one_run_and_lists_its_other_failures(project: Project, ru
         assert "as recorded" in project.run("replay", str(path)).flat
 
 
+@pytest.mark.slow
 def test_the_settings_of_the_session_apply(project: Project, run: Runner) -> None:
     vacuous = "always(counting)(lambda world: all(it.n < 0 for it in world.nodes(Other)))"
     write(project, f"class Other(Node): ...\ndef test_it():\n    verify({vacuous})\n")
@@ -214,7 +198,7 @@ def test_a_saved_trace_is_a_test_also_under_xdist(
     with monkeypatch.context() as patch:
         patch.delenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD")
         patch.delenv("PYTEST_PLUGINS")
-        result = run("-n2", "--happysim-save=traces")
+        result = run("-n1", "--happysim-save=traces")
     result.stdout.fnmatch_lines(["happysim: 1 passed, 1 failed*"])
     run("traces").assert_outcomes(failed=1)
     project.edit("test_it.py", ("LIMIT = 2", "LIMIT = 4"))

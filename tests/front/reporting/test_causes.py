@@ -37,6 +37,7 @@ from happysim import (
 from happysim.faults import Crash
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.sans_io import connect
+from happysim.search import beyond_bound
 from happysim.spec.liveness import dead_states
 from happysim.suites import Case, Suite
 from happysim.trace.file.record import trace_of
@@ -178,7 +179,11 @@ class Stamper(Book):
         self.votes = time.time()
 
 
-def test_the_clock_of_a_connected_object_is_an_assumption_that_strict_mode_accepts() -> None:
+def test_the_clock_of_a_connected_object_is_an_assumption_that_strict_mode_accepts(
+    monkeypatch,
+) -> None:
+    for name in ("_WORK_OF_BFS", "_WORK_MIN"):
+        monkeypatch.setattr(beyond_bound, name, 5000)
     kind = connect(Stamper, receive="receive", timeouts=["tick"])
     prop = always(lambda: World.of(kind("a")))(lambda w: w["a"].impl.votes >= 0)
     report = explore(prop.scenario, prop, max_depth=3)

@@ -14,7 +14,6 @@ from happysim.spec.liveness import dead_states
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
-from properties.support.sizes import sized
 from tests.front.web.test_run_page import long_run
 
 ROOT = Path(__file__).parents[3]
@@ -66,7 +65,7 @@ def reopened(model: ExplorerModel, path: list[str], name: str) -> Any:
 def test_a_path_into_a_dead_state_is_a_violation_and_is_saved_as_one(
     tmp_path: Path, monkeypatch
 ) -> None:
-    monkeypatch.setattr(dead_states, "_LONG_WORK", sized(2000, dead_states._LONG_WORK))
+    monkeypatch.setattr(dead_states, "_LONG_WORK", 2000)
     model = ExplorerModel(Subject(gets_the_token.scenario, [gets_the_token]), tmp_path, 5)
     assert model.look("", ["fire a beat"], 1)["properties"][0]["at"] is None
     path = ["drop a -> b Token()"]

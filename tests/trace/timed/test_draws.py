@@ -28,6 +28,8 @@ from tests.support.drawing_programs import never_done
 from tests.support.project import fresh_imports
 from tests.support.tables import slow_case
 
+pytestmark = pytest.mark.usefixtures("only_new_modules")
+
 ROOT = Path(__file__).parents[3]
 SAVED = ROOT / "tests" / "trace" / "saved_programs"
 

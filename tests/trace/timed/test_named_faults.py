@@ -31,6 +31,7 @@ from happysim.trace.file.record import trace_of
 from happysim.trace.render.diagram import diagram
 from happysim.trace.timed.fault_episodes import episodes_of
 from happysim.trace.timed.strict import replay_trace
+from tests.support.tables import slow_case
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -103,7 +104,14 @@ def faults_after_shrinking(fault, *other_plans) -> list[str]:
 
 @pytest.mark.parametrize(
     "name",
-    ["uplink", "log -> sensor", "log | sensor", "east -> west", "x (links: none)", " a @ ? "],
+    [
+        "uplink",
+        "log -> sensor",
+        slow_case("log | sensor"),
+        "east -> west",
+        "x (links: none)",
+        " a @ ? ",
+    ],
 )
 def test_a_cut_lists_the_links_that_its_name_does_not_give(name):
     assert faults_after_shrinking(Unplug(name)) == [f"cut {name} (links: sensor -> log)"]
@@ -125,7 +133,9 @@ def test_a_mend_of_some_links_belongs_to_the_cut_of_its_name():
     assert [episode.choices for episode in episodes_of([cut, mend])] == [(cut, mend)]
 
 
-@pytest.mark.parametrize("name", ["restored", "is recorded", "comes again", "two\nlines"])
+@pytest.mark.parametrize(
+    "name", ["restored", "is recorded", slow_case("comes again"), "two\nlines"]
+)
 def test_the_name_of_a_link_is_not_taken_for_another_fault(name):
     fault = Degrade(Link(constant(4), name=name), "sensor", "log")
     assert faults_after_shrinking(fault) == [f"link sensor -> log {name!r}"]
@@ -134,15 +144,15 @@ def test_the_name_of_a_link_is_not_taken_for_another_fault(name):
 @pytest.mark.parametrize(
     "remark",
     [
-        Remark(Kind.CLOG, "busy switch"),
+        slow_case(Remark(Kind.CLOG, "busy switch")),
         Remark(Kind.LINK, "flaps"),
-        Remark(Kind.SLOW, "compaction", "log"),
+        slow_case(Remark(Kind.SLOW, "compaction", "log")),
         Remark(Kind.PAUSE, "collects garbage", "log"),
         Remark(Kind.CLOCK, "leap second", "log"),
         Remark(Kind.DISK, "two\nlines", "log"),
-        Remark(Kind.DISK, "all are scrubbed"),
+        slow_case(Remark(Kind.DISK, "all are scrubbed")),
         Remark(Kind.SLOW, "rush hour"),
-        Remark(Kind.CLOG, "busy port", "log"),
+        slow_case(Remark(Kind.CLOG, "busy port", "log")),
         Remark(Kind.CLOG, "east -> west"),
         Remark(Kind.LINK, "east -> west flaps"),
     ],

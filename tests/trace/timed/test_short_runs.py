@@ -180,6 +180,7 @@ def renewed() -> World:
     return World.of(Watchdog("lessor"), Script("c", renewer), network=network)
 
 
+@pytest.mark.usefixtures("only_new_modules")
 def test_a_client_makes_every_call_of_its_script() -> None:
     prop = used_within_the_lease.over(renewed)
     short = shrunk(prop, simulated(1, runs=20, until=200, workers=1))

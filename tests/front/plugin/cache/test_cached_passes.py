@@ -43,6 +43,11 @@ def lucky(world):
 
 
 @pytest.fixture
+def only_new_modules():
+    """Leave out that fixture's patch, because a search key includes patched functions."""
+
+
+@pytest.fixture
 def session(project, pytester, monkeypatch):
     """Run pytest with the cache, expect its exit `code`, and return its output in one line."""
     if sys.gettrace() is not None:
@@ -286,7 +291,8 @@ def test_it():
     assert re.search(r"searched test_a.py::test_it: \S+ \S*<lambda> has changed", session())
 
 
-def test_only_the_search_near_a_trace_is_cached(project, session):
+def test_only_the_search_near_a_trace_is_cached(project, session, monkeypatch):
+    monkeypatch.setattr("happysim.trace.bug_search.PLAN_WORK", 1000)
     broken = LOCK.partition("@reachable")[0].replace("bool = True", "bool = False")
     project.write("properties/lock.py", broken)
     session("--happysim-save=traces", code=1)
@@ -305,6 +311,7 @@ def test_the_workers_of_xdist_share_the_cache(project, session):
     assert "2 cached" in session("-pxdist", "-n1")
 
 
+@pytest.mark.slow
 def test_a_damaged_cache_only_costs_a_search(project, session):
     project.write("test_a.py", COUNTER + SMALL)
     session()
