@@ -6,6 +6,7 @@ import ast
 import inspect
 import re
 from collections.abc import Collection, Iterator
+from functools import lru_cache
 from types import FunctionType, ModuleType
 
 from happysim.sandbox.reachable_code import ReachableCode
@@ -24,23 +25,32 @@ _SEPARATOR = re.compile(r"[.\[]")
 def ineffective_checks(prop: Property) -> Iterator[str]:
     """Yield the reasons why a check in the source of `prop` can never fail."""
     for _, definition in _definitions(prop.function):
-        for node in ast.walk(definition):
-            match node:
-                case ast.Call(ast.Name("all"), [ast.GeneratorExp(each) | ast.ListComp(each)]):
-                    if _ends_in_message(each):
-                        yield f"in line {node.lineno}, all() takes the message after `or` for true"
-                case ast.Assert(
-                    ast.GeneratorExp() | ast.ListComp(ast.Compare(), [ast.comprehension(ifs=[])])
-                ):
-                    yield f"line {node.lineno} asserts a comprehension without all() around it"
-                case ast.Assert(ast.Tuple([_, *_])):
-                    yield f"line {node.lineno} asserts a tuple; leave out its parentheses"
+        yield from _cached_reasons_in(definition)
     if prop.sort is Sort.STEP_ALWAYS and is_users(prop.function):
         code = prop.function.__code__
         before, after, *_ = *code.co_varnames[: code.co_argcount], "_", "_"
         unused = unused_parameters(code)
         if after in unused and before not in unused and not after.startswith("_"):
             yield f"it never reads `{after}`, the state after the step"
+
+
+@lru_cache(maxsize=1024)
+def _cached_reasons_in(definition: Definition) -> tuple[str, ...]:
+    return tuple(_reasons_in(definition))
+
+
+def _reasons_in(definition: Definition) -> Iterator[str]:
+    for node in ast.walk(definition):
+        match node:
+            case ast.Call(ast.Name("all"), [ast.GeneratorExp(each) | ast.ListComp(each)]):
+                if _ends_in_message(each):
+                    yield f"in line {node.lineno}, all() takes the message after `or` for true"
+            case ast.Assert(
+                ast.GeneratorExp() | ast.ListComp(ast.Compare(), [ast.comprehension(ifs=[])])
+            ):
+                yield f"line {node.lineno} asserts a comprehension without all() around it"
+            case ast.Assert(ast.Tuple([_, *_])):
+                yield f"line {node.lineno} asserts a tuple; leave out its parentheses"
 
 
 def _ends_in_message(test: ast.expr) -> bool:

@@ -100,7 +100,8 @@ def _compared_by(function: FunctionType) -> Iterator[str]:
             yield from _texts_in([value_of(operand, function)])
 
 
-def _operands(tree: ast.AST) -> list[ast.expr]:
+@lru_cache(maxsize=1024)
+def _operands(tree: ast.AST) -> tuple[ast.expr, ...]:
     """Return the expressions in `tree` that are compared, alone or as items of a collection."""
     found: list[ast.expr] = []
     for node in ast.walk(tree):
@@ -111,7 +112,7 @@ def _operands(tree: ast.AST) -> list[ast.expr]:
                 found.append(value)
     for operand in found:
         found += getattr(operand, "elts", ())
-    return found
+    return tuple(found)
 
 
 def _texts_in(values: Iterable[object]) -> Iterator[str]:
