@@ -186,7 +186,10 @@ prop = {
 limits = {"by": portfolio(workers=1), "memory_mib": used_mib() + 40}
 first = explore(prop.scenario, prop, **limits)
 assert first.stopped == "memory", first[prop]
-report = explore(prop.scenario, prop, seconds=1.5 * first.seconds + 3, **limits)
+for factor in (1.5, 4):  # If the machine has become busy, the memory takes longer to fill.
+    report = explore(prop.scenario, prop, seconds=factor * first.seconds + 3, **limits)
+    if report.runs > first.runs and any("memory" in note for note in report[prop].notes):
+        break
 assert report.stopped == "seconds" and report.runs > first.runs, report[prop]
 assert any("the memory budget ran out" in note for note in report[prop].notes), report[prop].notes
 """

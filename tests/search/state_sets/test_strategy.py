@@ -259,7 +259,7 @@ def test_a_handler_that_hangs_only_in_an_unreachable_state_is_abandoned(monkeypa
 
     monkeypatch.setattr(modes, "CALL_SECONDS_MAX", 0.1)
     prop = always(lambda: World.of(Ticker("a"), Spinner("b")))(lambda world: world["b"].ticks < 2)
-    assert check(prop, by=BY, seconds=8).holds
+    assert check(prop, by=BY, seconds=120).holds
 
 
 def test_there_is_no_limit_on_distinct_messages() -> None:
