@@ -96,7 +96,8 @@ def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: A
     assert shown(scenario, ("", *MENU)) == OUTSIDE.get(scenario, set())
 
 
-@pytest.mark.parametrize("bug", [*BUGS][:: sized(5, 1)])
+# A quick part of the next test.
+@pytest.mark.parametrize("bug", [*BUGS][::5])
 def test_a_bug_is_exposed_by_its_fault_but_not_without_faults(
     bug: str,
 ) -> None:

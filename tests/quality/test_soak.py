@@ -93,6 +93,7 @@ def test_many_runs_break_nothing(protocol: str) -> None:
             f"{report.handler_calls:,} handler calls, {report.seconds:,.0f} s\n"
         )
     assert broken(reports) == []
+    assert all(report.handler_calls > 0 for report in reports)
     assert {(report.warnings, report.depth) for report in reports} == {((), RUNS)}
 
 
@@ -111,19 +112,6 @@ def test_the_start_of_the_thorough_suite_finds_nothing(name: str) -> None:
         else:
             report = explore(scenario, *group, max_worlds=200)
         assert broken([report]) == []
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("protocol", [*LOADS][:: sized(6, 1)])
-def test_a_few_runs_break_nothing_and_check_everything(protocol: str) -> None:
-    reports = soak(protocol, sized(1, 2))
-    assert reports
-    assert broken(reports) == []
-    assert all(report.handler_calls > 0 for report in reports)
-    # A few runs may draw no crash, which is a warning without a subject. This property is vacuous
-    # in a run that has drawn the plain Raft of the paper.
-    warned = {note.subject for report in reports for note in report.warnings}
-    assert warned <= {"", "every_client_is_served"}
 
 
 @pytest.mark.parametrize("protocol", [each for each in LOADS if each != "lock"][:: sized(3, 1)])
