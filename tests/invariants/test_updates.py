@@ -3,6 +3,7 @@
 import asyncio
 import math
 from dataclasses import replace
+from itertools import product
 from pathlib import Path
 
 import pytest
@@ -49,7 +50,7 @@ from tests.invariants.test_gossip import (
     Ring,
     State,
 )
-from tests.support.tables import combinations, slow_case
+from tests.support.tables import combinations, slow_case, with_all_pairs
 
 SUFFIX = "if the updates stop here, no later step changes a value"
 
@@ -246,13 +247,13 @@ GOSSIP = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("style", "faults"), combinations(GOSSIP, FAULTS))
-def test_correct_gossip_is_not_accused(style, faults):
+@pytest.mark.parametrize(
+    ("style", "faults", "strategy"), with_all_pairs(product(GOSSIP, FAULTS, STRATEGIES))
+)
+def test_correct_gossip_is_not_accused(style, faults, strategy):
     kind, updates = GOSSIP[style]
     prop = agree(updates, kind=kind, names="abc", faults=faults)
-    for strategy in sized(["default", "swarm"], STRATEGIES):
-        verdict = check(prop, **STRATEGIES[strategy])
-        assert not verdict.broken
+    assert not check(prop, **STRATEGIES[strategy]).broken
 
 
 @pytest.mark.parametrize("strategy", [slow_case("default"), slow_case("uniform"), "simulated"])

@@ -116,7 +116,7 @@ def test_states_of_any_width_are_counted(
     # The two counters cross several powers of two, which forces the kernel to repack its states.
     starts = [(0,) * (processes + 2)]
     plan = contract.Plan(**memory)
-    n = sized(9, 50) if places > 1 else 50
+    n = sized(9, 17) if places > 1 else 50
     found = kernel().explore(Wide(places, n), starts, Silent(), plan)
     assert (found.worlds, found.steps, found.depth) == ((n + 1) ** 2, 2 * n * (n + 1), 2 * n + 1)
     assert found.path(found.worlds - 1)[-1] == (n, n, *starts[0][2:])

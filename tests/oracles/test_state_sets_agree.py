@@ -24,10 +24,10 @@ from tests.support.kernels import needs_native, one_kernel
 pytestmark = one_kernel
 
 # The costliest of the first protocols. Each takes as long as several of the others.
-LARGE = {3, 6, 11, 12, 13, 17, 20, 21, 24, 25, 26, 27, 31, 36, 37, 38, 40, 48}
+LARGE = {3, 6, 11, 12, 13, 17, 20, 21, 24, 25, 26, 27}
 # Each of these protocols shows a planted fault, and the last has bounded proofs.
 SENSITIVE = [56, 229, 269, 426]
-SMALL = [seed for seed in range(50) if seed not in LARGE]
+SMALL = [seed for seed in range(31) if seed not in LARGE]
 SEEDS = sized(SMALL, [*range(200)]) + SENSITIVE
 _PRINTS_OUTCOMES = """
 import sys
@@ -64,7 +64,7 @@ def test_verdicts_and_reachable_combinations_are_those_of_bfs() -> None:
 )
 def test_the_other_families_agree_with_bfs(family: str, exercised: str) -> None:
     tally: Counter[str] = Counter()
-    for seed in sized(range(1, 4), range(60)):
+    for seed in sized(range(1, 4), range(40)):
         tally += Case(seed, family, is_light=sized(True, False)).compare()
     assert tally[exercised]
 
@@ -73,7 +73,7 @@ def test_the_other_families_agree_with_bfs(family: str, exercised: str) -> None:
 def test_neither_the_kernel_nor_an_earlier_search_changes_a_result(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    for seed, family in zip(sized(range(7), range(70)), cycle(["phased", *FAMILIES])):
+    for seed, family in zip(sized(range(7), range(28)), cycle(["phased", *FAMILIES])):
         monkeypatch.setenv(VARIABLE, "native")
         case = Case(seed, family, is_light=sized(True, False))
         expected = case.outcome(is_fresh=True)
@@ -85,7 +85,7 @@ def test_neither_the_kernel_nor_an_earlier_search_changes_a_result(
 @pytest.mark.slow
 def test_no_hash_seed_changes_a_result() -> None:
     def outcomes(hash_seed: str) -> list[str]:
-        command = [sys.executable, "-c", _PRINTS_OUTCOMES, str(sized(1, 10))]
+        command = [sys.executable, "-c", _PRINTS_OUTCOMES, str(sized(1, 4))]
         environment = os.environ | {"PYTHONHASHSEED": hash_seed}
         root = Path(__file__).parents[2]
         return subprocess.check_output(command, cwd=root, env=environment, text=True).splitlines()

@@ -29,6 +29,7 @@ from happysim.search.state_sets.repeated_steps import RepeatedSteps
 from happysim.search.state_sets.run_sizes import RunSizes
 from happysim.search.state_sets.shared_state import SharedStates
 from happysim.search.state_sets.weaker_network import OrderedSteps, TcpSteps
+from properties.support.sizes import sized
 from tests.oracles.state_sets_comparison import Case, Disagreement
 from tests.support.kernels import one_kernel
 
@@ -195,9 +196,16 @@ FAULTS = {
         RunSizes, "largest", "for world in run}", "for world in run[:1]}", 0, "ticking"
     ),
 }
+# Their protocols reach code that the other tests of `make test` do not.
+SAMPLE = [
+    "a proof within its own bound counts as whole",
+    "replies are lost with their connection",
+    "a field is dead although a later role reads it",
+    "a field is dead although a guard reads it",
+]
 
 
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", sized(SAMPLE, FAULTS))
 def test_a_planted_fault_is_caught(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     fault = FAULTS[name]
     fault.plant(monkeypatch)

@@ -14,12 +14,17 @@ import pytest
 from happysim import Verdict, bfs, explore
 from happysim.proofs import state_sets
 from happysim.search.strategies.portfolio import Portfolio
+from properties.support.sizes import sized
+from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
 
 _PLACES = (each / "shared/prototypes/boxes/traps.py" for each in Path(__file__).resolve().parents)
 TRAPS = next(filter(Path.is_file, _PLACES), None)
 
-pytestmark = pytest.mark.skipif(TRAPS is None, reason="no folder shared beside this project")
+pytestmark = [
+    pytest.mark.skipif(TRAPS is None, reason="no folder shared beside this project"),
+    *sized([one_kernel], []),
+]
 
 
 @pytest.fixture(scope="module")

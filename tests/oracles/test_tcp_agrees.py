@@ -1,5 +1,7 @@
 """`tcp()` against an independent model of sockets, and its engines against each other."""
 
+from functools import cache
+
 from benchmarks.quality.sockets.tcp_protocols import (
     Plain,
     all_worlds,
@@ -15,6 +17,14 @@ from tests.support.kernels import one_kernel
 SEEDS = range(sized(12, 60))
 
 
+@cache
+def walked(seed):
+    """Return the number of states that worlds reach, their logs, and those of the ends."""
+    worlds = all_worlds(random_world(seed))
+    ends = {logs_of(world) for world in worlds if world.is_quiescent}
+    return len(worlds), {logs_of(world) for world in worlds}, ends
+
+
 def count_states(world):
     return explore(world, by=bfs()).worlds
 
@@ -22,15 +32,14 @@ def count_states(world):
 @one_kernel
 def test_tcp_reaches_the_states_and_the_ends_of_sockets_with_queues():
     for seed in SEEDS:
-        worlds = all_worlds(random_world(seed))
-        states, ends = reached(seed)
-        assert {logs_of(world) for world in worlds} == states, seed
-        assert {logs_of(world) for world in worlds if world.is_quiescent} == ends, seed
+        _, states, ends = walked(seed)
+        assert (states, ends) == reached(seed), seed
 
 
 def test_a_kernel_visits_the_states_that_worlds_reach():
     for seed in range(sized(6, 30)):
-        assert count_states(random_world(seed)) == len(all_worlds(random_world(seed))), seed
+        count, _, _ = walked(seed)
+        assert count_states(random_world(seed)) == count, seed
 
 
 @one_kernel

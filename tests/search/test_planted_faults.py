@@ -26,6 +26,9 @@ from happysim import (
 )
 from happysim.networks import Network, constant, ordered, unordered
 from happysim.search.validation import flaw_of
+from tests.support.kernels import one_kernel
+
+pytestmark = one_kernel
 
 
 @pytest.mark.parametrize("fault", planted.FAULTS, ids=lambda fault: fault.name)

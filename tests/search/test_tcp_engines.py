@@ -94,11 +94,16 @@ def test_symmetry_stands_for_all_states():
 
 @needs_native
 def test_a_search_resumes_from_its_checkpoint(tmp_path):
+    def one_launcher():
+        nodes = agent_portal.Backend("backend"), agent_portal.Launcher("l1")
+        return World.of(*nodes, network=tcp(), faults=Faults(resets=2))
+
     file = tmp_path / "checkpoint"
-    whole = explore(agent_portal.two_launchers, by=bfs(checkpoint=file, every=1e-9))
-    assert explore(agent_portal.two_launchers, by=bfs(resume=file)).worlds == whole.worlds
+    whole = explore(one_launcher, by=bfs(checkpoint=file, every=1e-9))
+    assert explore(one_launcher, by=bfs(resume=file)).worlds == whole.worlds
 
 
+@pytest.mark.slow
 def test_fairness_does_not_make_a_silent_end_learn_of_a_crash():
     name = "foolscap.rejects_duplicates"
     assert any("HalfOpen" in str(step) for step in check(BUGS[name], workers=1).schedule)

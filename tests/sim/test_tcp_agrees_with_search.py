@@ -83,7 +83,8 @@ def assert_agrees_with_search(world, seed, seconds=4):
             if not choice.is_timed:
                 untimed = untimed.step(choice)
         assert state_of(run.world) == state_of(untimed), seed
-        assert untimed.is_quiescent or not run.is_quiescent, seed
+        if run.is_quiescent:
+            assert untimed.is_quiescent, seed
     again = replay_in_time(world, run.schedule)
     assert timed_texts(again.schedule) == timed_texts(run.schedule), seed
     assert state_of(again.world) == state_of(run.world), seed

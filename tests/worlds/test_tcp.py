@@ -26,6 +26,7 @@ from happysim import (
 from happysim.faults import byzantine
 from happysim.model.tcp.notices import PeerClosed
 from happysim.networks import Disconnected, tcp
+from properties.support.sizes import sized
 
 
 @message
@@ -175,7 +176,10 @@ class Sink(Node):
 
 def test_endless_reconnections_are_finite_if_no_handler_reads_a_number():
     world = World.of(Redialing("a"), Sink("sink"), network=tcp(), faults=Faults(resets=unlimited))
-    report = explore(world, by=bfs(), within=lambda now: len(now.in_flight) < 6, max_worlds=5000)
+    limit = sized(4, 6)
+    report = explore(
+        world, by=bfs(), within=lambda now: len(now.in_flight) < limit, max_worlds=5000
+    )
     assert report.worlds < 5000
 
 
@@ -252,4 +256,4 @@ def test_programs_and_the_solver_reject_tcp():
     with pytest.raises(ScenarioError, match="sockets of its own"):
         World.of(program("p", main), network=tcp())
     with pytest.raises(ScenarioError, match=r"does not support a tcp\(\) network"):
-        check(always(pair)(lambda world: True), by=smt())
+        check(always(pair)(lambda world: True), by=smt(), max_depth=2)

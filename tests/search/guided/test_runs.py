@@ -206,5 +206,6 @@ def test_rejected_requests_do_not_exhaust_the_search():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, sized(2, 6)))
+@one_kernel
 def test_a_call_follows_a_response_before_the_work_behind_it(seed):
     assert check(responding_early(), by=guided(seed, runs=2000, workers=1)).broken

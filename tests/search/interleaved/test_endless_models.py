@@ -31,6 +31,7 @@ from happysim.search.turn_loop import TurnLoop
 from happysim.spec.budget import Budget, budget_sample_of
 from tests.models.resending import Store, confirmed_is_stored, writer_and_disk
 from tests.support.kernels import one_kernel
+from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
@@ -92,7 +93,9 @@ def stops(monkeypatch):
     return stopped
 
 
-@pytest.mark.parametrize("options", [{}, {"network": ordered()}], ids=["unordered", "ordered"])
+@pytest.mark.parametrize(
+    "options", [{}, slow_case({"network": ordered()})], ids=["unordered", "ordered"]
+)
 def test_the_runs_lose_no_work_to_a_search_that_stops(options, monkeypatch):
     early = searched(stored(**options))
     monkeypatch.setattr(TurnLoop, "may_save_work", lambda loop: False)

@@ -25,7 +25,10 @@ from happysim import (
     weakly_fair,
 )
 from happysim.model.note import ENDLESS_ACTIONS
+from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
+
+pytestmark = one_kernel
 
 
 @message

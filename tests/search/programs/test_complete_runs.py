@@ -50,6 +50,8 @@ from tests.support.kernels import one_kernel
 from tests.support.redis import connect, needs_redis
 from tests.support.tables import slow_case
 
+pytestmark = one_kernel
+
 
 async def overtakes(rounds=6, is_wrong=True):
     """Fail at the very end, if the first task has waited for all of the others."""
@@ -296,7 +298,6 @@ def assert_repeats(scenario, names, read, count):
 
 @pytest.mark.parametrize("count", [sized(3, 20)])
 @pytest.mark.parametrize("name", sized(["network faults"], WORLDS))
-@one_kernel
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
     assert_repeats(WORLDS[name], names, lambda: log, count)
@@ -340,7 +341,6 @@ def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(fault
 
 
 @pytest.mark.slow
-@one_kernel
 def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
     def fails_if_live(running, happened, scheduler):
         return real(running, happened, scheduler) or with_location(running.loop, ValueError())
@@ -375,7 +375,6 @@ def series(**places):
     "place",
     ["workers", *(slow_case(each) for each in ("threads", "processes"))],
 )
-@one_kernel
 def test_the_runs_do_not_depend_on_where_they_are_made(place, monkeypatch):
     def note_place(self, result):
         are_abroad.append(result.learned is not None)

@@ -29,6 +29,7 @@ from happysim.spec.budget import Budget
 from happysim.spec.scenario import Bounds
 from happysim.worlds.tables.surcharges import size_of
 from tests.models.growing_journal import journal
+from tests.support.kernels import one_kernel
 
 LARGE = 1000
 
@@ -138,6 +139,7 @@ def test_a_budget_covers_fewer_states_if_they_are_large(kind):
 
 
 @pytest.mark.parametrize("kind", KINDS)
+@one_kernel
 def test_the_counts_depend_on_neither_the_kernel_nor_an_earlier_search(kind, monkeypatch):
     prop = KINDS[kind](lambda: journal(40))
     first = counts_of(prop)
@@ -147,6 +149,7 @@ def test_the_counts_depend_on_neither_the_kernel_nor_an_earlier_search(kind, mon
 
 
 @pytest.mark.parametrize("work_of_step", [guided_work, random_work])
+@one_kernel
 def test_runs_cost_the_same_on_both_kernels(work_of_step, monkeypatch):
     first = work_of_step(batch=200, properties=8)
     monkeypatch.setenv(VARIABLE, "reference")

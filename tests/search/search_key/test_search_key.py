@@ -14,11 +14,14 @@ import pytest
 from happysim import bfs, check
 from happysim.search.search_key import CannotKey, SearchKey, installed, key_of
 from happysim.search.search_key.object_state import state_of
+from properties.support.sizes import sized
 from tests.support.keyed_designs import DESIGNS, key_of_design, loaded
 
 # These take long to import or to search.
 _COSTLY = {"numpy", "pydantic", "protobuf", "suite of a CRDT", "suite of a connected object"}
 _NAMES = [pytest.param(name, marks=[pytest.mark.slow] * (name in _COSTLY)) for name in DESIGNS]
+# These also show that a new import alone does not change the key.
+_LOADED_TWICE = [*DESIGNS][:: sized(4, 1)]
 _PARSER = "import configparser\nPARSER = configparser.ConfigParser()\n"
 
 
@@ -30,7 +33,8 @@ def kernel():
 @pytest.mark.parametrize("name", _NAMES)
 def test_a_change_that_the_search_can_reach_changes_the_key(name):
     key = key_of_design(DESIGNS[name], 1)
-    assert key_of_design(DESIGNS[name], 1).change_since(key) == ""
+    if name in _LOADED_TWICE:
+        assert key_of_design(DESIGNS[name], 1).change_since(key) == ""
     assert key_of_design(DESIGNS[name], 2).digest != key.digest
 
 

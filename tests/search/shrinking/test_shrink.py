@@ -59,6 +59,8 @@ from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
 
+pytestmark = one_kernel
+
 # -- protocols with every kind of choice ---------------------------------------------------------
 
 
@@ -223,7 +225,6 @@ def assert_is_minimal(broken: Broken) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("prop", [*EVERY][:: sized(8, 1)])
-@one_kernel
 def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Property) -> None:
     for broken in long_ones(prop, sized(1, 2)):
         small = shrink(broken, prove_worlds=0)
@@ -332,7 +333,6 @@ def test_an_exception_stays_in_the_same_handler() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("prop", [EVERY[3], EVERY[-2]])
-@one_kernel
 def test_progress_is_reported_and_never_gets_worse(prop: Property) -> None:
     told: list[tuple[Choice, ...]] = []
     (broken,) = long_ones(prop)
@@ -363,7 +363,6 @@ for prop in [never(Kind.DELIVER), never(Kind.HEAL), never(Kind.CRASH)][:: sized(
 
 
 @pytest.mark.slow
-@one_kernel
 def test_the_result_is_the_same_in_every_process() -> None:
     outs = [
         subprocess.run(

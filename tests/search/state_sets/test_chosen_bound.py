@@ -14,7 +14,10 @@ from happysim.proofs import bounded_proof_of, state_sets
 from happysim.sans_io import connect
 from happysim.search.interleaved import proof_turns
 from tests.models.resending import Grower, Writer, confirmed_is_stored, writer_and_disk
+from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
+
+pytestmark = one_kernel
 
 
 def growers(grows: str) -> World:
@@ -46,7 +49,8 @@ def test_only_the_field_that_grows_is_named_and_its_code_ends_any_search(grows, 
     prop = always(growers, grows=grows)(is_fine)
     proof = bounded_proof_of(check(prop, by=state_sets(), max_worlds=25))
     assert re.fullmatch(text, proof.text)
-    assert check(prop, by=bfs(), within=within_of(proof)).bounds == "the state constraint"
+    inside = check(prop, by=bfs(), within=within_of(proof), beyond_bound=False)
+    assert inside.bounds == "the state constraint"
 
 
 @pytest.mark.slow

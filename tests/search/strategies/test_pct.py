@@ -66,8 +66,9 @@ def test_a_bug_of_depth_two_is_found_as_often_as_the_paper_says() -> None:
 @one_kernel
 @pytest.mark.slow
 def test_a_run_without_changes_keeps_to_its_priorities() -> None:
-    # Depth 1: the message comes before the first step or after the last.
-    assert hits(lambda seed: pct(seed, runs=1, depth=1, steps=STEPS + 1), sized(150, RUNS)) == 0
+    # Depth 1: the message comes before the first step or after the last. With one change of
+    # priorities, 150 runs would all miss with a probability of 0.95^150 < 0.001.
+    assert hits(lambda seed: pct(seed, runs=1, depth=1, steps=STEPS + 1), 150) == 0
 
 
 def test_a_run_confined_to_its_initial_state_has_no_change_points() -> None:

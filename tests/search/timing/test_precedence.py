@@ -29,6 +29,9 @@ from happysim.suites.clients import send_requests
 from happysim.worlds.schedule_steps import schedule_steps
 from properties.support.sizes import sized
 from tests.smt.random_protocols import NETWORKS, protocol, walk
+from tests.support.kernels import one_kernel
+
+pytestmark = one_kernel
 
 
 def end_of(world: World, schedule: list[Choice]) -> World | None:

@@ -31,10 +31,11 @@ from tests.sim.adversary.test_runs import COMBINATIONS, chat
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
 
+pytestmark = one_kernel
+
 NS = 10**9
 
 
-@one_kernel
 @pytest.mark.parametrize(("network", "timing", "faults"), COMBINATIONS)
 def test_runs_and_edited_plans_obey_the_timing(network, timing, faults):
     never = reachable(chat, network=network, timing=timing, faults=faults)(lambda world: False)

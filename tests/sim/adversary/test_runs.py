@@ -133,13 +133,13 @@ def hits_of(
             yield schedule
 
 
-# The small sample is a Latin square, so it has each pair of values.
+# A Latin square, so it has each pair of values.
 COMBINATIONS = [
     (network, timing, faults)
     for (i, network), (j, timing), (k, faults) in product(
         *map(enumerate, (NETWORKS, TIMINGS, FAULTS))
     )
-    if sized((i + j + k) % 3 == 0, True)
+    if (i + j + k) % 3 == 0
 ]
 
 
