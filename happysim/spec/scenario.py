@@ -327,6 +327,7 @@ class Scenario:
         tables.has_prefix = all(
             world.tables.first and world.numbers != world.tables.first for world in worlds.values()
         )
+        tables.fault_budgets.has_start_crashes = tables.has_deferred_start and not tables.has_prefix
         tables.errors, tables.kept_apart = self.errors, self.kept_apart
         if tables.programs is not None:
             tables.programs.keep_apart(self.kept_apart)

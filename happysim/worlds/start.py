@@ -59,7 +59,11 @@ def _started(world: World) -> World:
             world = _started_at_zero(world, slot)
             continue
         may_crash = tables.faults.partial_sends and any(move.choice.crashing for move in faults)
-        if len(starts) == 1 and not may_crash:
+        if len(starts) != 1:
+            continue
+        if may_crash:
+            tables.has_deferred_start = True
+        else:
             if outcome := tables.interruptible.get(slot):
                 tables.early_starts[slot] = outcome
             world = world.take(starts[0].choice, slot, starts[0])

@@ -239,6 +239,18 @@ def test_a_liveness_property_keeps_its_warning_on_a_start_beside_an_invariant() 
     assert "first on_start" not in " ".join(report.notes_on(safe))
 
 
+def test_partial_sends_is_not_advised_for_a_start_to_which_it_adds_no_crash() -> None:
+    class WritesNothing(Asker):
+        def on_start(self, host: Host) -> None:
+            host.sync()
+            self.ask(host)
+
+    faults = Faults(crashes=1, crashable=("asker",))
+    world = World.of(WritesNothing("asker"), Server("server", False), faults=faults)
+    verdict = check(eventually(world)(lambda w: has_heard(w) or not w["asker"].is_up), by=bfs())
+    assert "send from a timer that it sets" in " ".join(verdict.notes)
+
+
 class SilentStarter(Node):
     lives: int = durable(0)
 

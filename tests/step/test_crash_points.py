@@ -196,6 +196,18 @@ def test_known_limit_a_verdict_says_that_the_first_start_did_not_crash(by: Any) 
     assert "crashes inside the first on_start of bank were not explored" in verdict.notes[-1]
 
 
+@pytest.mark.parametrize("by", [None, bfs(), smt()], ids=repr)
+def test_partial_sends_is_used_if_it_only_adds_crashes_to_the_first_start(by: Any) -> None:
+    faults = Faults(crashes=1, partial_sends=1)
+    world = World.of(Recovering("bank", left=0, right=1), faults=faults)
+    no_gain = always(world)(lambda world: world["bank"].left + world["bank"].right <= 1)
+    started = no_gain.over(lambda: world.follow("start bank"))
+    assert "partial_sends=1) was never injected" in " ".join(check(started, by=by).notes)
+    verdict = check(no_gain, by=by)
+    assert verdict.holds
+    assert "partial_sends" not in " ".join(verdict.notes)
+
+
 def test_a_scripted_prefix_has_no_warning_on_the_first_start() -> None:
     def has_warning(**starts: World) -> bool:
         return "first on_start" in " ".join(check(money_stays.over(lambda: starts), by=bfs()).notes)

@@ -44,6 +44,8 @@ class FaultBudgets(Numbering):
         self._network_faults: dict[int, list[tuple[int, Choice]]] = {}
         # The budgets of those faults. An unlimited budget does not show that it was used.
         self._offered: set[str] = set()
+        # Whether `partial_sends` has added crashes inside a first `on_start`. They need not pay it.
+        self.has_start_crashes = False
 
     def pay(self, fault_state: int, cost: int) -> int:
         """Return the number of the fault state after a fault, or -1 if its budget is used up.
@@ -71,6 +73,8 @@ class FaultBudgets(Numbering):
     def was_paid(self, budget: int) -> bool:
         """Return whether a fault with index `budget` in `Faults.budgets` was ever injected."""
         name = list(BUDGETS)[budget]
+        if name == "partial_sends" and self.has_start_crashes:
+            return True
         if BUDGETS[name] in OF_NETWORK:
             left = {each.budgets[budget] for each in self.values}
             if left != {self.faults.budgets[budget]} or name in self._offered:

@@ -125,6 +125,8 @@ class LocalSteps:
         # `on_start` that ran before the initial state.
         self.interruptible: dict[int, Outcome] = {}
         self.early_starts: dict[int, Outcome] = {}
+        # Whether a first `on_start` is a step only because of `partial_sends`.
+        self.has_deferred_start = False
         # Whether the scenario took steps of its own to reach each of its initial states. It has
         # then chosen the run up to there, in which no search could inject a crash.
         self.has_prefix = False
@@ -150,12 +152,11 @@ class LocalSteps:
     def held_fixed(self) -> tuple[str, ...]:
         """Notes on the bounds within which programs were explored, and on omitted crashes."""
         found = [text for kind in self._program_kinds() for text in kind.happysim_held_fixed()]
-        if names := [name for slot, name in enumerate(self.names) if self._hides_crashes(slot)]:
-            remedy = (
-                "send from a timer that it sets"
-                if self.faults.partial_sends
-                else "Faults(partial_sends=1) includes them"
-            )
+        names_by_remedy: dict[str, list[str]] = {}
+        for slot, name in enumerate(self.names):
+            if remedy := self._remedy_for_start(slot):
+                names_by_remedy.setdefault(remedy, []).append(name)
+        for remedy, names in names_by_remedy.items():
             text = (
                 f"crashes inside the first on_start of {', '.join(names)} were not explored, "
                 f"because it runs before the initial state; {remedy}"
@@ -163,16 +164,24 @@ class LocalSteps:
             found.append(unexplored(text, detail=FIRST_START))
         return (*found, *(self.pasts.notes() if self.pasts else ()))
 
-    def _hides_crashes(self, slot: int) -> bool:
-        """Return whether node `slot` could crash in its first `on_start`, which is not explored."""
+    def _remedy_for_start(self, slot: int) -> str:
+        """Return how to explore the omitted crashes in the first `on_start` of `slot`, if any."""
         process, outcome = self.processes[slot], self.early_starts.get(slot)
         if self.has_prefix or outcome is None or not isinstance(process, NodeProcess):
-            return False
+            return ""
         is_ordered = self.network.kind == "ordered"
         omissions = partial(some_omissions, is_symmetric=True)  # Any one answers the question.
         # The further crashes differ from others only in messages, and a start receives none.
         exact = self.has_all_crashes and bool(outcome.sends)
-        return any(interrupted(process.disk, outcome, is_ordered, exact=exact, omissions=omissions))
+        crashes = partial(interrupted, outcome=outcome, is_ordered=is_ordered, omissions=omissions)
+        if not any(crashes(process.disk, exact=exact)):
+            return ""
+        if self.faults.crashes and not self.faults.partial_sends:
+            # That budget makes the start a step only for a crash that an invariant can distinguish.
+            advised = replace(process, faults=replace(self.faults, partial_sends=1))
+            if any(crashes(advised.disk, exact=False)):
+                return "Faults(partial_sends=1) includes them"
+        return "send from a timer that it sets"
 
     @property
     def gap(self) -> str:

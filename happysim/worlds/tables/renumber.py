@@ -117,6 +117,9 @@ def with_faults(tables: Tables, faults: Faults, **of_nodes: Any) -> Tables:
     made.in_form, made.declared = tables.in_form, tables.declared
     if faults == tables.faults:
         made.early_starts = tables.early_starts
+    if faults.partial_sends:
+        made.has_deferred_start = tables.has_deferred_start
+        made.fault_budgets.has_start_crashes = tables.fault_budgets.has_start_crashes
     if tables.pasts is not None:
         made.pasts = PastUpdater(tables.pasts.pasts, made.processes, made.states)
     return made
