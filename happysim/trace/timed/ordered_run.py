@@ -76,7 +76,8 @@ class Rules:
     """What a run may do. It may lose `losses_max` messages on lossy links.
 
     Unless `loses_freely`, only the `drop` steps of the order lose one. The clients in `idle` do
-    nothing. `paces` has a `Pace` for some programs.
+    nothing. `paces` has a `Pace` for some programs. With `keeps_ties`, a fault that is due to end
+    or change waits within that nanosecond for its turn in the order.
     """
 
     links: Links
@@ -86,6 +87,7 @@ class Rules:
     clock_starts: tuple[Choice, ...] = ()
     idle: tuple[str, ...] = ()
     paces: tuple[tuple[str, Pace], ...] = ()
+    keeps_ties: bool = False
 
 
 class _Picks(Guide):
@@ -146,6 +148,11 @@ class OrderedRun(GuidedSimulation):
         # The time of each fault event that has happened, and the latest time of those that follow.
         self.injected: dict[FaultEvent, int] = {}
         self._due: dict[FaultEvent, int] = {}
+        # For `keeps_ties`: the fault events whose turn is still to come, and those that are due.
+        self._before_turn: set[FaultEvent | None] = set()
+        self._held: list[FaultEvent] = []
+        if rules.keeps_ties:
+            self._before_turn = {rules.faults.event_of(step.choice) for step in order}
         self._degraded_by: dict[tuple[str, str], str] = {}
         clocks = clocks_of(world, rules.clock_starts, {}, {}) if rules.clock_starts else {}
         self._clocks = {(name, False): each for name, each in clocks.items()}
@@ -257,9 +264,12 @@ class OrderedRun(GuidedSimulation):
             for name, backlog in self._backlogs.items():
                 self._line_up(self.processes[name], backlog)
             due = queue.next_at
-            if due is None or due > limit:
+            if self._held and limit > queue.now and due != queue.now:
+                self._release(self._held[0])
+            elif due is None or due > limit:
                 return
-            queue.step()
+            else:
+                queue.step()
 
     def _line_up(self, live: Any, backlog: deque[tuple[int, int]]) -> None:
         """Pull the next event of `backlog` to the node `live` if it is paused, so that it waits.
@@ -380,9 +390,12 @@ class OrderedRun(GuidedSimulation):
     # -- faults ----------------------------------------------------------------------------------
 
     def _take_fault(self, event: FaultEvent, gap: int) -> None:
+        self._release(event)
         if event.is_start and not event.is_fixed and event not in self.injected:
             for end in [each for each in self._due if each.precedes(event)]:
-                self._take_fault(end, GAP_MIN)
+                has_overlapped = end in self._before_turn and end.at == event.at
+                if not has_overlapped:
+                    self._take_fault(end, GAP_MIN)
             due = self.now + gap
             if peer := next((e for e in self._due if e.is_rigid and event.is_rigid), None):
                 due = max(self.now, self._due[peer] - peer.at + event.at)
@@ -395,6 +408,13 @@ class OrderedRun(GuidedSimulation):
         if event in self._due:
             self._advance(self._due[event], lambda: event in self.injected)
 
+    def _release(self, event: FaultEvent) -> None:
+        """Stop holding `event` back, because its turn has come or its nanosecond is over."""
+        self._before_turn.discard(event)
+        if event in self._held:
+            self._held.remove(event)
+            self._plan(event, self.now)
+
     def _plan(self, event: FaultEvent, at: int) -> None:
         self._due[event] = at
         turns = event.steps_before if event.is_fixed else 0
@@ -403,6 +423,9 @@ class OrderedRun(GuidedSimulation):
     def _inject_event(self, event: FaultEvent, turns: int) -> None:
         """Inject `event`, after going to the back of this nanosecond's events `turns` times."""
         if event in self.injected:
+            return
+        if event in self._before_turn and not event.is_fixed:
+            self._held.append(event)
             return
         if turns:
             self.event_queue.at(self.now, optional, lambda: self._inject_event(event, turns - 1))

@@ -18,6 +18,7 @@ from collections.abc import Callable, Collection, Hashable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from itertools import product
 from math import inf
 
 from happysim.content.garbage_collection import no_collection
@@ -325,11 +326,12 @@ class _Shrinker:
         # A duplicating network records no losses.
         drops = inf if kind == "duplicating" else sum(e.kind is Kind.DROP for e in self.schedule)
         starts = tuple(filter(is_clock_start, self.schedule))
-        for has_tails in (False, True):
+        for keeps_ties, has_tails in product((False, True), repeat=2):
             links = Links(self.broken, self.world, self.course, has_tails)
             # Losses that the order does not name would stand in for those that are removed from it.
             loses_freely = not is_of_liveness or kind != "unordered"
             rules = Rules(links, self.faults, drops, loses_freely, starts, self.idle)
+            rules = replace(rules, keeps_ties=keeps_ties)
             for each in self.prefixes(order) if is_of_liveness else [order]:
                 if self.may_go_on():
                     yield self.candidates.failure(each, rules, 2 * self.first_cost)
