@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -10,8 +11,10 @@ from happysim import (
     DistributedLock,
     Faults,
     MultiPaxosNode,
+    PaxosNode,
     RaftNode,
     Timing,
+    action,
     check,
     explore,
     suites,
@@ -113,3 +116,24 @@ def test_faults_that_a_protocol_cannot_survive_leave_out_its_recovery(make: Any)
     suite = make(faults=Faults(crashes=3, restarts=0))
     assert "never_stuck" not in suite.invariants
     assert "recover" in suite.left_out["given_faults"]
+
+
+@pytest.mark.parametrize("command", ["made up", "", {"key": 1}], ids=repr)
+def test_a_command_of_no_client_violates_validity(command: Any) -> None:
+    class Inventing(MultiPaxosNode):
+        @action(when=lambda self: self.chosen > 0 and self.log[0].command != command)
+        def corrupt(self, host):
+            self.log[0] = replace(self.log[0], command=command)
+
+    verdict = check(suites.multi_paxos(Inventing)["validity[3_nodes_interrupted]"])
+    assert verdict.reason.endswith(f"committed {command!r}, which no client has sent")
+
+
+def test_a_decision_that_is_not_a_string_violates_validity() -> None:
+    class Inventing(PaxosNode):
+        @action(when=lambda self: isinstance(self.chosen, str))
+        def corrupt(self, host):
+            self.chosen = 7
+
+    verdict = check(suites.paxos(Inventing)["validity[3_nodes_interrupted]"])
+    assert verdict.reason.endswith("decided 7, which no client has proposed")

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, Accessors, shown
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.evidence import Sometimes
 from happysim.spec.witness import Witness
 from happysim.suites.implementations.clients import Client
@@ -18,6 +19,9 @@ from happysim.suites.protocols.stuck import Goal
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
+# On an accessor of a shipped suite. If it gives a strange value, the server is wrong and not the
+# accessor, so `validity` reports it.
+IS_SHIPPED: FunctionMark[bool] = FunctionMark("happysim_is_shipped", default=False)
 _COMMAND = re.compile(r"(c\d+)-(\d+)")
 # The commands of a client from this serial on are seldom sent before the faults stop.
 _LATE = 3
@@ -49,10 +53,15 @@ def _was_sent(world: World, value: str) -> bool:
     return value == f"{client}-{number}" and number > 0 and world.has_called(client, number)
 
 
+def _is_shipped(read: Accessors) -> bool:
+    return any(map(IS_SHIPPED.of, read.given_accessors))
+
+
 def commands_in(read: Accessors, role: str, node: Any) -> dict[Any, Any]:
     """Return the commands that the accessor for `role` gives for `node`, by their index.
 
-    Raises `ScenarioError` for anything else, because whole entries may differ in a correct log.
+    Raises `ScenarioError` if a user's accessor gives anything else, because whole entries may
+    differ in a correct log.
     """
     log = read.read(role, node)
     advice = (
@@ -64,6 +73,8 @@ def commands_in(read: Accessors, role: str, node: Any) -> dict[Any, Any]:
             f"{read.invariant}: {role}= gave {shown(log)} for {node.name}; {advice}"
         )
     found = dict(log.items() if isinstance(log, Mapping) else enumerate(log))
+    if _is_shipped(read):
+        return found
     for entry in found.values():
         if entry is not None and not (_serial(entry) or all(map(_serial, _batch(entry)))):
             raise ScenarioError(
@@ -78,12 +89,19 @@ def _batch(entry: Any) -> Iterable[Any]:
     return entry if type(entry) in (tuple, list) else (entry,)
 
 
-def _committed(read: Accessors, world: World) -> Iterator[tuple[str, list[str]]]:
+def _all_committed(read: Accessors, world: World) -> Iterator[tuple[str, list[Any]]]:
     """Yield the name of each server that is up, and the commands that it has committed."""
     for node in world.nodes():
         if read.has("committed", node):
-            entries = filter(None, commands_in(read, "committed", node).values())
+            log = commands_in(read, "committed", node)
+            entries = [entry for entry in log.values() if entry is not None]
             yield node.name, [command for entry in entries for command in _batch(entry)]
+
+
+def _committed(read: Accessors, world: World) -> Iterator[tuple[str, list[str]]]:
+    """Yield the same as `_all_committed`, without values that are not strings."""
+    for name, commands in _all_committed(read, world):
+        yield name, [command for command in commands if isinstance(command, str)]
 
 
 def log_validity(read: Accessors) -> Goal:
@@ -92,9 +110,10 @@ def log_validity(read: Accessors) -> Goal:
     def validity(world: World) -> bool | str:
         """Only a command that a client has sent is committed."""
         checked: set[str] = set()
-        for name, commands in _committed(read, world):
+        for name, commands in _all_committed(read, world):
             for command in commands:
-                if command not in checked and not _was_sent(world, command):
+                is_text = isinstance(command, str)
+                if not (is_text and (command in checked or _was_sent(world, command))):
                     return f"{name} committed {shown(command)}, which no client has sent"
             checked.update(commands)
         return True
@@ -249,10 +268,10 @@ def some_server(name: str, lack: str, *tests: Callable[[World, Any], Any]) -> Wi
     )
 
 
-def decision(read: Accessors, node: Any) -> str | None:
+def decision(read: Accessors, node: Any) -> Any:
     """Return the value that `node` has decided, or None. Raises `ScenarioError` for a wrapper."""
     value = read.read("decided", node)
-    if value is not None and not (isinstance(value, str) and value):
+    if value is not None and not (isinstance(value, str) and value) and not _is_shipped(read):
         raise ScenarioError(
             f"{read.invariant}: decided= gave {shown(value)} for {node.name}; give the string that "
             "a client has proposed, or None before a decision"

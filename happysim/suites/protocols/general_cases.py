@@ -10,12 +10,19 @@ from happysim.protocols.requests import ClientRequest
 from happysim.spec.property import Property
 from happysim.spec.suite import LEFT_OUT, EmptySuiteError, invariant_of
 from happysim.suites.implementations.scenarios import ROWS
+from happysim.suites.implementations.server_rules import IS_SHIPPED
 from happysim.suites.implementations.suites import replicated_log
 from happysim.suites.protocols.environment import Environment
 
 # The shipped suites' names of invariants, so that `Suite.without` removes all their members. If
 # every server must catch up, that replaces the weaker `never_stuck`.
 _RENAMED = {"logs_agree": "state_machine_safety", "replicas_catch_up": "never_stuck"}
+
+
+def shipped_accessor(accessor: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Mark `accessor`, so that a value of no client is a violation instead of a usage error."""
+    IS_SHIPPED.put(accessor, True)
+    return accessor
 
 
 def general_members(

@@ -15,7 +15,7 @@ from happysim.protocols.multi_paxos import MultiPaxosNode
 from happysim.suites.names import server_names
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment
-from happysim.suites.protocols.general_cases import log_members
+from happysim.suites.protocols.general_cases import log_members, shipped_accessor
 from happysim.suites.protocols.multi_paxos.clusters import Cluster, flexible_clusters, given_cluster
 from happysim.suites.protocols.multi_paxos.open_slots import cases_with_a_leader
 from happysim.suites.protocols.multi_paxos.searches import search_cases
@@ -121,5 +121,6 @@ def _suite(
     return environment.suite_of(cases, general=general)
 
 
+@shipped_accessor
 def _committed(node: MultiPaxosNode) -> list[Any]:
     return [each and each.command for each in node.log[: node.chosen]]

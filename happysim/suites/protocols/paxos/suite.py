@@ -20,7 +20,7 @@ from happysim.suites.names import server_names
 from happysim.suites.protocols.checks import checks_of
 from happysim.suites.protocols.class_under_test import ClassUnderTest, check_options
 from happysim.suites.protocols.environment import Environment, TimeScale
-from happysim.suites.protocols.general_cases import general_members
+from happysim.suites.protocols.general_cases import general_members, shipped_accessor
 from happysim.suites.protocols.paxos import invariants as rules
 from happysim.suites.protocols.stuck import RetryingClients, has_permanent_cuts, stuck_cases
 from happysim.suites.suite import Case, Check, Effort, Suite
@@ -80,10 +80,15 @@ def paxos(
     check_options(options, ("name", "peers", "network", "proposal"), plan)
     sample = plan.sample("n1")
     cases = [*_searches(plan), *_simulations(plan, sample), *_stuck(plan, sample)]
-    given = {"request": Propose, "decided": "chosen", "timeout": 3 * sample.retry_seconds[1]}
+    given = {"request": Propose, "decided": _decided, "timeout": 3 * sample.retry_seconds[1]}
     make = partial(plan.make, roll_call=None)
     general = general_members(environment, consensus, make, "", **given)
     return environment.suite_of(cases, general=general)
+
+
+@shipped_accessor
+def _decided(node: PaxosNode) -> Any:
+    return node.chosen
 
 
 def max_round(highest: int, **of: int) -> Callable[[World], bool]:

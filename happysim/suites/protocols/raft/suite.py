@@ -10,7 +10,7 @@ from happysim.model.faults import Faults
 from happysim.model.timing import Timing
 from happysim.protocols.raft import RaftNode
 from happysim.suites.protocols.environment import Environment
-from happysim.suites.protocols.general_cases import log_members
+from happysim.suites.protocols.general_cases import log_members, shipped_accessor
 from happysim.suites.protocols.raft.searches import search_cases
 from happysim.suites.protocols.raft.simulations import simulated_cases
 from happysim.suites.protocols.raft.stuck import raft_stuck_cases
@@ -69,6 +69,7 @@ def raft(
     return environment.suite_of(cases, timed_steps=120_000, general=() if reads_clock else general)
 
 
+@shipped_accessor
 def _committed(node: RaftNode) -> dict[int, Any]:
     """Return the committed commands by index, with None for those of no client."""
     entries = raft_committed(node).items()
