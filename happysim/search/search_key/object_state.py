@@ -49,6 +49,23 @@ class Unordered:
     values: list[Any]
 
 
+@dataclasses.dataclass
+class CachedResults:
+    """The `values` that the memoized function `wrapper` holds.
+
+    They are a part of their own, because calls change them without any edit of the function.
+    """
+
+    wrapper: Any
+    values: Unordered
+
+    @property
+    def name(self) -> str:
+        """The name of the part."""
+        function = getattr(self.wrapper, "__qualname__", "<callable>")
+        return f"the content of the cache of {self.wrapper.__module__}.{function}"
+
+
 def state_of(value: Any) -> Any:
     """Return the values that, with its class, determine how `value` behaves.
 
@@ -213,7 +230,9 @@ def _memoized(wrapper: Any) -> Any:
         return wrapper.__wrapped__
     held: list[Any] = []
     for referent in gc.get_referents(wrapper):
-        if type(referent) is dict and referent is not vars(wrapper):
+        if referent is vars(wrapper):
+            continue
+        if type(referent) is dict:
             for pair in referent.items():
                 held += pair
         else:
@@ -222,7 +241,7 @@ def _memoized(wrapper: Any) -> Any:
     held = [value for value in held if "_lru_list_elem" not in _class_names(value)]
     if not any(type(value) is tuple and not value for value in held):
         held = [value for value in held if not _is_immutable(value)]
-    return wrapper.__wrapped__, Unordered(held)
+    return wrapper.__wrapped__, vars(wrapper), CachedResults(wrapper, Unordered(held))
 
 
 def _class_names(value: Any) -> tuple[str, ...]:

@@ -23,7 +23,12 @@ from happysim.content.describe import digest
 from happysim.errors import HappysimError
 from happysim.sandbox.patching import ORIGINALS
 from happysim.sandbox.type_calls import with_redirected_calls
-from happysim.search.search_key.object_state import Unordered, is_frozen_dataclass, state_of
+from happysim.search.search_key.object_state import (
+    CachedResults,
+    Unordered,
+    is_frozen_dataclass,
+    state_of,
+)
 from happysim.search.search_key.outside_data import CannotKey
 
 # A walk of this many values takes a few seconds, which a cached pass would hardly save.
@@ -122,6 +127,10 @@ class ValueWalk:
             self._write_object(value)
 
     def _write_object(self, value: Any) -> None:
+        if type(value) is CachedResults:
+            identity = (id(value.wrapper), "cache")
+            self._write(self.add_part(identity, value.name, lambda: value.values))
+            return
         if id(value) in self._places:
             self._lines.append(self._places[id(value)][0])
             return

@@ -78,6 +78,15 @@ def test_a_change_is_named():
     assert change == "keyed_helpers.step_one has changed"
 
 
+@pytest.mark.parametrize("decorator", ["cache", "lru_cache"])
+def test_a_filled_cache_is_not_named_as_a_change_of_its_function(decorator):
+    design = f"@functools.{decorator}\ndef size(): return $N\ndef step(): return size()\n"
+    filled = key_of_design(design + "size()", 1)
+    change = key_of_design(design, 1).change_since(filled)
+    assert change == "the content of the cache of keyed_design.size has changed"
+    assert key_of_design(design, 2).change_since(filled) == "keyed_design.size has changed"
+
+
 def test_options_are_keyed_by_value():
     with loaded("") as properties:
         scenario = properties[0].scenario
