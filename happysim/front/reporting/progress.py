@@ -33,6 +33,8 @@ _EVERY_SECONDS = 0.2
 _FIRST_SECONDS, _SILENCE_MAX = 5.0, 300.0
 # A shorter search gets no line, however long the searches before it have taken.
 _SHORT_SECONDS = 0.5
+# Counts that are older look like a hang, so the line says how far the current run is instead.
+_STALE_SECONDS = 5.0
 _ADVICE = "; Ctrl-C stops with partial results"
 # The columns of rich's spinner, and the last one, in which some terminals wrap.
 _SPINNER_COLUMNS = 3
@@ -109,7 +111,8 @@ class ProgressLog:
         else:
             states = StateCount(counts.worlds)
         # Holding `counts` would keep the states of a search that has ended.
-        self._describe = partial(texts_of_counts, states, counts.steps, counts.depth, self._runs)
+        describe = partial(texts_of_counts, states, counts.steps, counts.depth, self._runs)
+        self._describe = partial(_texts_unless_stale, describe, time.perf_counter() - self.began)
         self._refresh()
 
     def update(self, describe: Callable[[float], str]) -> None:
@@ -228,6 +231,15 @@ class Progress(ProgressLog):
             self.write(text)
         else:
             self._console.print(self._cell(text))
+
+
+def _texts_unless_stale(
+    describe: Callable[[float], list[str]], counted_at: float, seconds: float
+) -> list[str]:
+    """Return `describe(seconds)`, or describe the current run if `counted_at` is long ago."""
+    if seconds - counted_at > _STALE_SECONDS and current_place():
+        return _texts_before_counts(seconds)
+    return describe(seconds)
 
 
 def _texts_before_counts(seconds: float) -> list[str]:

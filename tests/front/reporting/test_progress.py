@@ -52,6 +52,20 @@ def lines_at(console: Console, clock: Clock, *seconds: float) -> list[str]:
     return found
 
 
+def test_a_long_run_shows_its_time_instead_of_old_counts(
+    clock: Clock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(progress, "current_place", lambda: "a run was at 2 s")
+    lines: list[str] = []
+    with ProgressLog("polls()", lines.append) as log:
+        clock.seconds += 10
+        log(Exploration(worlds=108, steps=108, depth=1))
+        clock.seconds += 10
+        log._refresh()
+    assert lines[0].startswith("polls(): 108 states")
+    assert lines[1].startswith("polls(): running, 20 s; a run was at 2 s")
+
+
 def test_progress_is_logged_rarely_if_the_output_is_not_a_terminal(
     clock: Clock, capsys: pytest.CaptureFixture[str]
 ) -> None:
