@@ -202,10 +202,13 @@ class Effects:
 
 
 class _Running(threading.local):
-    effects: Effects | None = None
     first: Effects
-    # Whoever records the calls sets a subclass.
-    create: Callable[..., Effects] = Effects
+
+    def __init__(self) -> None:
+        # With defaults in the class, the first use would add attributes and change a search's key.
+        self.effects: Effects | None = None
+        # Whoever records the calls sets a subclass.
+        self.create: Callable[..., Effects] = Effects
 
 
 RUNNING = _Running()

@@ -37,7 +37,7 @@ VOLATILE_VARIABLES = frozenset(
     | {"PYTEST_XDIST_WORKER", "PYTEST_XDIST_WORKER_COUNT", "PYTEST_XDIST_TESTRUNUID"}
 )
 # Attributes of happysim's objects that only say how far they have been used.
-_OWN_CACHES = ("_hash", "_is_prepared")
+_OWN_CACHES = ("_hash", "_is_prepared", "_cached_error")
 # The newest pickle protocol under which arrays give their data as plain bytes.
 _PICKLE_PROTOCOL = 4
 

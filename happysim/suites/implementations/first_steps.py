@@ -38,21 +38,21 @@ class FirstSteps:
         self._suite, self._make, self._server, self._reads = suite, make, server, reads
         self._origin = _origin()
         # The error without its details, "" if there was none, and None before the first try.
-        self._summary: str | None = None
+        self._cached_error: str | None = None
 
     def check(self) -> None:
         """Raise one error for all that fails. Each scenario calls this, so a repeat is brief."""
-        if self._summary:
-            raise ScenarioError(self._summary) from self._origin
-        if self._summary is None:
+        if self._cached_error:
+            raise ScenarioError(self._cached_error) from self._origin
+        if self._cached_error is None:
             try:
                 self._try()
             except HappysimError as error:
                 first, *rest = str(error).split("\n")
                 listed = (each.partition("; ")[0] for each in rest if each.startswith("- "))
-                self._summary = "\n".join([first, *listed])
+                self._cached_error = "\n".join([first, *listed])
                 raise error from error.__cause__ or self._origin
-            self._summary = ""
+            self._cached_error = ""
 
     def _try(self) -> None:
         problems = Problems()
