@@ -30,6 +30,8 @@ def terminal_blocks(summary: LongSummary, screen: Screen) -> Iterator[list[str]]
     yield from ([diagram] for diagram in summary.diagrams.values())
     if not (summary.jobs or summary.unchecked):
         yield screen.wrapped("no further runs were made, because every property was decided")
+    elif not summary.jobs:
+        yield screen.wrapped(f"no further runs were made with the seed {summary.seed}")
     yield from _block(f"further runs, with the seed {summary.seed}", summary.jobs, screen)
     if summary.findings:
         lines = [screen.styled(summary.title, "bold")]

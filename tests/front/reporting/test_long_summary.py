@@ -9,7 +9,8 @@ from markdown_it import MarkdownIt
 
 from happysim.front.commands.check_markdown import append_page
 from happysim.front.reporting.long_summary import ListedFinding, LongSummary, Unchecked, Why
-from happysim.front.reporting.long_summary_output import markdown
+from happysim.front.reporting.long_summary_output import markdown, terminal_blocks
+from happysim.front.reporting.screen import Screen
 
 FINDING = ListedFinding("key", "sane", "dials()", "found", "", "", "", False, trace="a", steps=5)
 GITHUBS_LIMIT = 2**20
@@ -63,3 +64,9 @@ def test_the_parts_of_workers_list_a_finding_once(changes, expected):
     summary.add_part(LongSummary.loads(part.dumps()))
     assert [(found.status, found.trace, found.count) for found in summary.findings] == expected
     assert summary.unchecked[0].why is Why.NO_TIME
+
+
+def test_the_seed_is_printed_although_no_job_has_run():
+    summary = LongSummary(4711, unchecked=[Unchecked(Why.NO_TIME, "night.py", "fine")])
+    first, *_ = terminal_blocks(summary, Screen(print, None))
+    assert "seed 4711" in first[0]
