@@ -98,6 +98,12 @@ def test_after_a_cut_only_a_worker_must_be_exclusive() -> None:
     assert checked(leader(partitions=False)) == checked(leader(expiry=None)) == set()
 
 
+def test_without_expiry_only_the_scenarios_of_dead_holders_need_a_successor() -> None:
+    names = members(on_redis.CORRECT["renewing_leader"](expiry=None))
+    assert "never_stuck[dead_holder]" in names
+    assert "never_stuck[killed_holder]" not in names
+
+
 def test_planned_runs_come_before_the_search_and_the_random_runs() -> None:
     suite = on_redis.CORRECT["token_from_incr"]()
     assert [*dict.fromkeys(member.scenario.function.__name__ for member in suite)][:7] == [

@@ -128,6 +128,12 @@ def _planned_rows(rules: Rules, options: Options) -> list[Row]:
     elif not after_cut:
         cut_needs = "token="
 
+    after_kill = [*safety]
+    # A lock without a lease may stay with a dead holder by design. `dead_holder` reports that, and
+    # a user who accepts it should not have to leave out this scenario too.
+    if options.expiry:
+        after_kill.append(rules.succeeds)
+
     def planned(name: str, checks: list[Rule], openings: list[Opening], **fields: Any) -> Row:
         fields = {"plan": [once] * count, "spans": deadline, "is_early": True, **fields}
         return Row(name, _PLANNED_STEPS, checks, openings=openings, runs=len(openings), **fields)
@@ -154,7 +160,7 @@ def _planned_rows(rules: Rules, options: Options) -> list[Row]:
         ),
         planned(
             "killed_holder",
-            [*safety, rules.succeeds],
+            after_kill,
             [kill, restart],
             faults=Faults(crashes=1, crashable=NAMES[:count]),
             within=rules.hits_holder,
