@@ -22,10 +22,14 @@ pytestmark = [
 
 ROOT = Path(__file__).parents[2]
 OVERRUN_MAX = 10
-# A worker imports this for each job, and adds a line to the file `imports`.
+# A worker imports this for each job, and adds a line to the file `imports`. The jobs are small,
+# and the import sleeps, so the checks spend most of their time idle.
 MODEL = """
-import os
+import os, time
 from happysim import Node, World, action, always, bounded, guided
+from happysim.runner import seeded_jobs
+seeded_jobs._WORK_MIN = 2000
+time.sleep(1)
 with open({log!r}, "a") as log:
     log.write(f"{{os.getpid()}}\\n")
 class Dial(Node):

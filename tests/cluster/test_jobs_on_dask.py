@@ -32,7 +32,7 @@ import subprocess, sys
 from benchmarks.harness.dask_cluster import loopback_cluster
 
 if __name__ == "__main__":
-    with loopback_cluster(3) as client:
+    with loopback_cluster(2) as client:
         place = "--executor", f"dask:{client.scheduler.address}"
         subprocess.run([*sys.argv[2:], *place], cwd=sys.argv[1], check=False)
 """
