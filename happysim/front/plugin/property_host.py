@@ -208,7 +208,7 @@ def _unload(root: Path) -> dict[str, ModuleType]:
         if (
             str(file).endswith(".py")
             and name.partition(".")[0] not in ("__main__", "happysim")
-            and not is_installed(file)
+            and not is_installed(str(file))
             and Path(file).is_relative_to(root)
         ):
             found.append(name)
