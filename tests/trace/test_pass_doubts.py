@@ -8,6 +8,8 @@ import pytest
 
 from happysim import check
 from happysim.front.reporting.replay_text import warning_of
+from happysim.trace.divergence import other_hash_seeds
+from happysim.trace.divergence.other_hash_seeds import _replayed as replayed_in_new_process
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import Effort, replay
 from tests.support.project import fresh_imports
@@ -197,7 +199,8 @@ def test_a_likely_bug_that_gather_returns_is_not_a_fix(tmp_path, typo, name):
     assert name in warning_after(tmp_path, PAYMENTS, "sleep(1)", typo)
 
 
-def test_a_fix_that_raises_on_purpose_is_quiet(tmp_path):
+def test_a_fix_that_raises_on_purpose_is_quiet_also_under_another_hash_seed(tmp_path, monkeypatch):
+    monkeypatch.setattr(other_hash_seeds, "_replayed", replayed_in_new_process)
     racy = "if event not in charged:\n        await asyncio.sleep(1)\n    "
     fixed = "if event in charged:\n        raise KeyError(event)\n"
     assert not warning_after(tmp_path, PAYMENTS, racy, fixed)
