@@ -132,12 +132,11 @@ def cases(name_of, is_quick):
                 alike[STYLES[style][0]].append(style)
         turns = [each[number % len(each)] for each in alike.values()]
         for style in (e for e in canary.styles if e in turns or (canary.scenario, e) in SAMPLE):
-            name = f"{canary.scenario}-{name_of(canary)}"
+            name = f"{canary.scenario}-{name_of(canary)}-{style}"
             marks = (
                 () if (canary.scenario, style) in SAMPLE and is_quick(canary) else pytest.mark.slow
             )
-            case = pytest.param(canary, style, id=f"{name}-{style}", marks=marks)
-            found.setdefault((name, STYLES[style][0]), case)
+            found.setdefault(name, pytest.param(canary, style, id=name, marks=marks))
     return pytest.mark.parametrize(("canary", "style"), found.values())
 
 
