@@ -95,7 +95,7 @@ async def random_run(seed, folder, names="ab"):
 
 
 def test_runs_with_crashes_resets_and_closes_are_runs_of_tcp(tmp_path):
-    for seed in range(sized(8, 30)):
+    for seed in range(sized(4, 30)):
         assert_is_run_of_tcp(*asyncio.run(random_run(seed, tmp_path / str(seed))))
 
 

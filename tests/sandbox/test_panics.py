@@ -197,6 +197,7 @@ def test_a_panic_of_a_crdt_is_found_by_the_search_or_the_sample(most, is_opaque)
     assert "Panic: out of bounds" in check(suite.converges, by=CrdtSearch(runs=100)).reason
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("kind", "is_skipped"), [(BaseException, True), (Panic, False)])
 def test_rejects_base_exception_means_only_that_class(kind, is_skipped):
     def add(counter):

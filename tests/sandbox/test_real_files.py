@@ -216,7 +216,8 @@ def test_no_step_changes_a_real_file(tmp_path, runner, fails, source) -> None:
 @EACH_RUN
 def test_no_finalizer_changes_a_real_file(tmp_path, runner, fails) -> None:
     ways = [each for each in WAYS if each not in UNPROTECTED]
-    ways = sized(["rmtree", "old_csv_writer"], ways)
+    few = ["rmtree", "old_csv_writer", "old_descriptor", "write_text", "shelf"]
+    ways = few if fails else sized(few, ways)  # Shrinking repeats each way many times.
     done, changed = run(tmp_path, runner, ways, SCENARIOS + LATE, fails)
     assert not changed
     assert (done.returncode, checks_made(done) >= 6) == (int(fails), True), done.stderr

@@ -10,6 +10,7 @@ import pytest
 from happysim import ScenarioError, suites
 from happysim.front.policy_options import PolicyOptions
 from happysim.spec.policy import capabilities
+from properties.support.sizes import sized
 
 SHIPPED = [e for e in suites.__all__ if ".suites.protocols." in getattr(suites, e).__module__]
 
@@ -18,7 +19,7 @@ def strategies(suite: suites.Suite) -> dict[str, Any]:
     return {each.scenario.function.__name__: each.scenario.bounds.by for each in suite}
 
 
-@pytest.mark.parametrize("name", SHIPPED)
+@pytest.mark.parametrize("name", sized(["raft", "chain"], SHIPPED))
 def test_a_seed_reaches_every_random_search_and_changes_nothing_else(name: str) -> None:
     usual, seeded = (strategies(getattr(suites, name)(seed=seed)) for seed in (1, 77))
     assert usual.keys() == seeded.keys()

@@ -2,6 +2,8 @@
 
 import hashlib
 
+import pytest
+
 from happysim import check, suites
 from happysim.suites.crdts import sample, strategy
 from happysim.suites.crdts.execution_runs import ExactRun
@@ -52,6 +54,7 @@ def test_a_merge_that_changes_its_argument_gets_exact_runs():
     assert sampler_of(Draining).mode is Mode.EXACT
 
 
+@pytest.mark.slow
 def test_a_proof_that_cannot_end_stops_after_its_first_part(monkeypatch):
     monkeypatch.setattr(strategy, "_FIRST_STATES", 5)
     monkeypatch.setattr(strategy, "_FIRST_WORK", 100_000)

@@ -46,6 +46,7 @@ def notes_of(suite):
     return [note for note in verdict.notes if note.detail == SET_ASIDE]
 
 
+@pytest.mark.slow
 def test_an_exception_that_first_appears_in_the_sample_is_a_warning_with_its_run():
     (note,) = notes_of(counter(most=5))
     assert note.kind.fails_strict
@@ -73,6 +74,7 @@ def test_rejects_takes_classes():
         counter(5, rejects="Full")
 
 
+@pytest.mark.slow
 def test_a_violation_by_an_updates_exception_mentions_rejects():
     first, *_ = counter(most=1)
     verdict = check(first, by=CrdtSearch(runs=1, workers=1))

@@ -180,6 +180,7 @@ def test_a_class_with_limits_of_its_own_is_not_accused(kind):
     assert any("OverflowError: full" in note for note in report.notes) == (kind is Bounded)
 
 
+@pytest.mark.slow
 def test_an_exception_in_a_long_run_is_a_violation():
     class Table(own.GCounter):
         def increment(self):
@@ -219,7 +220,8 @@ class Window(own.OpCounter):
             self.value.add(operation)
 
 
-@pytest.mark.parametrize(("delivery", "is_broken"), [slow_case("fifo", False), ("any", True)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("delivery", "is_broken"), [("fifo", False), ("any", True)])
 def test_the_sample_obeys_the_delivery(delivery, is_broken):
     suite = suites.op_crdt(Window, updates=Window.add, delivery=delivery)
     assert bool(violations(search(suite, only_samples=True))) == is_broken

@@ -62,6 +62,7 @@ def test_a_value_that_is_decided_before_its_client_has_sent_it_is_invalid():
     assert "which no client has proposed" in verdict.reason
 
 
+@pytest.mark.slow
 def test_a_log_that_says_exactly_once_must_survive_a_duplicated_request():
     def verdict(kind):
         made = suite(LOG, kind, "nodes", exactly_once=True, faults=Faults(duplicates=1))

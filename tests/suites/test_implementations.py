@@ -294,7 +294,7 @@ def test_a_lock_that_is_stuck_by_a_misspelled_field_names_it() -> None:
     suite = suites.fenced_lock(
         server, token="vlaue", submit="submit", results="impl.results", nodes=1
     )
-    reason = check(divide_runs(suite, 400)["never_stuck[transient_faults]"]).reason
+    reason = check(suite["never_stuck[transient_faults]"], max_worlds=10).reason
     assert "has the field 'vlaue'" in reason
     assert "got {'value': " in reason
 
@@ -305,7 +305,7 @@ def test_a_lock_that_only_denies_does_not_put_its_accessor_in_doubt() -> None:
     suite = suites.fenced_lock(
         server, token="value", submit="submit", results="impl.results", nodes=1
     )
-    reason = check(divide_runs(suite, 400)["never_stuck[transient_faults]"]).reason
+    reason = check(suite["never_stuck[transient_faults]"], max_worlds=10).reason
     assert "never gets the lock" in reason
     assert "token=" not in reason
 

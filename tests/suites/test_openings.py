@@ -95,10 +95,10 @@ def test_the_openings_come_first(style):
     [
         ({"faults": Faults()}, {}),
         ({"faults": Faults(partitions=1)}, {Kind.CUT: 1}),
-        ({"faults": Faults(partitions=1, heals=0)}, {}),
+        slow_case({"faults": Faults(partitions=1, heals=0)}, {}),
         ({"faults": Faults(crashes=1)}, {Kind.CRASH: 1, Kind.RESTART: 1}),
-        ({"faults": Faults(crashes=1, restarts=0)}, {Kind.CRASH: 1}),
-        ({"faults": Faults(pauses=1)}, {Kind.PAUSE: 1}),
+        slow_case({"faults": Faults(crashes=1, restarts=0)}, {Kind.CRASH: 1}),
+        slow_case({"faults": Faults(pauses=1)}, {Kind.PAUSE: 1}),
     ],
 )
 def test_a_run_stays_within_the_budgets(options, most):
@@ -122,6 +122,7 @@ def test_only_a_crashable_server_crashes():
     assert {step.node for step in steps if step.kind is Kind.CRASH} == {"n2"}
 
 
+@pytest.mark.slow
 def test_the_seed_of_a_failure_repeats_its_opening():
     member = suite(ELECTION, general.ForgetsVote, "nodes")["single_leader_per_term[openings]"]
     found = explore(member.scenario, member)[member]

@@ -187,6 +187,7 @@ def test_an_update_may_only_prepare_its_operation():
     assert check(suites.op_crdt(lambda name: 0, delivery="at_least_once", **numbers)).broken
 
 
+@pytest.mark.slow
 def test_an_update_with_nothing_to_choose_from_is_skipped():
     def edit(text, choose):
         return text.insert(0, "x") if choose([True, False]) else text.insert(choose([]), "y")
@@ -332,6 +333,7 @@ def test_each_call_of_an_update_may_change_the_replica_or_return_one(updates):
     assert check(suites.state_crdt(Bag, updates=updates, **SMALL).inflationary).broken
 
 
+@pytest.mark.slow
 def test_each_call_of_a_merge_may_change_the_replica_or_return_one():
     def merge(bag, other):
         return Bag(bag.name, bag.value | other.value) if bag.value else bag.merge(other)

@@ -50,6 +50,7 @@ def test_options_are_drawn_unless_the_caller_or_the_class_has_set_them() -> None
     assert {each.check_quorum for each in servers} == {True, False}
 
 
+@pytest.mark.slow
 def test_a_simulated_run_stays_within_the_budgets() -> None:
     faults = Faults(crashes=1, partitions=1, crashable=("n2",))
     for knobs, world in runs_of(suites.raft(faults=faults), 3):

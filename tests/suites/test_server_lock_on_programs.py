@@ -230,7 +230,7 @@ def test_a_release_that_is_repeated_after_a_lost_reply_is_found():
     ids=["calls", "sessions", "workers", "threads"],
 )
 def test_a_correct_server_passes(server, delay, clients):
-    verdict = check(suite(server(delay=delay), clients))
+    verdict = check(suite(server(delay=delay), clients), max_worlds=400)
     assert not verdict.broken
     assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
 

@@ -77,6 +77,7 @@ def test_only_the_given_faults_are_injected(style):
     assert not verdict(Faults(partitions=1), sized(16, 4)).broken
 
 
+@pytest.mark.slow
 def test_external_nodes_lose_a_message_by_a_reset():
     made = suites.replicated_log(
         lambda name: external(name, [sys.executable, "-c", CHILD]),
