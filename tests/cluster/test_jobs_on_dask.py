@@ -17,8 +17,12 @@ pytestmark = [
 ]
 
 # The first worker that builds a scenario is killed. A patch in the file must reach all.
+# Neither check counts as slow, because a slow one prints more.
 KILLER = """
 import os, string, sys
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.commands.check_results import CheckResults
+Reporter.is_slow = CheckResults.is_slow = False
 string.digits = "patched"
 if "distributed.worker" in sys.modules and os.getcwd() != {folder!r}:
     try:
@@ -55,11 +59,11 @@ def test_the_same_failures_in_the_same_order_although_a_worker_is_killed(tmp_pat
     (tmp_path / "driver.py").write_text(DRIVER)
     options = "--for", "1h", "--exitfirst", "--seed", "3"
     command = sys.executable, "-m", "happysim", "check", target, *options
-    run = {"stdout": subprocess.PIPE, "text": True, "timeout": 900}
+    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2]), "COLUMNS": "100"}
+    run = {"env": environment, "stdout": subprocess.PIPE, "text": True, "timeout": 900}
     here = subprocess.run([*command, "--workers", "1"], cwd=project, check=False, **run)
     assert here.returncode == 1
-    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[2])}
     driver = sys.executable, tmp_path / "driver.py", project
-    there = subprocess.run([*driver, *command], env=environment, check=False, **run)
+    there = subprocess.run([*driver, *command], check=False, **run)
     assert (project / "killed").exists()
     assert findings_in(there.stdout) == findings_in(here.stdout) != ""
