@@ -22,6 +22,7 @@ from itertools import product
 from math import inf
 
 from happysim.content.garbage_collection import no_collection
+from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.choice import FAULT_KINDS, Choice, Kind
 from happysim.model.clock import is_clock_start
@@ -587,7 +588,7 @@ class _Shrinker:
             last, deadline = seconds_text(best.now), seconds_text(self.course.until)
             stays = (
                 f"nothing improves after step {len(schedule)}, at {last} s: the goal is still "
-                f"unmet at the deadline of {deadline} s, {best.later_steps:,} steps later"
+                f"unmet at the deadline of {deadline} s, {count_of(best.later_steps, 'step')} later"
             )
             notes = (*notes, info(stays))
         arrivals = arrivals_of(follow(world, schedule, prop), best.trips)
