@@ -116,7 +116,7 @@ class Recorder:
             try:
                 return run()
             finally:
-                del RUNNING.create
+                RUNNING.create = Effects
         if not held.is_live:
             call = self.begun(Use.CREATE, held, function, arguments, keywords)
             return self.ended(call, None, run)
