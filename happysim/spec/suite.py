@@ -40,7 +40,7 @@ class Startup(NamedTuple):
     sleeps than `poll_seconds` may oversleep, so they are not time scales.
 
     If `reads` are given, which are the accessors of a server, the `styled_share` of the runs is
-    of the styles `Scatter` and `Chase`.
+    of the styles in `sim/adversary/program_rounds.py`.
 
     `shared_probe`, if given, returns the `Probe` of the suite's first run, so that the scenario
     needs none of its own. It takes whether polls may oversleep.

@@ -5,7 +5,6 @@ import json
 import threading
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from itertools import islice
 from types import SimpleNamespace
 
 import pytest
@@ -126,9 +125,14 @@ def test_a_planted_bug_is_caught(make, bug, member):
 
 
 @slow
-def test_a_read_during_a_slow_round_of_writes_shows_a_missing_write_back():
-    buggy = (quorums("no write-back", seed)["linearizable[3_nodes]"] for seed in range(1, 6))
-    assert len([*islice((each for each in buggy if check(each).broken), 2)]) == 2
+@pytest.mark.parametrize("seed", range(1, 6))
+def test_a_read_during_a_slow_round_of_writes_shows_a_missing_write_back(seed):
+    member = quorums("no write-back", seed)["linearizable[3_nodes]"]
+    assert explore(member.scenario, member, **less_work(member.scenario, 2))[member].broken
+
+
+@slow
+def test_a_quorum_register_that_writes_back_passes():
     correct = quorums()["linearizable[3_nodes]"]
     assert not check(correct, **less_work(correct.scenario)).broken
 

@@ -1,6 +1,6 @@
-"""`Scatter` and `Chase`: two styles of run for a cluster of programs, which inject no faults.
+"""`Scatter`, `Chase` and `Overtake`: styles of run for a cluster of programs, without faults.
 
-In both, the messages that one step sends may be late or lost together, which leaves a round half
+In each, the messages that one step sends may be late or lost together, which leaves a round half
 done.
 """
 
@@ -21,6 +21,10 @@ _LOST_UNITS = 4
 _UNITS_AFTER_CUT, _EXTENSIONS = 2, 6
 # The messages that a cut has held back arrive in their order, so many times as fast.
 _CATCH_UP = 1000
+# Which round of a call `Overtake` holds back. The first often only reads.
+_ROUNDS_TO_HOLD = (1, 2, 2, 2, 3, 3)
+# The calls that a client makes meanwhile. It takes two to see an effect come and go.
+_CALLS_IN_A_ROW = (2, 3, 4)
 
 
 class _Rounds(ProgramRun):
@@ -195,9 +199,12 @@ class Chase(_Rounds):
             return pick((0, 0.5, 0.9)), pick((0, 0, 0.3))
         return pick((0, 0.9) if kind.is_first else (0, 0, 0, 0.3)), pick((0, 0, 0.3))
 
+    def _idle_clients(self) -> list[LiveClient]:
+        return [e for e in self.processes.values() if isinstance(e, LiveClient) and e.may_wake]
+
     def _prompt(self) -> None:
         """Wake a client. It moves on after each failure, so it gets a call for each server."""
-        clients = [e for e in self.processes.values() if isinstance(e, LiveClient) and e.may_wake]
+        clients = self._idle_clients()
         if clients:
             client = self._pick(clients)
             self._prompted[client.name] = client.script.number + len(self.nodes)
@@ -223,3 +230,81 @@ class Chase(_Rounds):
         if self._extensions:
             self._extensions -= 1
             self.faults_until = max(self.faults_until, now + _UNITS_AFTER_CUT * self._unit)
+
+
+class Overtake(Chase):
+    """Holds back a round of a server that a client has called, while other clients call repeatedly.
+
+    So whole operations overtake one that is half done. It is for servers without accessors, and
+    inherits the cuts that follow no change.
+    """
+
+    def __init__(self, *given: Any, **rest: Any):
+        super().__init__((), *given, **rest)
+
+    def draw_style(self, world: Any) -> None:
+        """See `ProgramRun`."""
+        super().draw_style(world)
+        # Other messages are fast, so that many calls fit into the shortest timeout.
+        self._quick = 1000 + self._least // 100
+        self._held_rounds = 0
+        self._round_to_hold = self._pick(_ROUNDS_TO_HOLD)
+        # By server with an unanswered call: the times of its rounds since that call.
+        self._rounds_of_call: dict[str, set[int]] = {}
+        # By client: the most rounds that one of its calls has taken before the first hold.
+        self._rounds_taken: dict[str, int] = {}
+        self._held_until = 0
+        self._holds_overlap = self._pick((False, True, True))
+        # The clients that make the next calls during the hold, one call at a time.
+        self._callers: list[LiveClient] = []
+
+    def time_of_call(self, client: str, calls_made: int) -> int:
+        """Let clients call seldom, because they have few calls, and need them during a hold."""
+        if self._callers and self._callers[0].name == client:
+            del self._callers[0]
+            self.event_queue.at(self.now, self._wake_caller)
+        period = self._period
+        return max(self.now, period.begin) + int((period.end - period.begin) / 2 * self._draw())
+
+    def delays_of(self, route: Route, message: Any, least: int) -> list[int]:
+        """See `ProgramRun`."""
+        if route.source not in self._declared.programs:
+            self._rounds_of_call[route.target.name] = set()
+        elif route.target.name not in self._declared.programs:
+            self._end_call(route.source, route.target.name)
+        return super().delays_of(route, message, least)
+
+    def _end_call(self, server: str, client: str) -> None:
+        """Aim at an earlier round, if the calls of two clients have been too short for a hold."""
+        rounds = self._rounds_of_call.pop(server, None)
+        if not rounds or self._held_until:
+            return
+        self._rounds_taken[client] = max(len(rounds), self._rounds_taken.get(client, 0))
+        if len(self._rounds_taken) > 1:
+            self._round_to_hold = max(self._rounds_taken.values())
+
+    def _delay(self, source: str, target: str) -> int | None:
+        rounds = self._rounds_of_call.get(source)
+        if rounds is not None and self.now not in rounds:
+            rounds.add(self.now)
+            may_hold = self._holds_overlap or self.now >= self._held_until
+            if len(rounds) == self._round_to_hold and may_hold and self._idle_clients():
+                self._hold_round(source)
+        return super()._delay(source, target)
+
+    def _hold_round(self, server: str) -> None:
+        """Delay the round that `server` is sending, and let the idle clients call in turn."""
+        self._round = (server, self.now)
+        self._late_share = self._pick((0.5, 1, 1, 1))
+        delay = self._pick((self._least * 3 // 4, self._duration()))
+        self._late_by = delay
+        self._held_until = self.now + delay
+        self._callers = []
+        for client in sorted(self._idle_clients(), key=lambda _: self._draw()):
+            self._callers += [client] * self._pick(_CALLS_IN_A_ROW)
+        self._wake_caller()
+
+    def _wake_caller(self, *_: Any) -> None:
+        if self._callers and self.now < self._held_until:
+            client = self._callers[0]
+            self.event_queue.at(self.now, client.wake_for_call, client.script.number)

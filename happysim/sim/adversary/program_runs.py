@@ -7,7 +7,7 @@ about as many steps.
 A suite says when its cluster is up. Its first run is healthy, and most others stay so until then,
 unless they have no clients: those test elections, and the first is the most contested.
 
-A suite may add runs of the styles `Scatter` and `Chase`. They lie between those of
+A suite may add runs of the styles of `program_rounds.py`. They lie between those of
 `ProgramAdversary`, which keep their seeds.
 """
 
@@ -30,7 +30,7 @@ from happysim.sim.adversary.healthy_run import (
     time_of_call,
 )
 from happysim.sim.adversary.program_adversary import ProgramAdversary
-from happysim.sim.adversary.program_rounds import Chase, Scatter
+from happysim.sim.adversary.program_rounds import Chase, Overtake, Scatter
 from happysim.sim.adversary.program_run import Period
 from happysim.sim.faults.network import Partition
 from happysim.sim.faults.node import Crash, Pause
@@ -63,8 +63,12 @@ class Draws:
         self._declared = simulated_form(start_of(scenario, 0)[1]).tables.declared
         self.probe = probe = probe_of(scenario)
         self._styled_share = startup.styled_share if startup else 0.0
-        chase = partial(Chase, (startup and startup.reads) or ())
+        accessors = (startup and startup.reads) or ()
+        chase = partial(Chase, accessors)
         self._further_styles: list[Callable[..., Any]] = [Scatter, chase, chase]
+        if not accessors:
+            # `Chase` has no change to react to, but keeps a share for its bursts of racing calls.
+            self._further_styles = [Scatter, chase, Overtake]
         # A run in units of a poll would end before anything has happened.
         least = max(probe.poll, min(probe.timeout, probe.started or probe.timeout) // 10)
         scales = [each for each in probe.scales if each >= least] or probe.scales

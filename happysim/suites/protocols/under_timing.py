@@ -24,7 +24,7 @@ _NEED_EXACT_CLOCKS = {
     "swim": ("justified_verdicts", "completeness", "accuracy"),
 }
 
-# The styles `Scatter` and `Chase` add one step to every so many of a suite's timed runs.
+# The styles of `program_rounds.py` add one step to every so many of a suite's timed runs.
 _STYLED_PART = 3
 
 

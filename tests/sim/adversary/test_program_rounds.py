@@ -1,4 +1,4 @@
-"""The styles `Scatter` and `Chase` add runs to a suite, and keep to its timing."""
+"""The styles `Scatter`, `Chase` and `Overtake` add runs to a suite, and keep to its timing."""
 
 import asyncio
 import random
@@ -9,10 +9,10 @@ from happysim import Faults, Timing, check, explore, program, rpc, suites
 from happysim.model.choice import Kind
 from happysim.search.validation import forbidden_step
 from happysim.sim.adversary.program_adversary import ProgramAdversary
-from happysim.sim.adversary.program_rounds import Chase, Scatter
+from happysim.sim.adversary.program_rounds import Chase, Overtake, Scatter
 from happysim.sim.adversary.program_runs import Adversarial
 from happysim.sim.single_run import run_once
-from tests.suites.test_programs import log, paxos
+from tests.suites.test_programs import log, paxos, quorums
 from tests.support.tables import slow_case
 
 
@@ -139,3 +139,13 @@ def test_scatter_shows_a_broken_promise(bug):
     member = paxos(bug)["agreement[3_nodes]"]
     runs = runs_of(Scatter, member, 200 if bug else 50, [member])
     assert any(broken for _, broken in runs) == bool(bug)
+
+
+@pytest.mark.slow
+def test_a_find_of_overtake_is_confirmed_and_shrunk():
+    member = quorums("no write-back")["linearizable[3_nodes]"]
+    world = member.scenario.worlds[""]
+    drawn = [knobs for knobs in knobs_of(member, 150) if style_of(knobs) is Overtake]
+    seed = next(knobs.seed for knobs in drawn if run_once(world, [member], knobs)[1])
+    assert forbidden_step(explore(member.scenario, member, by=Adversarial(seed, 1))[member]) is None
+    assert check(member, by=Adversarial(seed, 1)).broken
