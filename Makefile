@@ -94,6 +94,7 @@ lock: $(NEEDS) ## Pin the development dependencies of pyproject.toml
 		--output-file $(LOCK) pyproject.toml
 
 bench: $(READY) ## Run the benchmarks on small inputs; benchmarks/README.md lists them
+	$(if $(filter full,$(SIZE)),$(error make bench has only small sizes; benchmarks/README.md has the full ones))
 	@$(RUN) -m benchmarks
 
 # CORPUS holds arguments for the script, such as the name of one package. RELEASES is a folder
