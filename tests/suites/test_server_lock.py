@@ -41,7 +41,8 @@ def members(suite):
 
 @slow
 def test_the_lock_of_redis_py_passes() -> None:
-    verdict = check(on_redis.CORRECT["redis_py"](), max_worlds=400)
+    # `lost_replies` needs a second run, because its first begins by losing a reply.
+    verdict = check(on_redis.CORRECT["redis_py"](), max_worlds=800)
     assert verdict.unknown
     assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
 
