@@ -311,6 +311,7 @@ def test_without_updates_an_invariant_that_cannot_fail_says_so(strategy):
     assert note.fails_strict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", STRATEGIES)
 def test_so_does_one_whose_writes_the_search_never_used_up(strategy):
     assert vacuity(check(agree(None, writes=1000), **STRATEGIES[strategy]))
@@ -326,8 +327,13 @@ def test_there_is_no_warning_if_it_could_have_failed(strategy):
 def test_a_search_that_cannot_check_it_says_that_instead(tmp_path):
     verdict = check(agree(), by=bfs(checkpoint=tmp_path / "saved"), max_worlds=50)
     assert [note.kind for note in verdict.notes if note.fails_strict] == [NoteKind.UNEXPLORED]
-    verdict = check(agree(), by=state_sets())
+
+
+def test_sets_of_states_find_a_tie_and_prove_endless_writes_only_within_a_bound():
+    assert check(agree(breaks_ties=False), by=state_sets(), max_worlds=50).broken
+    verdict = check(agree(), by=state_sets(), max_worlds=50)
     assert verdict.unknown
+    assert "proved while" in " ".join(verdict.notes)
     assert not vacuity(verdict)
 
 
@@ -350,6 +356,7 @@ def test_something_other_than_steps_is_an_error(updates):
         agree(updates)
 
 
+@pytest.mark.slow
 def test_a_scenario_still_gets_its_own_parameter_of_that_name():
     def counted(updates=5):
         return cluster(breaks_ties=False, writes=updates)
