@@ -126,14 +126,18 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     bugs.share_searches(items)
 
 
+# The sample only warns, and changes no verdict. The soak gives the shipped properties all of it.
+_SAMPLE_DIVISORS = {"properties/": sized(10, 1), "tests/suites/": 20}
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     """Size the sample that follows a bounded proof, which costs more than a small proof itself."""
     with pytest.MonkeyPatch.context() as patch:
-        if item.nodeid.startswith("properties/"):
-            for name in ("_WORK_OF_BFS", "_WORK_MIN"):
-                work = getattr(beyond_bound, name)
-                patch.setattr(beyond_bound, name, sized(work // 10, work))
+        for folder, divisor in _SAMPLE_DIVISORS.items():
+            if item.nodeid.startswith(folder):
+                for name in ("_WORK_OF_BFS", "_WORK_MIN", "_WORK_MAX"):
+                    patch.setattr(beyond_bound, name, getattr(beyond_bound, name) // divisor)
         return (yield)
 
 
