@@ -31,7 +31,10 @@ def kernel():
 
 
 @pytest.mark.parametrize("name", _NAMES)
-def test_a_change_that_the_search_can_reach_changes_the_key(name):
+def test_a_change_that_the_search_can_reach_changes_the_key(name, monkeypatch):
+    if not name.startswith("patched"):  # Looking for patches reads each module of this process.
+        monkeypatch.setattr(installed, "patches_of_happysim", dict)
+        monkeypatch.setattr(installed, "patches_of", lambda packages: {})
     key = key_of_design(DESIGNS[name], 1)
     if name in _LOADED_TWICE:
         assert key_of_design(DESIGNS[name], 1).change_since(key) == ""
