@@ -444,6 +444,7 @@ $ happysim unheard-of
 """
 
 
+@pytest.mark.slow
 def test_sound_examples_pass(page: Path, tmp_path: Path, namespace: dict[str, object]) -> None:
     page.write_text(SOUND, encoding="utf-8")
     run_page(page, tmp_path, namespace)

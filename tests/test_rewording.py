@@ -30,6 +30,7 @@ def test_shrinking_keeps_the_line_that_raised_however_that_is_worded(monkeypatch
     assert [str(each) for each in shrink(longer).schedule] == ["act n work"] * 3
 
 
+@pytest.mark.slow
 def test_a_time_limit_is_reported_however_an_interrupt_is_worded(monkeypatch) -> None:
     class Spins(Node):
         @action

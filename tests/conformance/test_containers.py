@@ -196,6 +196,7 @@ def test_the_pods_of_one_node_may_follow_each_other_without_names(form, check):
     assert check(bridge, written(form, with_slow_clock)).unknown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", TIMED.values(), ids=TIMED)
 def test_pods_may_be_printed_in_chunks(form, check):
     events = "waiter order 1, cook Order 2, cook Order 4, waiter order 3"
@@ -221,6 +222,7 @@ def test_a_heading_names_the_container_of_the_lines_below(heading, check):
     assert check(kitchen, written(form, "cook Order 0, waiter order 0")).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prefix", ["{}/0.log:", "{}-1:12:", "{}.log:12:3456:", "12:"])
 @pytest.mark.parametrize("record", ["CRI", "json-file", "kubectl", "kubectl without prefix"])
 def test_the_context_that_grep_prints_belongs_to_the_file_of_its_match(prefix, record, check):

@@ -148,6 +148,7 @@ def test_the_stored_id_of_a_tuple_follows_its_copy():
     assert copy.current == id(copy.items[1])
 
 
+@pytest.mark.slow
 def test_equal_values_in_a_message_stay_apart():
     class Server:
         def __init__(self, name, peers):

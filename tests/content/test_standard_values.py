@@ -139,6 +139,7 @@ def charged_once(world):
     return world["account"].balance <= Decimal("0.1")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by", [bfs(), uniform(1), simulated(until=1, runs=2), smt()], ids=lambda by: type(by).__name__
 )

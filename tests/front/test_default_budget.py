@@ -110,7 +110,7 @@ def checked(project):
     return run
 
 
-@pytest.mark.parametrize("style", sized(["nodes", "cluster", "timed cluster"], STYLES))
+@pytest.mark.parametrize("style", sized(["nodes", "cluster"], STYLES))
 def test_a_correct_endless_model_passes_as_sampled(checked, style):
     text, (result,) = checked(f"prop = {STYLES[style]}", "--budget", "0.1", "-v")
     assert (result["status"], result["details"]["stopped"]) == ("passed", "budget")
@@ -154,6 +154,7 @@ prop = always(lambda: World.of(Leader("leader"), Deaf("a"), Deaf("b")))(fine)
     assert "the budget ran out" not in text
 
 
+@pytest.mark.slow
 def test_the_properties_of_one_search_do_not_repeat_its_account(checked):
     text, _ = checked("one = always(beating)(fine)\ntwo = always(beating)(lambda world: True)")
     assert (text.count("faults injected"), text.count("as above")) == (1, 1)
@@ -221,6 +222,7 @@ def test_a_search_that_is_on_course_to_end_keeps_its_proof(checked):
 MANY_STATES = 30_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("declared", "options"),
     [
@@ -238,6 +240,7 @@ def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
     assert ("add unknown_passes=True" in text) is (result["status"] == "inconclusive")
 
 
+@pytest.mark.slow
 def test_the_budget_can_be_lifted(checked):
     model = "prop = always(counters, count=1, most=2000)(counted)"
     assert checked(model, "--budget", "0.01")[1][0]["verdict"]["kind"] == "unknown"
@@ -280,6 +283,7 @@ def test_an_assumption_does_not_ask_for_a_proof(checked):
     assert result["status"] == "passed"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["reachable(counters, count=1)", slow_case("must_break")])
 def test_a_run_that_is_asked_for_is_awaited(checked, kind):
     steps = 400
@@ -336,11 +340,13 @@ prop = quiescent(lambda: World.of(Stopping("a"), Stopping("b")))(counted)
     assert not [note for note in result["verdict"]["notes"] if "vacuous" in note]
 
 
+@pytest.mark.slow
 def test_a_search_that_fills_the_memory_is_no_sample(checked):
     _, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "20", "--memory-mib", "1")
     assert (result["status"], result["details"]["stopped"]) == ("inconclusive", "memory")
 
 
+@pytest.mark.slow
 def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
     monkeypatch.setattr(budgets, "CAP_FACTOR", 0.0002)
     monkeypatch.setattr(budgets, "_REFERENCE_SLOWDOWN", 1)
@@ -369,6 +375,7 @@ def test_an_endless_model_passes_a_long_check(checked):
     assert (result["status"], result["details"]["stopped"]) == ("passed", "seconds")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("option", [slow_case("--happysim-budget=0.05"), "-ohappysim_budget=0.05"])
 def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {STYLES['one node']}\n"

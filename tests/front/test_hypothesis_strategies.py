@@ -150,6 +150,7 @@ def test_default_settings_find_a_double_vote_and_leave_no_idle_step() -> None:
     assert not any(has_idle_step(each, has_two_leaders) for each in found[:3] if each)
 
 
+@pytest.mark.slow
 def test_a_failure_has_the_diagram_of_its_run() -> None:
     @settings(DRAWN, phases=[Phase.generate])
     @given(runs(adding, steps=1))

@@ -44,7 +44,7 @@ LIED = "faults injected: Byzantine lies"
     [
         slow_case("equivocates=1", None, LIED),
         ("traitor=True", None, LIED),
-        ("silent=1", "Timing()", LIED),
+        slow_case("silent=1", "Timing()", LIED),
         ("equivocates=1, mutate=lambda beat, to: None", None, "no fault was injected"),
     ],
 )

@@ -28,6 +28,7 @@ def gathering(error):
     return World.of(program("p", main))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [None, simulated(runs=1)], ids=["search", "simulation"])
 @pytest.mark.parametrize(
     ("error", "fails_strict"), [(NameError, [True]), (KeyError, [False]), (ConnectionError, [])]

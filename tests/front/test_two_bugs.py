@@ -49,6 +49,7 @@ def test_each_trace_keeps_its_failure_and_is_gone_only_after_its_own_fix(project
         assert [bug for bug in BUGS if not replayed(project, paths[bug]).is_gone] == [left]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", ["specification", "exceptions"])
 def test_shrinking_reports_the_other_failure_and_saves_no_second_copy(project, style):
     source = source_with(style, "deep")
@@ -60,6 +61,7 @@ def test_shrinking_reports_the_other_failure_and_saves_no_second_copy(project, s
     assert [*project.root.rglob("*.trace")] == [path]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", ["specification", "exceptions"])
 def test_a_new_bug_on_the_saved_steps_does_not_replace_the_trace(project, style):
     path = saved(project, source_with(style, "deep"))
@@ -112,6 +114,7 @@ def test_an_exception_names_the_users_line_and_matches_a_trace_that_names_the_li
     assert not replayed(project, path).is_gone
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", ["assertions", "exceptions"])
 def test_line_endings_and_a_byte_order_mark_change_no_trace(project, style):
     path = saved(project, source_with(style, "deep"))
@@ -176,6 +179,7 @@ sane = always(till)(lambda world: True)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wrapped", ["ValueError from error", "ExceptionGroup('all', [error])"])
 def test_exceptions_with_different_causes_are_two_failures(project, wrapped):
     path = saved(project, WRAPPER.replace("WRAPPED", wrapped))

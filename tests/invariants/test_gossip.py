@@ -176,6 +176,7 @@ def test_the_default_strategy_finds_a_tie_that_is_never_broken(kind):
     assert [str(each) for each in verdict.schedule] == ["act a write", "act b write"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("by", "network"),
     combinations(

@@ -167,6 +167,7 @@ def late(second_term):
     return World.of(*made, program("c", asyncio.sleep, 3))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("second_term", [1, 2])
 @pytest.mark.parametrize(
     "leads",

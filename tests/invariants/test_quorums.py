@@ -268,6 +268,7 @@ async def client():
     await asyncio.sleep(1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [bfs(), swarm(runs=1, menu=(), workers=1)])
 @pytest.mark.parametrize(("copied_at", "is_broken"), [(2, False), (9, True)])
 def test_programs_without_a_log_do_not_vote(copied_at, is_broken, by):

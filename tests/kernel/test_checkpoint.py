@@ -486,6 +486,7 @@ def test_the_command_line_resumes_from_a_checkpoint(
     assert f"{41**3:,}" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("slow", [slow_case("head"), "written"])
 @pytest.mark.usefixtures("_same_code")
 def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, monkeypatch) -> None:
@@ -568,6 +569,7 @@ def test_an_unwritable_checkpoint_path_is_rejected_before_the_search(
     assert sorted(tmp_path.iterdir()) == before
 
 
+@pytest.mark.slow
 def test_a_full_disk_is_reported_before_the_search_and_the_old_checkpoint_stays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -44,6 +44,7 @@ def test_the_counts_are_the_same_and_no_file_is_left(tmp_path: Path, memory: Mem
     assert not list(folder.iterdir())
 
 
+@pytest.mark.slow
 @needs_native
 def test_a_counterexample_is_the_same(tmp_path: Path, memory: Memory) -> None:
     @always(two_phase.messages, managers=5)
@@ -56,6 +57,7 @@ def test_a_counterexample_is_the_same(tmp_path: Path, memory: Memory) -> None:
     assert found == wanted
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize("bound", ["max_depth", "max_worlds"])
 def test_a_limit_is_reached_at_the_same_point(tmp_path: Path, memory: Memory, bound: str) -> None:

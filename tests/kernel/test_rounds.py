@@ -207,6 +207,7 @@ def test_pauses_change_nothing(search):
         assert pausing.pauses
 
 
+@pytest.mark.slow
 def test_pauses_change_nothing_on_a_disk(tmp_path):
     plan = Plan(histories=False, threads=3, disk=str(tmp_path), spill_bytes=30_000)
     pausing = Pausing(kernel_named("native"))

@@ -216,6 +216,7 @@ def both():
     return World.of(Pool("pool"), Pairs("n"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by",
     [

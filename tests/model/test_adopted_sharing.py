@@ -189,6 +189,7 @@ def test_two_objects_cannot_share_a_value_that_is_in_no_field(run):
         run(server(None, give))
 
 
+@pytest.mark.slow
 @both
 @pytest.mark.parametrize("give", WAYS)
 def test_an_object_may_read_the_value(run, give):

@@ -70,6 +70,7 @@ def late(method, clock=None, tick="tick"):
     return Looking
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("method", ["look", "look_at_date", "look_at_own", "dispatch"])
 @pytest.mark.parametrize("crash", [(), ("crash a", "restart a")])
 def test_ticks_before_the_first_reading_advance_the_clock(method, crash):

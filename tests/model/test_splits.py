@@ -113,6 +113,7 @@ def test_a_property_that_can_see_them_is_only_sampled(prop: Any) -> None:
     assert "Faults(splits=...)" in verdict.reason
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_timed", [False, True])
 def test_a_partition_outside_the_sample_replays(is_timed: bool, tmp_path: Path) -> None:
     assert UNLISTED not in map(str, field().choices())
@@ -142,6 +143,7 @@ def broadcast() -> World:
     return World.of(Sensor("n0", alerts=(*NAMES[1:],)), *map(Sensor, NAMES[1:]), faults=faults)
 
 
+@pytest.mark.slow
 def test_a_partial_broadcast_to_many_nodes_is_found_and_any_other_replays() -> None:
     prop = quiescent(broadcast)(lambda world: world["n1"].has_heard == has_heard(world))
     assert len(check(prop, by=bfs()).schedule) == 2

@@ -296,6 +296,7 @@ def each_signature_is_real(world):
         assert all(world[name].value == certificate.value for name in certificate.signers - {"t"})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"network": ordered()}], ids=["unordered", "ordered"])
 @pytest.mark.parametrize("quorum", [2, 3])
 def test_a_leader_collects_votes_for_two_values_and_forges_none(quorum, options):

@@ -227,6 +227,7 @@ def test_counts_are_the_published_ones(known: Row, by: Policy, kernel: str) -> N
         assert known.depth in (None, report.depth)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "known",
     [each for each in ROWS if each.values[0].depth and each.values[0].unique < 500][:: sized(8, 1)],

@@ -98,6 +98,7 @@ def test_known_limit_an_end_does_not_lose_a_connection_that_it_has_only_accepted
     assert match_of(ends.events) is Match.FORBIDDEN
 
 
+@pytest.mark.slow
 def test_known_limit_two_ends_do_not_keep_two_connections_open(ends):
     ends.begin("both dial")
     ends.send("a")

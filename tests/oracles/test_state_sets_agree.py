@@ -69,6 +69,7 @@ def test_the_other_families_agree_with_bfs(family: str, exercised: str) -> None:
     assert tally[exercised]
 
 
+@pytest.mark.slow
 @needs_native
 def test_neither_the_kernel_nor_an_earlier_search_changes_a_result(
     monkeypatch: pytest.MonkeyPatch,

@@ -2,6 +2,8 @@
 
 from functools import cache
 
+import pytest
+
 from benchmarks.quality.sockets.tcp_protocols import (
     Plain,
     all_worlds,
@@ -36,6 +38,7 @@ def test_tcp_reaches_the_states_and_the_ends_of_sockets_with_queues():
         assert (states, ends) == reached(seed), seed
 
 
+@pytest.mark.slow
 def test_a_kernel_visits_the_states_that_worlds_reach():
     for seed in range(sized(6, 30)):
         count, _, _ = walked(seed)

@@ -97,6 +97,7 @@ def test_correct_protocols_survive_all_faults_except_documented_ones(scenario: A
 
 
 # A quick part of the next test.
+@pytest.mark.slow
 @pytest.mark.parametrize("bug", [*BUGS][::5])
 def test_a_bug_is_exposed_by_its_fault_but_not_without_faults(
     bug: str,

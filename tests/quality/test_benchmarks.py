@@ -41,6 +41,7 @@ def test_an_option_overrides_the_small_size(monkeypatch, given, runs):
     assert parse(parser, small="--runs 2").runs == runs
 
 
+@pytest.mark.slow
 def test_make_bench_goes_on_after_a_failure_and_reports_it():
     modules = ["benchmarks.missing", "benchmarks.harness.table", "benchmarks.missing_too"]
     assert run(modules) == ["benchmarks.missing", "benchmarks.missing_too"]

@@ -34,6 +34,7 @@ def test_every_bug_has_a_length() -> None:
     assert listed(crdt) == list(STEPS), ADD_LENGTH
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "bug",
     sized([crdt.a_removed_element_would_come_back, crdt.registers_never_converge], STEPS),

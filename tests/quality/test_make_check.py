@@ -47,6 +47,7 @@ def run_demo(part: str, folder: Path) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.slow
 def test_consecutive_seeds_find_the_planted_bug() -> None:
     for seed in range(1, sized(3, 31)):
         assert check(raft_bugs.same_term_double_vote, by=uniform(seed, workers=1)).broken

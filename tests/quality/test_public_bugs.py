@@ -25,6 +25,7 @@ def test_every_bug_has_a_witness_and_a_correct_variant():
     assert BUGS.keys() == CORRECT.keys() == WITNESSES.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SAMPLE)
 def test_the_witness_violates_the_property_at_its_last_step(name):
     prop, steps = BUGS[name], steps_of(WITNESSES[name])

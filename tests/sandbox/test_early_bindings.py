@@ -5,6 +5,8 @@ import sys
 import time
 from types import ModuleType
 
+import pytest
+
 from happysim.sandbox import early_bindings
 from happysim.sandbox.intercept import patched
 
@@ -41,6 +43,7 @@ print(until_raised(lambda: World.of(program("main", main, clock, folder="data"))
 """
 
 
+@pytest.mark.slow
 def test_functions_bound_before_the_first_world_are_intercepted(tmp_path) -> None:
     (tmp_path / "service.py").write_text(SERVICE)
     command = [sys.executable, "service.py"]

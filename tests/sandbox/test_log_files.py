@@ -113,6 +113,7 @@ def test_nor_has_that_of_a_connected_or_an_adopted_object(by):
     assert files() == OLD
 
 
+@pytest.mark.slow
 @EACH_HANDLER
 def test_a_program_has_its_log_file_on_its_virtual_disk(kind):
     async def main():

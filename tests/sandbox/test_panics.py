@@ -120,7 +120,7 @@ def outcome(prop, **options):
 
 @pytest.mark.parametrize(
     "by",
-    [bfs(), slow_case(uniform(runs=2)), simulated(runs=1, until=20)],
+    [bfs(), slow_case(uniform(runs=2)), slow_case(simulated(runs=1, until=20))],
     ids=["bfs", "uniform", "simulated"],
 )
 @pytest.mark.parametrize(
@@ -189,6 +189,7 @@ class Counter:
         self.value += amount
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("most", "is_opaque"), [(1, False), slow_case(1, True), (4, False)])
 def test_a_panic_of_a_crdt_is_found_by_the_search_or_the_sample(most, is_opaque):
     suite = suites.op_crdt(

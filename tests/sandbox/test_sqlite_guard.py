@@ -241,6 +241,7 @@ def test_stores_that_write_when_they_are_closed_are_rejected(tmp_path) -> None:
     assert not gzip.decompress((tmp_path / "log.gz").read_bytes())
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not os.path.isdir("/proc/self/fdinfo"), reason="needs Linux")  # noqa: PTH112
 @pytest.mark.parametrize(
     ("name", "data", "is_locked", "is_harmless"),
@@ -287,6 +288,7 @@ def virtual_tables(tmp_path):
         yield connection
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "sql",
     [

@@ -81,6 +81,7 @@ def test_a_violation_one_step_beyond_has_one_warning_which_fails_strict_mode() -
     assert note.fails_strict
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", sized([2], range(3)))
 def test_runs_find_what_is_too_deep_for_a_breadth_first_search(seed: int) -> None:
     # Ten counters have 30 million states within 20 steps.
@@ -278,6 +279,7 @@ class Overflowing(Counter):
             raise OverflowError
 
 
+@pytest.mark.slow
 def test_an_exception_that_both_samples_find_is_one_warning() -> None:
     fine = always(counters, kind=Overflowing)(lambda world: True)
     report = explore(fine.scenario, fine)

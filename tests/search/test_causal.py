@@ -187,6 +187,7 @@ SEARCHES = [bfs(), dfs(), bfs(reduce=True), portfolio(workers=1)]
 SAMPLES = [guided(runs=40, workers=1), uniform(runs=20), pct(runs=20), delays(runs=20)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [*SEARCHES, *SAMPLES], ids=lambda by: type(by).__name__)
 def test_every_strategy_keeps_the_order_and_reaches_the_end(by):
     verdict = check(cause_comes_first, by=by)

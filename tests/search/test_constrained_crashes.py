@@ -33,6 +33,7 @@ from happysim.kernel.switch import kernel
 from happysim.networks import ordered, tcp
 from happysim.proofs import state_sets
 from happysim.smt.prove import prove
+from tests.support.tables import combinations
 
 
 class Till(Node):
@@ -90,9 +91,10 @@ STRATEGIES = [portfolio(workers=1), bfs(), bfs(reduce=True), dfs(), state_sets()
 STRATEGIES += [uniform(runs=200), guided(runs=3000)]
 
 
-@pytest.mark.parametrize("by", STRATEGIES, ids=str)
+@pytest.mark.parametrize(
+    ("by", "option"), combinations(STRATEGIES, ["within", "assuming"]), ids=str
+)
 @pytest.mark.parametrize("constraint", [is_shut, is_shut_after_a_sale, is_down_after_a_sale])
-@pytest.mark.parametrize("option", ["within", "assuming"])
 def test_each_strategy_finds_the_crash(by: Any, constraint: Any, option: str) -> None:
     assert steps(check(nothing_is_sold, by=by, **{option: constraint})) == CRASH
 
@@ -129,6 +131,7 @@ def test_a_bound_on_synced_fields_adds_no_step() -> None:
     assert constrained.steps == explore(shop, by=bfs()).steps
 
 
+@pytest.mark.slow
 def test_a_checkpoint_has_the_crash(tmp_path: Path) -> None:
     if kernel().name != "native":
         pytest.skip("only the native kernel has checkpoints")

@@ -137,7 +137,18 @@ def observed(prop, by, **bounds):
 @one_kernel
 @pytest.mark.parametrize(
     ("subject", "kind", "name"),
-    [*product(SUBJECTS, KINDS, sized(["guided", "uniform", "simulated"], NAMES))][:: sized(2, 1)],
+    sized(
+        [
+            ("nodes", "liveness", "guided"),
+            ("nodes", "safety", "simulated"),
+            ("timed_nodes", "monitor", "guided"),
+            ("timed_nodes", "safety", "uniform"),
+            ("programs", "safety", "guided"),
+            ("programs", "monitor", "uniform"),
+            ("timed_programs", "monitor", "simulated"),
+        ],
+        [*product(SUBJECTS, KINDS, NAMES)],
+    ),
 )
 def test_an_option_has_a_note_if_and_only_if_it_changes_nothing(subject, kind, name):
     prop, make = property_of(subject, kind), POLICIES[name]
@@ -208,6 +219,7 @@ def test_a_search_frees_its_states(subject, kind, name):
     assert alive() <= before
 
 
+@pytest.mark.slow
 @one_kernel
 @pytest.mark.parametrize("name", ["guided", "simulated"])
 @pytest.mark.parametrize("kind", ["safety", slow_case("liveness")])

@@ -105,6 +105,7 @@ POLICIES: list[Policy | None] = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("habit", "by"), [*product(["spin", "sleep"], POLICIES)][:: sized(2, 1)])
 def test_a_handler_that_never_returns_is_ended_and_named(habit: str, by: Policy | None) -> None:
     said = ended_in("Stubborn", fine(habit), by=by)

@@ -78,7 +78,9 @@ def checked(name, function, sort=always):
     return report[prop], exception_in(report)
 
 
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize(
+    "name", sized([*(name for name in CASES if "programs" not in name), "programs, bfs"], CASES)
+)
 def test_a_violation_behind_an_exception_is_found_shrunk_and_drawn(name):
     verdict, raised = checked(name, below_three)
     assert verdict.reason == "b has counted to three"
@@ -226,6 +228,7 @@ def test_nothing_holds_because_an_exception_was_skipped(name):
     assert raised is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name", ["nodes, simulated", "timed nodes, guided", slow_case("timed programs")]
 )

@@ -55,6 +55,7 @@ def recording(world, view, seen):
     return always(world)(record)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", STYLES.values())
 def test_a_guided_run_ends_in_the_state_that_its_steps_reach_in_a_world(style):
     for seed in SEEDS:
@@ -74,13 +75,14 @@ def test_both_kernels_make_the_same_guided_runs(monkeypatch):
     assert [runs(seed) for seed in SEEDS] == native
 
 
-@pytest.mark.parametrize("by", [dfs, guided, uniform, pct, delays])
+@pytest.mark.parametrize("by", sized([guided], [dfs, guided, uniform, pct, delays]))
 def test_each_strategy_finds_a_bug_of_reconnection_which_shrinks_to_one_reset(by):
     schedule = shrink(check(UNREGISTERS, by=by(), workers=1)).schedule
     # Three greetings, the reset, and a notice at each end.
     assert len(schedule) == 6
 
 
+@pytest.mark.slow
 def test_symmetry_stands_for_all_states():
     def cluster(symmetric):
         launchers = map(agent_portal.Launcher, ("l1", "l2"))
@@ -92,6 +94,7 @@ def test_symmetry_stands_for_all_states():
     assert reduced.worlds < reduced.in_full == whole.worlds
 
 
+@pytest.mark.slow
 @needs_native
 def test_a_search_resumes_from_its_checkpoint(tmp_path):
     def one_launcher():
@@ -110,6 +113,7 @@ def test_fairness_does_not_make_a_silent_end_learn_of_a_crash():
     assert check(CORRECT[name], by=bfs()).holds
 
 
+@pytest.mark.slow
 def test_zones_reach_the_untimed_states_if_all_can_happen_at_once():
     for seed in SEEDS[:8]:
         seen = set()

@@ -89,5 +89,6 @@ def test_new_results_pauses_and_new_requests_are_not_retries(arguments):
     assert check(few, by=simulated(until=5, workers=1)).broken
 
 
+@pytest.mark.slow
 def test_simulate_runs_to_its_end():
     assert simulate(cluster(), until=2).world["server"].asked > 50

@@ -109,6 +109,7 @@ def test_a_partition_heals_only_inside_the_core() -> None:
     assert heard.isdisjoint({("m4", "m2"), ("m2", "m4"), ("m1", "m5"), ("m5", "m1")})
 
 
+@pytest.mark.slow
 def test_a_quorum_core_catches_a_protocol_that_needs_all_nodes() -> None:
     faults = [at(1.0, Crash("m1")), at(1.0, Pause("m2")), at(1.0, Crash("m3"))]
     prop = a_majority_meets.over(club, needed=2)

@@ -309,6 +309,7 @@ def test_a_witness_run_keeps_its_configuration() -> None:
     assert a_write_is_forgotten.judge(last) is not None
 
 
+@pytest.mark.slow
 def test_a_run_is_reproduced_by_its_own_seed() -> None:
     """As run 0 of a swarm with that seed, with the same configuration and arguments."""
     hunts = (
@@ -424,6 +425,7 @@ def test_every_buggy_variant_is_listed() -> None:
     assert known == {*HUNTS, *ELUSIVE}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sized(["NeverExpires", "TakesAnyRelease"], QUICK))
 def test_a_bug_is_found_in_a_few_runs(name: str) -> None:
     runs, _, _ = caught(name)

@@ -80,6 +80,7 @@ def logs(finished):
     return {run.world["b"].log for run in finished}
 
 
+@pytest.mark.slow
 def test_after_a_reset_any_prefix_arrives_even_after_the_next_connection():
     finished = runs(pair(), at(0, Reset("a", "b")))
     assert logs(finished) >= {(3,), (1, "lost", 3), (1, 2, "lost", 3), (3, 1, 2, "lost")}
@@ -105,6 +106,7 @@ def test_a_send_waits_for_a_peer_that_is_down_and_nothing_of_its_earlier_life_do
     assert run.run(1).world["b"].log == (3,)
 
 
+@pytest.mark.slow
 def test_a_broken_connection_keeps_to_the_latency_of_a_timing():
     finished = runs(pair(timing=Timing(latency=(0.01, 0.02))), at(0, Reset()), count=100)
     assert logs(finished) >= {(3,), (1, 2, "lost", 3)}
@@ -157,6 +159,7 @@ def shipped(fault, is_fixed=False, sort=eventually):
     return check(prop, by=simulated(0, 30, until=8, calm=20, faults=[plan], workers=1))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault", [Crash(), Pause(), Clog(), Echo(), Partition(), Degrade(lossy_network(0.9))], ids=repr
 )

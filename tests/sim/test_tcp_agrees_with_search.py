@@ -191,6 +191,7 @@ def few_losses(seed, is_timed):
     return always(busy)(has_few_losses).over(busy, counts=bool(seed % 2), is_timed=is_timed)
 
 
+@pytest.mark.slow
 def test_so_does_a_run_with_clients_and_crashes_inside_handlers():
     steps = []
     for seed in range(sized(4, 30)):

@@ -27,6 +27,7 @@ from happysim.invariants import single_leader_per_term
 from happysim.model.note import NoteKind
 from happysim.smt import vacuity
 from happysim.spec.report import Report
+from tests.support.tables import combinations
 
 
 @message
@@ -107,8 +108,7 @@ def stop_the_searches_early(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(vacuity, "FEW_WORLDS", 1)
 
 
-@pytest.mark.parametrize("is_large", [False, True])
-@pytest.mark.parametrize("prover", PROVERS)
+@pytest.mark.parametrize(("prover", "is_large"), combinations(PROVERS, [True, False]))
 @pytest.mark.parametrize("case", CASES)
 def test_a_proof_has_the_warnings_of_a_search(
     case: str, prover: str, is_large: bool, monkeypatch: pytest.MonkeyPatch
@@ -126,6 +126,7 @@ def test_a_proof_has_the_warnings_of_a_search(
     assert result_of(prop, proof, strict=True).status is expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_large", [False, True])
 @pytest.mark.parametrize("prop", [one_leader, leaders_have_votes])
 def test_a_proof_up_to_a_depth_warns_of_what_lies_deeper(

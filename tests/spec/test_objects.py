@@ -127,6 +127,7 @@ def test_an_operation_said_to_observe_changes_no_state(object, operations) -> No
         assert not object.observes(operation, result) or following == state
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("object", "operations"), OBJECTS)
 def test_a_result_said_to_be_unreachable_comes_from_no_order_of_the_others(
     object, operations

@@ -97,6 +97,7 @@ def test_a_counterexample_is_saved_and_replayed(tmp_path: Path) -> None:
     assert replay_trace(read(path), Path.cwd()).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by", [bfs(), bfs(reduce=True), dfs(), uniform(1), pct(1), delays(1), smt()], ids=repr
 )

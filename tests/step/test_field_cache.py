@@ -109,6 +109,7 @@ def all_steps(world: World, most: int) -> Any:
     return steps
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "faults", [Faults(), Faults(crashes=1, restarts=1), Faults(fills=1)], ids=str
 )

@@ -40,6 +40,7 @@ def sampler_of(kind):
     return Sampler.of(data_type_of(scenario.worlds[""]), 1, [], may_grow=False)
 
 
+@pytest.mark.slow
 def test_a_run_without_copies_merges_a_stale_state():
     sampler = sampler_of(Counter)
     assert sampler.mode is Mode.SHARED

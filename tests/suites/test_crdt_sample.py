@@ -120,6 +120,7 @@ suite = suites.state_crdt(Counter, updates=Counter.increment, replicas=2).conver
     assert "stale merges" in happysim_command(tmp_path, ["check", "bits.py"])[1]
 
 
+@pytest.mark.slow
 def test_beyond_the_users_own_bound_a_find_is_a_warning():
     verdict = check(counter(ThreeBits, replicas=2, operations=3).converges)
     assert verdict.holds

@@ -120,6 +120,7 @@ def general(name: str, **options) -> suites.Suite:
     return getattr(suites, name)(Server, **accessors[name], **options)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "network",
     [slow_case(None), ordered(), slow_case(duplicating())],

@@ -57,6 +57,7 @@ def test_the_suite_of_a_log_finds_that_it_fills_up() -> None:
     assert is_broken(suites.multi_paxos(Filling), "never_stuck[long_run]")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "member"),
     [

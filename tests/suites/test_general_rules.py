@@ -106,6 +106,7 @@ def test_a_suite_is_inconclusive_if_only_its_founder_ever_leads(kind):
     assert bool(fails_strict(verdict)) == (kind is servers.OnlyFounded)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", sized(["nodes"], STYLES))
 @pytest.mark.parametrize("kind", [servers.Resigns, servers.Log])
 def test_a_hint_names_the_keyword_if_leaders_keep_changing(kind, style):

@@ -238,6 +238,7 @@ class Lone:
         self.results.setdefault(operation.id, self.reply(found))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reply", "accessor"),
     [

@@ -42,6 +42,7 @@ def test_two_survivors_must_be_able_to_elect_one(seed: int, monkeypatch: Any) ->
     assert check(raft_log()[MEMBER], by=replay(verdict.schedule)).unknown
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
     [

@@ -95,6 +95,7 @@ def test_a_grant_that_a_retry_cannot_recover_is_found():
     assert check(lock["never_stuck[lost_replies]"]).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", STYLES)
 def test_a_lock_that_keeps_its_sessions_passes(style):
     lock = suite(LOCK, HeldUntilReleased, style, expires=False)

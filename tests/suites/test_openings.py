@@ -109,6 +109,7 @@ def test_a_run_stays_within_the_budgets(options, most):
     assert seen == most
 
 
+@pytest.mark.slow
 def test_no_message_is_held_back_beyond_its_latency_and_no_server_pauses_unasked():
     made = suite(ELECTION, general.Log, "nodes", timing=Timing(latency=(0, 0.1)))
     kinds = {step.kind for schedule, _ in runs_of(made) for step in schedule}

@@ -37,6 +37,7 @@ def violations(suite):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "arguments"),
     [

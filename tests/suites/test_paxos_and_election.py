@@ -119,6 +119,7 @@ def test_a_bully_that_waits_long_for_answers_still_replaces_a_dead_leader() -> N
     assert not check(suites.election(strategy=BullyStrategy(0.5))[member]).broken
 
 
+@pytest.mark.slow
 def test_the_callers_size_faults_and_options_are_used() -> None:
     crashless = suites.paxos(paxos.ForgetsInACrash, nodes=2, faults=Faults(drops=1))
     assert check(crashless["promises_are_kept[2_nodes]"]).holds

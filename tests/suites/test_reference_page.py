@@ -19,6 +19,7 @@ def rows():
     return {name: set(re.findall(r"\* - `(\w+)`\n +- \S", text)) for name, text in sections}
 
 
+@pytest.mark.slow
 def test_every_suite_has_a_section(rows):
     assert rows.keys() == {name for name in suites.__all__ if name.islower()}
 

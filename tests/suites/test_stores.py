@@ -73,6 +73,7 @@ def test_two_leaders_converge_in_an_exhaustive_search():
     assert check(suites.multi_leader(nodes=2, faults=Faults())["converges[2_nodes]"]).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "member"),
     [

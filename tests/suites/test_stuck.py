@@ -69,6 +69,7 @@ def test_a_quick_member_catches_its_bug_with_at_least_two_of_four_seeds(make, ki
     assert len([*islice(catching, 2)]) == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "nodes", "is_tolerated"),
     [

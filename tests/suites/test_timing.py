@@ -160,6 +160,7 @@ def test_a_scenario_keeps_the_names_that_it_has() -> None:
     assert every["3_nodes"].tables.declared.timing == Timing(drifts={"n1": 0.1})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "names", [{"links": {("n1", "m2"): (0, 1)}}, {"drifts": {"n7": 0}}, {"timers": {"as": (0, 1)}}]
 )

@@ -199,6 +199,7 @@ def test_a_likely_bug_that_gather_returns_is_not_a_fix(tmp_path, typo, name):
     assert name in warning_after(tmp_path, PAYMENTS, "sleep(1)", typo)
 
 
+@pytest.mark.slow
 def test_a_fix_that_raises_on_purpose_is_quiet_also_under_another_hash_seed(tmp_path, monkeypatch):
     monkeypatch.setattr(other_hash_seeds, "_replayed", replayed_in_new_process)
     racy = "if event not in charged:\n        await asyncio.sleep(1)\n    "

@@ -54,6 +54,7 @@ def test_a_trace_that_names_a_comprehension_replays_on_the_python_that_saved_it(
     assert again.exact == (sys.version_info < (3, 12))
 
 
+@pytest.mark.slow
 def test_a_trace_of_a_suite_whose_threads_switched_at_each_lock_replays() -> None:
     again = replay(loads((SAVED / "old_pace.txt").read_text()), SAVED.parents[2])
     assert again.prop.scenario.has_old_pace

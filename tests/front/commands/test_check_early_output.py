@@ -51,6 +51,7 @@ def _in_a_hurry(monkeypatch: pytest.MonkeyPatch, _no_hurry: None) -> None:
     monkeypatch.setattr(search_listener, "GROWTH_AFTER", 0.0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [AFTER, BESIDE])
 def test_neither_an_undecided_property_nor_an_endless_scenario_holds_it_back(
     project: Project, more: str

@@ -37,6 +37,7 @@ def test_the_scenarios_beyond_the_limit_are_skipped_and_named(suites):
     assert said.code == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [["--full"], slow_case(["--for", "60s", "--workers", "1"])])
 def test_nothing_is_skipped_on_request(suites, options, monkeypatch):
     monkeypatch.setattr("happysim.runner.long_check.LongCheck._jobs", lambda *given: iter(()))

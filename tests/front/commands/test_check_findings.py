@@ -70,6 +70,7 @@ def test_a_finding_is_described_by_the_message_of_its_trace(project):
         assert "b is at 0" in path.read_text()
 
 
+@pytest.mark.slow
 def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(project, request):
     said, first = night(project, "--new-only", "--markdown", "summary.md")
     assert said.code == 1
@@ -158,6 +159,7 @@ def test_a_property_without_a_message_is_named(project):
     assert "it has no message" in said.err
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs forked workers")
 def test_a_job_that_dies_is_a_finding_with_its_command(project):
     dies = "self.count < 6 or __import__('signal').raise_signal(9)"
@@ -189,6 +191,7 @@ def test_jobs_that_are_mostly_cut_do_not_pass_in_strict_mode(project, monkeypatc
     assert night(project, "--strict", verdict="a >= 0")[0].code == 3
 
 
+@pytest.mark.slow
 def test_an_error_that_only_a_worker_has_met_is_reported(project):
     verdict = f"b < 6 or os.getpid() == {os.getpid()} or 1 / 0"
     said, document = night(project, verdict=verdict)

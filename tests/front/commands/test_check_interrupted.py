@@ -82,6 +82,7 @@ def test_a_violation_counts_although_the_next_turn_has_not_found_it_yet(
     assert "0 passed, 2 failed, 0 inconclusive; interrupted" in said.out
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["drawing", slow_case("saved_trace")])
 def test_ctrl_c_while_a_counterexample_is_presented_does_not_lose_it(project, monkeypatch, name):
     monkeypatch.setattr(reporter, name, in_order(interrupted, getattr(reporter, name)))
@@ -91,6 +92,7 @@ def test_ctrl_c_while_a_counterexample_is_presented_does_not_lose_it(project, mo
     assert "0 passed, 2 failed, 0 inconclusive; 1 sampled, no violation; interrupted" in said.flat
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["search", "shrinking"])
 def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypatch, where):
     in_turns(monkeypatch, stopped_by("interrupt") if where == "search" else explore)

@@ -199,6 +199,7 @@ def test_a_trace_without_a_size_warns(project: Project) -> None:
     assert "the search was not exhaustive, so the bug may be hidden" in warning(project, path)
 
 
+@pytest.mark.slow
 def test_a_replay_makes_as_many_runs_as_found_the_bug(project: Project) -> None:
     path = saved(project, by("uniform(runs=50, steps=20)"))
     set_size(path, SearchSize(45, Unit.RUNS))

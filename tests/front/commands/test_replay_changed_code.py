@@ -74,6 +74,7 @@ def combination(project: Project, monkeypatch: pytest.MonkeyPatch) -> str:
         return str(save(trace_of(verdict), Path("traces")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("refactoring", sized(["rename"], [*FAILURES["lost update"].refactorings]))
 def test_the_schedule_guides_the_search_to_a_bug_that_is_too_deep_for_the_scenario_s(
     project: Project, combination: str, refactoring: str

@@ -87,6 +87,7 @@ def kept(project: Project, name: str) -> str:
     return str(trace)
 
 
+@pytest.mark.slow
 def test_the_diagram_has_the_relevant_fault_and_the_timer_reset(
     project: Project,
 ) -> None:

@@ -94,6 +94,7 @@ def boots_once(world):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prop", "options", "expected"),
     [

@@ -15,6 +15,7 @@ def small(world):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", [slow_case(""), "checks/", "some/checks/", "other-checks/"])
 def test_a_file_imports_its_sibling_wherever_it_is(project, folder):
     project.count(f"{folder}p.py", USES)

@@ -64,6 +64,7 @@ def run_first(run: Runner, body: str, *options: str) -> tuple[int, bool]:
     return result.ret, (run.pytester.path / "next").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "body",
     [

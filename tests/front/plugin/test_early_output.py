@@ -123,6 +123,7 @@ async def test_waits():
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("mark", "count"), [("", 1), ("pytestmark = pytest.mark.xfail", 0)])
 def test_an_unexpected_failure_is_shown_once_during_a_long_shrink(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, mark: str, count: int

@@ -89,6 +89,7 @@ def assert_is_complete(text):
     assert "by=" not in text
 
 
+@pytest.mark.slow
 def test_the_terminal_the_json_and_the_page_agree(night):
     text, document, page = night(DIALS.replace("VERDICT", TWO_BUGS) + TROUBLES)
     assert_is_complete(text)

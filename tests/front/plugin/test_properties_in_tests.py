@@ -118,6 +118,7 @@ def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, n
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["from test_p import small", "from test_p import *"])
 def test_an_imported_property_is_collected_only_where_it_is_defined(project, run, line):
     project.count("test_p.py", BROKEN)

@@ -52,6 +52,7 @@ def test_cases_have_the_ids_order_and_arguments_of_pytest(project: Project, run:
     assert cases == [(each.name, str(each.prop.scenario)) for each in items]
 
 
+@pytest.mark.slow
 def test_check_runs_every_case_or_the_named_one(project: Project) -> None:
     project.count("p.py", HEAD + SMALL.format("'n', [0, 1, 4]"))
     checked = project.run("check", "p.py::small", "p.py::small[4]")

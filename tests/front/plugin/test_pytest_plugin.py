@@ -101,6 +101,7 @@ def test_a_file_that_cannot_be_read_is_an_error_with_its_place(
     assert "collect.py" not in result.stdout.str()
 
 
+@pytest.mark.slow
 def test_a_test_is_found_where_its_property_is_written(project: Project, run: Runner) -> None:
     path = project.count("properties/p.py", f"{HOLDS}over = small.over(counting)\n")
     project.write(

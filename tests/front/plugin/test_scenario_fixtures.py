@@ -45,6 +45,7 @@ def write(project: Project, options: str, body: str, tests: str) -> None:
     project.count("test_it.py", SCENARIO + FIXTURE.format(options, body) + tests)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "body", "sizes"),
     [

@@ -86,6 +86,7 @@ def on_terminal(*options: str) -> str:
     return output.decode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options", [["-q"], slow_case([]), slow_case(["-v"])], ids=["quiet", "default", "verbose"]
 )

@@ -54,6 +54,7 @@ def test_a_setting_names_the_policy(project: Project, run: Runner) -> None:
     result.stdout.fnmatch_lines(["small: Unknown (sampled, no violation)", "*7 random runs"])
 
 
+@pytest.mark.slow
 def test_a_setting_names_induction(project: Project, run: Runner) -> None:
     project.count("properties/p.py", PROPERTIES)
     result = run("-v", "-o", "happysim_by=induction", "-k", "small")
@@ -162,6 +163,7 @@ def test_a_setting_may_be_written_as_in_toml(
     run("-c", file, "-k", "small").stdout.fnmatch_lines(["*state budget ran out after 2 states"])
 
 
+@pytest.mark.slow
 @_NATIVE
 @pytest.mark.parametrize(
     ("line", "error"),

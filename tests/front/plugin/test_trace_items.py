@@ -71,6 +71,7 @@ def test_traces_of_one_property_share_the_search_of_its_scenario(
     assert len(made) == 1
 
 
+@pytest.mark.slow
 def test_a_timed_trace_is_saved_under_the_property_that_broke(
     project: Project, run: Runner
 ) -> None:

@@ -127,6 +127,7 @@ def test_a_trace_whose_call_is_gone_is_an_error(project: Project, run: Runner) -
     assert (said.code, "did not reach this call of `verify`" in said.err) == (2, True)
 
 
+@pytest.mark.slow
 def test_a_call_tries_its_own_saved_trace_first_and_no_other(
     project: Project, run: Runner, searches: list[object]
 ) -> None:
@@ -136,6 +137,7 @@ def test_a_call_tries_its_own_saved_trace_first_and_no_other(
         assert len(searches) == 2
 
 
+@pytest.mark.slow
 def test_passes_return_their_verdicts_and_are_in_the_summary(project: Project, run: Runner) -> None:
     body = """
 def test_it():

@@ -179,6 +179,7 @@ class Stamper(Book):
         self.votes = time.time()
 
 
+@pytest.mark.slow
 def test_the_clock_of_a_connected_object_is_an_assumption_that_strict_mode_accepts(
     monkeypatch,
 ) -> None:

@@ -187,6 +187,7 @@ def test_the_requests_of_a_suite_read_as_calls():
     assert unwrapped(given.format("write", "'c1-1'")) == "write('x', value='c1-1')"
 
 
+@pytest.mark.slow
 def test_a_pause_at_the_end_of_a_with_block_says_so() -> None:
     def main():
         lock, queue, done = threading.Lock(), [1], []

@@ -134,6 +134,7 @@ second = eventually(idle, {fair})(lambda world: world["a"].ticks == 3)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("by", "fair"),
     [

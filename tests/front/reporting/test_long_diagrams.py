@@ -173,6 +173,7 @@ def is_served(world):
     return world["a"].is_served
 
 
+@pytest.mark.slow
 def test_a_stuck_run_shows_the_lost_message_in_its_middle() -> None:
     by = simulated(until=300, faults=[at(30, Crash("b"))])
     drawn = show(check(is_served, by=by), ascii=True)
@@ -276,6 +277,7 @@ def test_a_long_run_loses_a_pause_that_saved_steps() -> None:
     assert not any(each.is_fault or each.kind.is_timed for each in shrink_in_time(found).schedule)
 
 
+@pytest.mark.slow
 def test_a_long_run_shows_where_a_routine_stops_working_and_the_nodes_that_are_named() -> None:
     drawn = show(check(is_heard, by=simulated(until=99)), ascii=True)
     assert re.search(r"Count\(value=79\).*highest: 78 -> 79.*Count\(value=0\)", drawn, re.DOTALL)

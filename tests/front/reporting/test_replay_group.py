@@ -127,6 +127,7 @@ def test_a_suite_draws_only_its_shortest_trace(project):
     assert said.flat.count("alone draws: too large") == 2
 
 
+@pytest.mark.slow
 def test_json_lists_the_traces_of_a_suite_in_the_given_order(project):
     paths = traces_of_a_suite(project)
     out = project.run("replay", *paths, "--json").out

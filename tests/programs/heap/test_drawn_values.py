@@ -158,6 +158,7 @@ def test_a_simulated_violation_names_the_value_once(imported):
     assert [each.kind for each in verdict.notes if "`ID`" in each].count(NoteKind.WARNING) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "statements",
     [
@@ -206,6 +207,7 @@ def test_an_id_of_a_library_differs_after_a_restart(imported):
     assert check(no_deadlock(world), by=bfs()).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "how",
     ["attribute", slow_case("object"), "shortened", slow_case("global"), slow_case("default")],

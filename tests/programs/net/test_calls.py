@@ -151,6 +151,7 @@ async def adds(asks):
         return "timeout"
 
 
+@pytest.mark.slow
 @STYLES
 @pytest.mark.parametrize(
     ("faults", "expected"),

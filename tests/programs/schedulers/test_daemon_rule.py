@@ -149,6 +149,7 @@ def test_a_long_sleep_is_one_timer() -> None:
     assert verdict.exhaustive
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", sized(["bfs"], STRATEGIES))
 @pytest.mark.parametrize("kind", [Mailer, ThreadedMailer])
 def test_a_poller_is_accused_only_if_it_loses_its_job(kind, strategy) -> None:

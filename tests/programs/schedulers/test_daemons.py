@@ -110,6 +110,7 @@ def over(kind, then):
     return [daemon(reads, kind, then), program("client", writes, kind)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("how", "search"),
     sized(

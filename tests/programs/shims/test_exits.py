@@ -66,6 +66,7 @@ def peer():
         assert listener.accept()[0].makefile("rb").read() == b"before"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("main", [slow_case(in_main), in_thread, in_task, slow_case(in_job)])
 @pytest.mark.parametrize(
     "by",

@@ -53,6 +53,7 @@ def assert_rejected(use, receiver, make=tempfile.TemporaryFile, **world):
         verdict_on(program("main", main), **world)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["reads", "writes", "measures", "wraps", "receives"])
 def test_a_compiled_library_cannot_use_one(library, name):
     make = socket.socket if name == "receives" else tempfile.TemporaryFile

@@ -222,6 +222,7 @@ def test_the_target_of_a_lazy_proxy_is_not_created_outside_a_run() -> None:
     assert (created, proxy.uses) == ([], 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("real_clocks", [None, True])
 def test_a_first_step_keeps_its_choices_if_it_imports_a_clock_reading(shop, real_clocks) -> None:
     def main(package="late_shop"):

@@ -357,6 +357,7 @@ def test_tokens_outlive_a_restart_of_all(kind: Kind) -> None:
     assert [each.token for each in results(run, "c1") if isinstance(each, Grant)] == [1, 2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(1, 6))
 def test_acquiring_and_renewing_survive_a_restart_of_their_server(seed: int) -> None:
     """The server loses the request or its response, so a single attempt would wait forever."""

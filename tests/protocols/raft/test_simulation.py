@@ -29,6 +29,7 @@ def servers(size: int = 3, **options: Any) -> list[RaftNode]:
     return [RaftNode(f"n{number}", **options) for number in range(1, size + 1)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [slow_case(1), 3, slow_case(5)])
 @pytest.mark.parametrize(
     "options",

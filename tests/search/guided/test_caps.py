@@ -170,6 +170,7 @@ def test_updates_run_out_if_another_property_needs_that():
     assert {len(schedule) for schedule in schedules_of(made, 5)} == {4 * 9}
 
 
+@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize("growth", [None, 2])
 def test_both_kernels_make_the_same_runs(monkeypatch, growth):

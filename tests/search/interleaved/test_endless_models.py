@@ -93,6 +93,7 @@ def stops(monkeypatch):
     return stopped
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options", [{}, slow_case({"network": ordered()})], ids=["unordered", "ordered"]
 )
@@ -105,12 +106,13 @@ def test_the_runs_lose_no_work_to_a_search_that_stops(options, monkeypatch):
     assert early.stopped == "budget"
 
 
+@pytest.mark.slow
 def test_the_graph_of_a_monitor_stops_too():
     prop = monitor(writer_and_disk, most=None)(Content)
     assert searched(prop, seconds=0.2).worlds == searched(prop, seconds=0.3).worlds
 
 
-@pytest.mark.parametrize("network", [unordered, tcp, causal])
+@pytest.mark.parametrize("network", [unordered, slow_case(tcp), slow_case(causal)])
 def test_fields_that_keep_growing_stop_the_search_without_any_message(network, stops):
     prop = counting(Counter, "abcdef", None, network=network())
     assert budget_sample_of(searched(prop)[prop]).may_be_finite
@@ -132,6 +134,7 @@ def test_the_search_goes_on_for_a_proof_or_a_run_that_was_asked_for(stops):
     assert not stops
 
 
+@pytest.mark.slow
 def test_a_shortest_counterexample_outlasts_the_states(stops):
     prop = stored()
     unwritten = always(prop.scenario)(lambda world: world["disk"].value == 0)
@@ -186,6 +189,7 @@ def test_full_memory_is_no_pass_if_a_proof_is_wanted_or_runs_have_no_room(wants_
     assert (report.stopped, budget_sample_of(report[prop])) == ("memory", None)
 
 
+@pytest.mark.slow
 def test_the_loop_stops_at_the_memory_limit(monkeypatch):
     monkeypatch.setattr(turn_loop, "used_mib", lambda: 1 << 40)
     assert searched(stored()).stopped == "memory"

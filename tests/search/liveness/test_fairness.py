@@ -186,6 +186,7 @@ def test_progress_that_a_fault_undoes_must_be_made_again() -> None:
     assert check(heard(repeats=True, **how).assuming(*fair), within=livelocks.two_a_link).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by",
     [None, bfs(), bfs(reduce=True), bfs("fingerprint without traces"), dfs(), uniform(1), pct(1)],

@@ -94,6 +94,7 @@ KINDS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [*KINDS][: sized(1, None)])
 def test_a_lost_grant_is_found_although_no_cycle_closes(kind):
     verdict = shrink(check(KINDS[kind](), **FEW))
@@ -476,6 +477,7 @@ class Idler:
         self.pending[:] = ["first"]
 
 
+@pytest.mark.slow
 def test_the_report_has_only_real_changes_of_an_adopted_object():
     server = connect(Idler, tick="tick")
     prop = eventually(lambda: World.of(server("n")), fair=TIMELY)(lambda world: False)

@@ -131,6 +131,7 @@ def counts_of(prop):
     return report.worlds, report.steps, budget.work
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_budget_covers_fewer_states_if_they_are_large(kind):
     small, _, _ = counts_of(KINDS[kind](lambda: journal(1)))
@@ -138,6 +139,7 @@ def test_a_budget_covers_fewer_states_if_they_are_large(kind):
     assert large < 0.7 * small
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 @one_kernel
 def test_the_counts_depend_on_neither_the_kernel_nor_an_earlier_search(kind, monkeypatch):
@@ -148,6 +150,7 @@ def test_the_counts_depend_on_neither_the_kernel_nor_an_earlier_search(kind, mon
     assert counts_of(prop) == first
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("work_of_step", [guided_work, random_work])
 @one_kernel
 def test_runs_cost_the_same_on_both_kernels(work_of_step, monkeypatch):
@@ -183,6 +186,7 @@ class Sender(Node):
         pass
 
 
+@pytest.mark.slow
 def test_a_budget_covers_fewer_states_if_their_queues_are_long():
     def states_with(burst):
         def scenario():

@@ -134,6 +134,7 @@ class LateLeader(Node):
         return self.name == "a" and self.term >= self.first_term
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("first_term", "is_said"), [(1, True), slow_case(20, False)])
 def test_a_bound_in_which_the_invariant_checks_nothing_is_not_reported(
     first_term, is_said, monkeypatch

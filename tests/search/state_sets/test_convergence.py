@@ -87,6 +87,7 @@ def test_an_accessor_that_raises_prevents_a_proof() -> None:
     assert "ZeroDivisionError" in verdict.reason
 
 
+@pytest.mark.slow
 def test_a_bound_without_a_settled_state_is_not_offered() -> None:
     writer = "act a: keep 1, go b; act b: count, after 3, keep 7, go c; "
     writer += "y b: answer x; y c: answer x"

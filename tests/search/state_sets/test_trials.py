@@ -117,6 +117,7 @@ def test_refusals_become_free_but_not_the_votes_that_the_invariant_needs(used):
     assert set(used[-1].resets) == {0, 1, 2}
 
 
+@pytest.mark.slow
 def test_a_kind_is_given_up_if_it_raises_a_false_alarm_within_the_wider_bound(used):
     assert checked(last_term_has_a_campaign).holds
     assert any(REFUSAL in mode.kinds for mode in used)

@@ -299,6 +299,7 @@ def test_external_nodes_are_searched():
     assert check(one_wins.over(election, order="hasty"), by=guided(runs=20_000)).broken
 
 
+@pytest.mark.slow
 def test_the_default_makes_guided_runs_before_it_has_expanded_its_head_start():
     # 2,000 of these states are visited when about 400 are expanded.
     report = explore(

@@ -53,6 +53,7 @@ def with_arguments(trace, **arguments):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reads_clock", [False, slow_case(True)])
 def test_a_restart_that_forgets_to_end_the_lease_is_stuck(reads_clock):
     prop = models.is_granted.over(lending, forgets=True, reads_clock=reads_clock)

@@ -75,6 +75,7 @@ def test_an_unsound_lease_is_broken_by_a_possible_run(arguments, by):
     assert forbidden_step(verdict) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [guided(runs=40), uniform(runs=40)], ids=["guided", "uniform"])
 def test_random_runs_do_not_accuse_a_sound_lease(by):
     assert "no violation in 40 timed runs" in check(one_holder, by=by).reason

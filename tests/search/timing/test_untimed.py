@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from happysim import Node, Timing, World, action, always, explore, on, portfolio
 from happysim.proofs import bounded_proof_of
 from happysim.search.interleaved.interleaving import Interleaving
@@ -52,6 +54,7 @@ def test_a_timing_loses_no_proof_that_needs_none():
     assert "this does not depend on the timing" in verdict.notes
 
 
+@pytest.mark.slow
 def test_an_endless_model_gets_one_untimed_search_and_a_proof_within_a_bound(monkeypatch):
     started = []
     turns = Interleaving.turns
@@ -64,6 +67,7 @@ def test_an_endless_model_gets_one_untimed_search_and_a_proof_within_a_bound(mon
     assert len(started) == 1
 
 
+@pytest.mark.slow
 def test_a_property_that_reads_the_time_leaves_the_others_their_proof():
     prop = always(writing, most=2)(confirmed_is_stored)
     of_time = always(prop.scenario)(lambda world: world.now >= 0)

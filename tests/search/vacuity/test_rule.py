@@ -80,6 +80,7 @@ def test_a_trigger_that_is_never_true_and_a_run_that_never_stops(period, is_time
     assert lacks_in(within_budget(no_deadlock(service, **sizes))) == ["no run ever stopped"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_timed", [False, True])
 def test_a_sample_that_waits_for_its_goal_has_no_warning(is_timed):
     sizes = {"period": ENDLESS, "is_timed": is_timed}

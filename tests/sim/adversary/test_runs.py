@@ -316,6 +316,7 @@ class Applicant(Tenant):
         self.has_applied = True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 2])
 def test_a_probe_learns_a_deadline_that_only_an_action_starts(seed: int) -> None:
     nodes = Applicant("a"), Applicant("b")

@@ -83,6 +83,7 @@ class ShortJournal(Journal):
         return {"lines": fields["lines"][-2:]}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_a_search_numbers_the_backups_alike(seed: int) -> None:
     budgets = dict.fromkeys(["crashes", "restores", "wipes", "rots", "tears"], 1)

@@ -155,6 +155,7 @@ def test_no_built_in_set_is_left_after_replacing(change: Callable[[Any], Any]) -
     assert built_in_sets(tuple(values.values())) == []
 
 
+@pytest.mark.slow
 def test_no_built_in_set_is_left_after_any_sequence_of_changes() -> None:
     """Covers every transition between the four cases, except for the known limit below."""
     random = Random(1)
@@ -171,6 +172,7 @@ def test_no_built_in_set_is_left_after_any_sequence_of_changes() -> None:
         assert built_in_sets(tuple(values.values())) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", CHANGES.values(), ids=CHANGES.keys())
 def test_an_audit_leaves_no_built_in_set_either(change: Callable[[Any], Any]) -> None:
     made, node, values = held()

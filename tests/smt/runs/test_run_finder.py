@@ -68,6 +68,7 @@ def longer_by(more: int) -> Run:
     return run
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", [0, 1, 3])
 @pytest.mark.parametrize("excluded", [-1, 0, SHORTEST - 1])
 def test_a_run_is_marked_shortest_once_no_shorter_one_exists(more: int, excluded: int) -> None:

@@ -137,6 +137,7 @@ def test_the_next_read_rules_out_orders_before_it_may_come(kernel: str) -> None:
         )
 
 
+@pytest.mark.slow
 def test_more_calls_may_be_open_than_a_word_has_bits(kernel: str) -> None:
     opened = [(f"o{at:03}", Write(at), 0, None, None) for at in range(200)]
     reads = [

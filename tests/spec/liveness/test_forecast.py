@@ -54,6 +54,7 @@ def test_a_limit_too_far_for_a_jump_decides_nothing_unless_it_is_beyond_the_hori
     assert forecast_for(Exact("waiter", limit=limit)).outlook is outlook
 
 
+@pytest.mark.slow
 def test_a_count_that_no_jump_moves_is_undecided_and_its_line_is_named():
     result = forecast_for(slow_recoveries.GrowingList("waiter"))
     line = slow_recoveries.GrowingList.is_ready.__code__.co_firstlineno + 2
@@ -76,6 +77,7 @@ def test_a_limit_that_no_condition_shows_is_passed_blindly():
     assert forecast_for(slow_recoveries.Ages("waiter", never=True)).outlook is Outlook.STUCK
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [slow_case("ThreeStages"), "InTimerData"])
 def test_counts_of_other_shapes_recover(name):
     assert forecast_for(getattr(slow_recoveries, name)("waiter")).outlook is Outlook.RECOVERS

@@ -324,6 +324,7 @@ The history does satisfy snapshot isolation."""
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["append", "w"])
 def test_one_old_read_in_a_long_history_is_found(kind: str) -> None:
     history = served(500, kind)

@@ -58,6 +58,7 @@ def test_a_misspelled_header_gets_one_suggestion() -> None:
         loads(TEXT.replace("found:", "fuond:"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("value", [LONG_STRING, slow_case(LONG_LIST)], ids=["string", "list"])
 def test_a_long_step_takes_little_memory(value: str) -> None:
     text = TEXT.replace("'a'", value)

@@ -102,6 +102,7 @@ def test_a_step_names_its_task_and_gives_each_changed_value_once(oversold):
     assert text.count("sold: [] → ['pear']") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [40, 80, 120])
 def test_a_program_s_diagram_is_wrapped_and_loses_nothing(oversold, width):
     text = show(oversold, width=width)

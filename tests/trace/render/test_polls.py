@@ -2,6 +2,8 @@
 
 import asyncio
 
+import pytest
+
 from happysim import World, always, check, program, rpc, show, simulated, uniform
 from happysim.programs.observing.local_variables import loop_variables
 
@@ -66,6 +68,7 @@ def test_the_polls_of_a_simulated_cluster_are_folded():
     assert FOLDED in text
 
 
+@pytest.mark.slow
 def test_steps_that_change_an_attribute_are_not_polls_but_yield_to_a_rare_step():
     text = show(lost_job(30, notes_at=tuple(range(30))), width=100)
     assert "abridged" in text

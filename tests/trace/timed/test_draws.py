@@ -154,6 +154,7 @@ def test_a_step_records_few_of_many_draws_and_repeats_all() -> None:
 # -- shrinking -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [slow_case(1), slow_case(2), 3])
 def test_requests_that_were_planned_in_advance_are_removed(seed) -> None:
     async def main():
@@ -208,6 +209,7 @@ def test_threads_whose_order_does_not_matter_take_one_step_for_each_instant() ->
     assert draws_of(small) == [PACE._replace(value=Pace.MERGED)]
 
 
+@pytest.mark.slow
 def test_a_property_of_steps_sees_each_step() -> None:
     @step_always(lambda: World.of(program("p", counts_under_a_lock)))
     def goes_on(before, after):
@@ -261,6 +263,7 @@ def test_threads_whose_delays_matter_keep_them_in_one_step_for_each_instant(seed
     assert replay_trace(trace, ROOT).run.broken
 
 
+@pytest.mark.slow
 def test_a_merged_order_has_one_step_for_each_instant_and_all_the_draws() -> None:
     found = late_run(1)
     order = merged(order_of(found.schedule, keeps_drops=False), ["p"])

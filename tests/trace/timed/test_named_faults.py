@@ -102,6 +102,7 @@ def faults_after_shrinking(fault, *other_plans) -> list[str]:
     return [str(step) for step in shrunk.schedule if step.kind.is_timed]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [
@@ -162,6 +163,7 @@ def test_a_caption_changes_nothing(remark):
     assert faults_after_shrinking(Unplug("sensor -> log"), at(1.5, remark)) == ["cut sensor -> log"]
 
 
+@pytest.mark.slow
 def test_an_older_schedule_without_the_links_of_its_cut_replays():
     found = check(log_keeps_up, by=simulated(runs=1, until=9, faults=[at(2.5, Unplug("uplink"))]))
     older = [replace(e, what="uplink") if e.kind is Kind.CUT else e for e in found.schedule]

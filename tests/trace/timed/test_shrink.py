@@ -59,6 +59,7 @@ def check_happens(broken: Broken) -> None:
     assert run.schedule == broken.schedule
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prop", "fault", "needed"),
     [

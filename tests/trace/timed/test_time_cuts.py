@@ -165,6 +165,7 @@ def test_random_losses_move_earlier() -> None:
     assert kinds == ["fire", "deliver", "fire", "drop", "fire", "drop", "fire"]
 
 
+@pytest.mark.slow
 def test_two_faults_come_closer_but_leave_room_for_what_must_happen_between(tmp_path: Path) -> None:
     broken = found(silent_once_at_most, randomly(f.Crash("sender"), every=40, lasting=20))
     small = shrunk(broken)

@@ -88,6 +88,7 @@ def test_only_the_changed_design_is_searched_again(project, session):
     assert len(stored()) == 2
 
 
+@pytest.mark.slow
 def test_a_patch_of_a_fixture_is_in_the_key(project, session, monkeypatch):
     fixture = """
 import os, pytest
@@ -192,6 +193,7 @@ def test_the_runs_of_top_ups_add_up(project, session, style):
         assert later[1].count(text) == first.count(text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("handler", "answer"),
     [
@@ -226,6 +228,7 @@ def test_a_sample_that_the_clock_has_cut_is_not_stored(project, session):
     assert not stored()
 
 
+@pytest.mark.slow
 def test_a_capped_sample_is_not_stored(project, session, monkeypatch):
     monkeypatch.setattr("happysim.spec.budget._WALL_CLOCK_SHARE", 600)
     project.write("test_a.py", f"{MODELS}prop = always(beating)(fine)")
@@ -276,6 +279,7 @@ def test_a_call_that_hangs_in_a_top_up_fails_the_test(project, session, monkeypa
     assert any("did not end" in session("-ohappysim_seconds=3", code=None) for _ in range(30))
 
 
+@pytest.mark.slow
 def test_verify_is_cached(project, session):
     test = """
 from happysim.testing import verify

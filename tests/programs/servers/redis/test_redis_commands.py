@@ -189,6 +189,7 @@ def sends(*words):
     connect().execute_command(*words)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command", [slow_case("SHUTDOWN"), "CONFIG SET maxmemory 1", slow_case("CLIENT PAUSE 9")]
 )
