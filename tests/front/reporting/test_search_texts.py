@@ -46,9 +46,10 @@ suite = Suite("dials", [Case("sets", dials, checks, state_sets()), Case("single"
 
 @pytest.fixture
 def eager_progress(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let a display log a line whenever it is refreshed."""
+    """Let a search report after each turn, and a display log a line whenever it is refreshed."""
     monkeypatch.setattr(progress, "_FIRST_SECONDS", 0.0)
     monkeypatch.setattr(progress, "_SILENCE_MAX", -1e9)
+    monkeypatch.setattr("happysim.search.turn_loop._TICK_SECONDS", 0.0)
 
 
 @pytest.mark.slow
