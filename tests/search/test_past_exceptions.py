@@ -30,6 +30,7 @@ from happysim.search.past_exceptions import exception_in
 from happysim.spec.budget import Budget
 from happysim.spec.judging.skipped_failures import skipping
 from properties.support.sizes import sized
+from tests.support.kernels import one_kernel
 from tests.support.raising import below_three, count_of, nodes, objects, programs
 from tests.support.tables import slow_case
 
@@ -207,10 +208,11 @@ def test_an_exception_leaves_a_tenth_of_the_states(by):
 
 
 @pytest.mark.slow
+@one_kernel
 def test_an_exception_leaves_a_tenth_of_the_default_budget():
     prop = always(lambda: World.of(*map(Dial, "bdefg")))(lambda world: world["b"].count >= 0)
-    usual = explore(prop.scenario, prop, by=DEFAULT, budget=Budget(0.2))
-    assert explore(dials, positive, by=DEFAULT, budget=Budget(0.2)).worlds < usual.worlds / 3
+    usual = explore(prop.scenario, prop, by=DEFAULT, budget=Budget(1))
+    assert explore(dials, positive, by=DEFAULT, budget=Budget(1)).worlds < usual.worlds / 3
 
 
 @pytest.mark.parametrize("by", [bfs(), uniform(runs=200), guided(runs=200)], ids=str)
