@@ -95,6 +95,13 @@ def run_again(world: World, slot: int, choice: Choice) -> None:
     list(_effects(world.tables, slot, state, inbox, replace(choice, crashing=""), True))
 
 
+def effects_of_crash(world: World, slot: int, choice: Choice) -> list[Effect]:
+    """Compute the effects of the crash `choice` inside a handler, which the tables may not list."""
+    state, inbox = world.tables.cells[slot].values[world.cells[slot]]
+    found = _effects(world.tables, slot, state, inbox, choice)
+    return [effect for effects, _, _ in found for effect in effects]
+
+
 def take_again(world: World, choice: Choice) -> None:
     """Let the program of the enabled `choice` take that step once, even if it is cached."""
     slot = world.tables.slot_of[choice.node]
@@ -142,6 +149,8 @@ def find_by_prefix(world: World, prefix: str) -> Choice:
     matches = exact or [each for each in matches if not each.crashing]
     if len(matches) == 1:
         return matches[0]
+    if not matches and (found := find(world, prefix)):  # `choices` leaves out redundant steps.
+        return found[0]
     listed = "".join(f"\n    {each}" for each in matches or choices) or "\n    (nothing)"
     if matches:
         raise ScheduleError(f"{len(matches)} steps start with {prefix!r}; give more of:{listed}")

@@ -24,15 +24,21 @@ from happysim import (
     explore,
     guided,
     induction,
+    message,
+    on,
     portfolio,
+    shrink,
     smt,
     uniform,
     weakly_fair,
 )
 from happysim.kernel.switch import kernel
-from happysim.networks import ordered, tcp
+from happysim.networks import duplicating, ordered, tcp
 from happysim.proofs import state_sets
+from happysim.search.liveness.lassos import follow_lasso
 from happysim.smt.prove import prove
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
 from tests.support.tables import combinations
 
 
@@ -118,12 +124,61 @@ def test_the_solver_proves_nothing_that_the_crash_violates() -> None:
     assert not check(prop, by=induction()).holds
 
 
-def test_a_liveness_search_has_the_crash() -> None:
-    @eventually(shop, fair=[weakly_fair("act")])
-    def closes_without_a_sale(world: World) -> bool:
-        return not world["till"].is_up and not world["till"].sales
+@eventually(shop, fair=[weakly_fair("act")])
+def closes_without_a_sale(world: World) -> bool:
+    return not world["till"].is_up and not world["till"].sales
 
-    assert steps(check(closes_without_a_sale, by=bfs(), within=is_shut_after_a_sale)) == CRASH
+
+def test_a_liveness_search_has_the_crash_and_shrinking_keeps_it() -> None:
+    found = check(closes_without_a_sale, by=bfs(), within=is_shut_after_a_sale)
+    assert steps(found) == CRASH
+    assert steps(shrink(found)) == CRASH
+
+
+@bounded(assuming=is_shut_after_a_sale)
+def shut_shop() -> World:
+    return shop()
+
+
+shut_shop_closes = closes_without_a_sale.over(shut_shop)
+
+
+def test_the_trace_of_a_liveness_violation_replays_the_crash() -> None:
+    root = Path(__file__).parents[2]
+    replayed = replay(trace_of(check(shut_shop_closes, by=bfs())), root)
+    assert not replayed.is_gone
+    assert [str(choice) for choice in replayed.run.schedule] == CRASH
+
+
+def test_a_new_world_follows_the_crash() -> None:
+    till = shop().follow(*CRASH)["till"]
+    assert (till.sales, till.is_up) == (1, False)
+
+
+@message
+class Print:
+    pass
+
+
+class Reminding(Till):
+    """Asks itself for a receipt before it syncs."""
+
+    @action(when=lambda self: not self.sales)
+    def sell(self, host: Host) -> None:
+        host.send(self.name, Print())
+        super().sell(host)
+
+    @on(Print)
+    def print_receipt(self, host: Host, sender: str, request: Print) -> None:
+        self.receipts = 1
+
+
+def test_a_replay_delivers_what_a_node_sent_to_itself_before_the_crash() -> None:
+    world = World.of(Reminding("till"), faults=Faults(crashes=1), network=duplicating())
+    prop = eventually(world)(lambda world: world["till"].receipts == 1)
+    run = follow_lasso(world, [*CRASH, "restart till"], prop, cycle=0)
+    assert len(run.schedule) == 2
+    assert run.wrong is None
 
 
 def test_a_bound_on_synced_fields_adds_no_step() -> None:

@@ -14,7 +14,7 @@ such states forever, and any fair run is a counterexample.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterable
 from copy import copy
 from functools import partial
 from typing import NamedTuple
@@ -34,6 +34,7 @@ from happysim.spec.constraint import combined, parts_of
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.suite import advice
+from happysim.worlds.step_lookup import effects_of_crash, find
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -166,8 +167,24 @@ class ProductSpace:
 
     def offers(self, state: State) -> list[Offer]:
         """Return the enabled steps of `state`, in the order of `World.enabled`."""
+        return self._labelled(state, state.world.enabled())
+
+    def unlisted_crash(self, state: State, choice: Choice) -> Offer | None:
+        """Return `choice` if it is a possible crash inside a handler, though `offers` may lack it.
+
+        Tables list some such crashes only after a search under a state constraint has needed them.
+        """
+        found = find(state.world, choice) if choice.crashing else None
+        if found is None:
+            return None
+        # The other steps decide whether the handler's timer must wait.
+        return self._labelled(state, [*state.world.enabled(), found])[-1]
+
+    def _labelled(
+        self, state: State, steps: Iterable[tuple[Choice, int, Move | int]]
+    ) -> list[Offer]:
         labels, cells, offers = self.labels, state.world.cells, []
-        for choice, slot, move in state.world.enabled():
+        for choice, slot, move in steps:
             is_copy = (
                 self.tracks_fresh
                 and choice.kind is Kind.DELIVER
@@ -332,6 +349,8 @@ class ProductSpace:
             effects = tables.delivery_effects(slot, state, self._message(choice))
         else:
             effects = [each for some in tables.own_effects(slot, state) for each in some]
+        if choice.crashing and all(effect.choice != choice for effect in effects):
+            effects = effects_of_crash(world, slot, choice)
         own = next((each.own for each in effects if each.choice == choice), ())
         return [*own, *(each for _, batch in move.sends for each in tables.batches.values[batch])]
 

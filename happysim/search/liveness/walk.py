@@ -87,7 +87,14 @@ class Walk:
     def choose(self, choice: Choice | str) -> bool:
         """Take `choice` if possible, and return whether it was taken."""
         text = str(choice)
-        return any(self.take(offer) for offer in self.offers[-1] if str(offer.choice) == text)
+        listed = [offer for offer in self.offers[-1] if str(offer.choice) == text]
+        if listed:
+            return any(map(self.take, listed))
+        parsed = choice if isinstance(choice, Choice) else Choice.parse(choice)
+        if parsed is None:
+            return False
+        crash = self.space.unlisted_crash(self.states[-1], parsed)
+        return crash is not None and self.take(crash)
 
     def take_like(self, other: Offer, key: Hashable) -> bool:
         """Take a step with the fairness label of `other` to a state whose `cycle_key` is `key`.
