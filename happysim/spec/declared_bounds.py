@@ -8,7 +8,6 @@ from dataclasses import replace
 from functools import wraps
 from types import CodeType, FunctionType
 from typing import Any
-from weakref import WeakKeyDictionary
 
 from happysim.errors import ScenarioError
 from happysim.spec.constraint import both
@@ -16,8 +15,9 @@ from happysim.spec.scenario import BOUNDS, Bounds, Scenario
 
 _LIMITS = ("max_depth", "max_worlds", "seconds", "memory_mib")
 _OPTIONS = ("by", *_LIMITS, "within", "assuming", "unknown_passes")
-# The names of the options of each function that has `@bounded`, by its code.
-_DECLARED: WeakKeyDictionary[CodeType, list[str]] = WeakKeyDictionary()
+# The names of the options of each function that has `@bounded`, by its file and code. Code objects
+# of different files may be equal.
+_DECLARED: dict[tuple[str, CodeType], list[str]] = {}
 
 
 def _given(bounds: Bounds) -> dict[str, Any]:
@@ -80,7 +80,8 @@ def record_declaration(function: Callable[..., Any], bounds: Bounds) -> None:
     """Record that `function` has `bounds`, for `lost_options`."""
     code = getattr(inspect.unwrap(function), "__code__", None)
     if code is not None:
-        _DECLARED[code] = [name for name in _given(bounds) if name != "unknown_passes"]
+        names = [name for name in _given(bounds) if name != "unknown_passes"]
+        _DECLARED[code.co_filename, code] = names
 
 
 def lost_options(scenario: Scenario, bounds: Bounds) -> Iterator[tuple[str, str]]:
@@ -92,7 +93,7 @@ def lost_options(scenario: Scenario, bounds: Bounds) -> Iterator[tuple[str, str]
     own = getattr(inspect.unwrap(scenario.function), "__code__", None)
     in_force = _given(bounds)
     for code in scenario.builders:
-        for name in _DECLARED.get(code, ()):
+        for name in _DECLARED.get((code.co_filename, code), ()):
             is_replaced = name != "assuming" and BOUNDS.is_on(scenario.function)
             if code is not own and name not in in_force and not is_replaced:
                 yield name, code.co_name

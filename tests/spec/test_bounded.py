@@ -136,6 +136,18 @@ def test_a_scenario_that_only_calls_a_bounded_one_gets_a_note():
     assert not ignored(patient_queue)
 
 
+def test_an_equal_function_of_another_file_has_bounds_of_its_own():
+    def defined_in(file, decorator):
+        names = {"queue": queue, "decorator": decorator}
+        exec(compile("@decorator\ndef inner(): return queue()", file, "exec"), names)
+        return names["inner"]
+
+    patient = defined_in("patient.py", bounded(assuming=waits))
+    plain = defined_in("plain.py", lambda function: function)
+    assert "does not inherit" in " ".join(check(always(patient())(fits)).notes)
+    assert "does not inherit" not in " ".join(check(always(plain())(fits)).notes)
+
+
 def test_it_is_rejected_where_it_has_no_effect():
     for target in (
         queue(),
