@@ -22,13 +22,15 @@ from happysim.sandbox.loaded_sources import loaded_sources
 from happysim.trace.file.format import Trace, TraceError, dumps
 from happysim.trace.file.hosted import is_hosted
 
-# Its last line says whether the replay fails, or else names its steps and states.
+# Its last line says whether the replay fails, or else names its steps and states. It needs the
+# name of the trace's file, which shows whether that was edited.
 _REPLAY = """
 import pathlib, sys
 from happysim.content.describe import digest
 from happysim.trace.file.parser import loads
 from happysim.trace.replay import replay
-made = replay(loads(sys.stdin.buffer.read().decode()), pathlib.Path(sys.argv[1]))
+trace = loads(sys.stdin.buffer.read().decode(), source=sys.argv[2])
+made = replay(trace, pathlib.Path(sys.argv[1]))
 run = [*map(str, made.run.schedule), *(each.digest() for each in made.run.worlds)]
 print("\\nfails" if made.broken else "\\n" + digest(repr(run)))
 """
@@ -89,7 +91,7 @@ def _is_dict_view(node: ast.AST) -> bool:
 def _replayed(trace: Trace, root: Path, seed: int) -> bytes:
     path = os.pathsep.join(map(os.path.abspath, sys.path))
     done = subprocess.run(
-        [sys.executable, "-c", _REPLAY, str(root)],
+        [sys.executable, "-c", _REPLAY, str(root), trace.source],
         input=dumps(trace).encode(),
         capture_output=True,
         check=True,

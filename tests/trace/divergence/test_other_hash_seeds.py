@@ -37,6 +37,22 @@ def world():
 def starts_with_a(world):
     return list(world["app"].globals.seen)[:1] != ["b"]
 """
+RECEIVER = """
+from happysim import Node, World, always, message, on
+
+@message
+class Segment:
+    data: str
+
+class Receiver(Node):
+    @on(Segment)
+    def receive(self, host, sender, segment): ...
+
+def s():
+    return World.of(Receiver("a"))
+
+p = always(s)(lambda world: True)
+"""
 TRACE = "happysim trace 2\nproperty: m:p\nscenario: m:s\n{}\n\nworld ?\nend\n"
 
 
@@ -46,6 +62,16 @@ def python_in(folder, seed, *arguments):
     command = [sys.executable, *arguments]
     done = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
     return done.stdout + done.stderr
+
+
+@pytest.mark.slow
+def test_the_new_process_does_not_take_a_saved_trace_for_an_edited_one(tmp_path):
+    (tmp_path / "m.py").write_text(RECEIVER)
+    # In an edited file, a message that cannot be parsed is an error.
+    step = "deliver a -> a Segment(data=<1 get calls ((), {})>) @ ?\n"
+    trace = loads(TRACE.format("hash seeds: 1").replace("end\n", f"{step}end\n"))
+    assert "did not work" in doubt_about(trace, tmp_path)
+    assert not doubt_about(replace(trace, source=trace.name), tmp_path)
 
 
 @pytest.mark.slow
