@@ -113,7 +113,7 @@ def test_a_correct_server_passes_each_scenario_of_its_suite(make):
         # The quick effort finds it here for about one seed in four.
         (thorough_log, "stale votes", "single_leader_per_term[3_nodes_elections]"),
         (log, "any log", "leader_completeness"),
-        (store, "local reads", "linearizable[random_faults]"),
+        (store, "local reads", "linearizable[openings]"),
         (lock, "term as token", "fencing_monotonic"),
         (paxos, "breaks promises", "agreement"),
     ],

@@ -73,8 +73,10 @@ class Usurper(on_redis.Leader):
 
 
 @slow
-def test_a_pause_breaks_a_correct_lease() -> None:
-    assert check(on_redis.CORRECT["set_nx"](pauses=True)["mutual_exclusion[pauses]"]).broken
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_pause_breaks_a_correct_lease(seed: int) -> None:
+    suite = on_redis.CORRECT["set_nx"](pauses=True, seed=seed)
+    assert check(suite["mutual_exclusion[paused_holder]"]).broken
 
 
 def test_pauses_are_tried_only_with_tokens_or_on_request() -> None:
