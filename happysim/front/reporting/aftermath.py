@@ -46,6 +46,8 @@ def _simulated_further(run: Run, verdict: Broken) -> Run:
     world, course, size = run.worlds[0], verdict.course, len(run.schedule)
     if course is None or world.tables.has_programs or not 0 < size <= AFTERMATH_MAX:
         return run
+    if not verdict.of.liveness.can_simulate:
+        return run
     from happysim.sim.replay.guide import Guide  # noqa: PLC0415
     from happysim.trace.timed.guided import guided_replay, steps_after, trips_of, with_arrivals  # noqa: PLC0415
     from happysim.trace.timed.order_edits import sort_of  # noqa: PLC0415
