@@ -24,9 +24,11 @@ from happysim import (
     explore,
     guided,
     induction,
+    leads_to,
     message,
     on,
     portfolio,
+    show,
     shrink,
     smt,
     uniform,
@@ -129,23 +131,36 @@ def closes_without_a_sale(world: World) -> bool:
     return not world["till"].is_up and not world["till"].sales
 
 
-def test_a_liveness_search_has_the_crash_and_shrinking_keeps_it() -> None:
-    found = check(closes_without_a_sale, by=bfs(), within=is_shut_after_a_sale)
-    assert steps(found) == CRASH
-    assert steps(shrink(found)) == CRASH
+def test_a_liveness_search_has_the_crash() -> None:
+    assert steps(check(closes_without_a_sale, by=bfs(), within=is_shut_after_a_sale)) == CRASH
 
 
 @bounded(assuming=is_shut_after_a_sale)
-def shut_shop() -> World:
-    return shop()
+def shut_shop(is_timed: bool = False) -> World:
+    return shop(timing=Timing(latency=(0, 1)) if is_timed else None)
 
 
 shut_shop_closes = closes_without_a_sale.over(shut_shop)
+timed_shop_sells_nothing = nothing_is_sold.over(shut_shop, is_timed=True)
 
 
-def test_the_trace_of_a_liveness_violation_replays_the_crash() -> None:
-    root = Path(__file__).parents[2]
-    replayed = replay(trace_of(check(shut_shop_closes, by=bfs())), root)
+@leads_to(shut_shop, when=lambda world: world["till"].sales > 0, is_timed=True)
+def a_sale_gets_a_receipt(world: World) -> bool:
+    return world["till"].receipts > 0
+
+
+@pytest.mark.parametrize(
+    "prop",
+    [shut_shop_closes, timed_shop_sells_nothing, a_sale_gets_a_receipt],
+    ids=lambda prop: prop.name,
+)
+def test_new_tables_shrink_draw_and_replay_the_crash(prop: Any) -> None:
+    found = check(prop, by=bfs())
+    found.of.scenario.renew()
+    shrunk = shrink(found)
+    assert steps(shrunk) == CRASH
+    assert "sell" in show(shrunk)
+    replayed = replay(trace_of(shrunk), Path(__file__).parents[2])
     assert not replayed.is_gone
     assert [str(choice) for choice in replayed.run.schedule] == CRASH
 

@@ -248,6 +248,9 @@ class Follower:
             return None
         effects, reading = self.steps.outcomes(moment, slot, cause, at)
         wanted = like or Choice(Kind.FIRE)
+        if wanted.crashing and all(effect.choice.crashing != wanted.crashing for effect in effects):
+            crashes = self.steps.unlisted_crashes(moment, slot, cause, reading, wanted.crashing)
+            effects = [*effects, *crashes]
 
         def unlike(effect: Effect) -> tuple[bool, ...]:
             made = effect.choice

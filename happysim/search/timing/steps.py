@@ -326,7 +326,21 @@ class Steps:
         pay = self.tables.pay
         return [e for e in effects if not e.cost or pay(moment.fault_state, e.cost) >= 0], reading
 
-    def _run(self, slot: int, state: int, cause: Cause, readings: tuple[int, ...]) -> list[Effect]:
+    def unlisted_crashes(
+        self, moment: Moment, slot: int, cause: Cause, reading: int | None, crashing: str
+    ) -> list[Effect]:
+        """Return the effects of `cause` with the crash `crashing` that the budgets allow.
+
+        `outcomes` lists some of them only after a search under a state constraint has needed them.
+        """
+        readings = () if reading is None else (reading,)
+        effects = self._run(slot, moment.states[slot], cause, readings, crashing)
+        pay = self.tables.pay
+        return [effect for effect in effects if pay(moment.fault_state, effect.cost) >= 0]
+
+    def _run(
+        self, slot: int, state: int, cause: Cause, readings: tuple[int, ...], crashing: str = ""
+    ) -> list[Effect]:
         tables = self.tables
         self.calls += 1
         message = cause.number if isinstance(cause, Flight) else None
@@ -337,17 +351,18 @@ class Steps:
             assert cause.event is not None
             assert cause.choice is not None
             event = cause.event._replace(readings=readings)
-            return tables.effects_of(slot, state, event, cause.choice, cause.cost)
+            choice = replace(cause.choice, crashing=crashing)
+            return tables.effects_of(slot, state, event, choice, cause.cost)
         if isinstance(cause, Flight):
-            if readings:
-                return tables.reading_effects(slot, state, cause.number, readings)
+            if readings or crashing:
+                return tables.reading_effects(slot, state, cause.number, readings, crashing)
             effects = tables.delivery_effects(slot, state, cause.number)
             with tables.using_up(True):
                 return tables.ignored_effects(slot, state, cause.number) + effects
         event = cause if type(cause) is Event else Event("fire", cause)
         event = Event("start") if cause == START else event
-        if readings:
-            return tables.reading_effects(slot, state, event, readings)
+        if readings or crashing:
+            return tables.reading_effects(slot, state, event, readings, crashing)
         return tables.event_effects(slot, state, event)
 
     # -- steps: each returns a new state, at a time `at` that the caller has checked ---------------

@@ -445,14 +445,24 @@ class LocalSteps:
         return self._choices[event.kind, self.names[slot], "", what, ""]
 
     def reading_effects(
-        self, slot: int, state: int, cause: int | Event, readings: tuple[int, ...]
+        self,
+        slot: int,
+        state: int,
+        cause: int | Event,
+        readings: tuple[int, ...],
+        crashing: str = "",
     ) -> list[Effect]:
-        """Run the handler of the message or event `cause` with clock `readings`, uncached."""
+        """Run the handler of the message or event `cause` with clock `readings`, uncached.
+
+        If `crashing` names a crash inside the handler, return only that one.
+        """
         if isinstance(cause, int):
             event, choice = self.arrival(cause)
         else:
             event = cause
             choice = Choice(Kind(event.kind), self.names[slot], "", str(event.what or ""))
+        if crashing:
+            choice = replace(choice, crashing=crashing)
         return self.effects_of(slot, state, event._replace(readings=readings), choice, FREE)
 
     def effects_of(
