@@ -226,10 +226,10 @@ MANY_STATES = 30_000
 @pytest.mark.parametrize(
     ("declared", "options"),
     [
-        slow_case(f"max_worlds={MANY_STATES}", ()),
+        (f"max_worlds={MANY_STATES}", ()),
         ("", ("--max-worlds", str(MANY_STATES))),
         ("by=bfs(), max_depth=250", ()),
-        slow_case("max_depth=250", ()),
+        ("max_depth=250", ()),
     ],
 )
 def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
@@ -284,7 +284,7 @@ def test_an_assumption_does_not_ask_for_a_proof(checked):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("kind", ["reachable(counters, count=1)", slow_case("must_break")])
+@pytest.mark.parametrize("kind", ["reachable(counters, count=1)", "must_break"])
 def test_a_run_that_is_asked_for_is_awaited(checked, kind):
     steps = 400
     far = f"lambda world: world['a'].count == {steps}"
@@ -376,7 +376,7 @@ def test_an_endless_model_passes_a_long_check(checked):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("option", [slow_case("--happysim-budget=0.05"), "-ohappysim_budget=0.05"])
+@pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
 def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
     tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {STYLES['one node']}\n"
     pytester.makepyfile(test_p=MODELS + tests)

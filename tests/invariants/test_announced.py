@@ -19,7 +19,6 @@ from happysim import (
 )
 from happysim.faults import Crash, LoseUnsynced, randomly
 from happysim.invariants import agreement, single_leader_per_term
-from tests.support.tables import slow_case
 
 
 @message
@@ -88,7 +87,7 @@ def test_known_limit_any_other_message_before_the_assignment_only_gives_a_note(s
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("strategy", [simulated, slow_case(swarm)])
+@pytest.mark.parametrize("strategy", [simulated, swarm])
 def test_simulated_runs_count_it_too(strategy):
     faults = [
         randomly(Crash("j"), every=0.5, lasting=0.1),

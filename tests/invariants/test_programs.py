@@ -171,7 +171,7 @@ def late(second_term):
 @pytest.mark.parametrize("second_term", [1, 2])
 @pytest.mark.parametrize(
     "leads",
-    ["app.raft.leads", "app.late.leads", slow_case("app.table.leads"), lambda p: p.app.raft.leads],
+    ["app.raft.leads", "app.late.leads", "app.table.leads", lambda p: p.app.raft.leads],
 )
 def test_an_accessor_waits_until_the_program_has_built_its_object(leads, second_term):
     prop = single_leader_per_term(late, leads=leads, term="app.raft.term", second_term=second_term)

@@ -487,7 +487,7 @@ def test_the_command_line_resumes_from_a_checkpoint(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("slow", [slow_case("head"), "written"])
+@pytest.mark.parametrize("slow", ["head", "written"])
 @pytest.mark.usefixtures("_same_code")
 def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, monkeypatch) -> None:
     real = getattr(Checkpointer, slow)

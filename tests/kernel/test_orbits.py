@@ -107,8 +107,8 @@ def two_phase_commit(managers: int) -> World:
     [
         (3, 80, 288, 11),
         (4, 166, 1_568, 14),
-        slow_case(5, 314, 8_832, 17),
-        slow_case(6, 553, 50_816, 20),
+        (5, 314, 8_832, 17),
+        (6, 553, 50_816, 20),
     ],
 )
 def test_two_phase_commit_has_the_published_number_of_orbits(

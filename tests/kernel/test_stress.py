@@ -17,7 +17,6 @@ from happysim.kernel.memory import used_mib
 from happysim.kernel.switch import VARIABLE
 from tests.kernel.test_native import ROOT, dials
 from tests.support.kernels import needs_native
-from tests.support.tables import slow_case
 
 # One property breaks after a few states. The other stays undecided: there are 10^16 states.
 INTERRUPTED = """
@@ -126,7 +125,7 @@ def test_a_handler_that_raises_on_a_thread_is_a_violation(
 @needs_native
 @pytest.mark.parametrize(
     "how",
-    [{}, slow_case({"memory": "fingerprint"})],
+    [{}, {"memory": "fingerprint"}],
     ids=["exact", "fingerprint"],
 )
 def test_a_memory_budget_that_runs_out_loses_no_trace(

@@ -41,7 +41,6 @@ from happysim import (
     uniform,
 )
 from happysim.model.actions import arguments_of, declare
-from tests.support.tables import slow_case
 
 
 class Color(enum.Enum):
@@ -221,9 +220,9 @@ def both():
     "by",
     [
         bfs(),
-        slow_case(dfs()),
-        slow_case(uniform(seed=0)),
-        slow_case(pct(seed=0)),
+        dfs(),
+        uniform(seed=0),
+        pct(seed=0),
         guided(seed=0),
         simulated(runs=60, workers=1),
     ],

@@ -154,9 +154,9 @@ def runs(*statements):
     ("setup", "expected"),
     [
         ("", None),
-        slow_case("alter sequence spare cache 5", "no cached sequence values"),
-        slow_case("create role r connection limit 1", "no connection limit"),
-        slow_case(
+        ("alter sequence spare cache 5", "no cached sequence values"),
+        ("create role r connection limit 1", "no connection limit"),
+        (
             """create function f() returns trigger language plpgsql as $$ begin
                 insert into log default values; return new; end $$;
             create trigger t before update on wallet for each row execute function f()""",

@@ -13,7 +13,6 @@ from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.runner import Runner, Stage
 from happysim.runner.worker_searches import Search
 from happysim.spec.scenario import scenario_of
-from tests.support.tables import slow_case
 
 
 class Dial(Node):
@@ -93,8 +92,8 @@ def long_check(going_on, events, **options):
     "going_on",
     [
         endless,
-        slow_case(also_endless),
-        slow_case(timed_programs),
+        also_endless,
+        timed_programs,
     ],
 )
 def test_a_job_finds_a_bug_beside_an_endless_search_and_stops_it(going_on):

@@ -190,7 +190,7 @@ class Counter:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("most", "is_opaque"), [(1, False), slow_case(1, True), (4, False)])
+@pytest.mark.parametrize(("most", "is_opaque"), [(1, False), (1, True), (4, False)])
 def test_a_panic_of_a_crdt_is_found_by_the_search_or_the_sample(most, is_opaque):
     suite = suites.op_crdt(
         lambda name: Counter(name, most, is_opaque), updates=Counter.add, replicas=2

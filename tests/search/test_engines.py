@@ -222,7 +222,7 @@ def test_a_search_frees_its_states(subject, kind, name):
 @pytest.mark.slow
 @one_kernel
 @pytest.mark.parametrize("name", ["guided", "simulated"])
-@pytest.mark.parametrize("kind", ["safety", slow_case("liveness")])
+@pytest.mark.parametrize("kind", ["safety", "liveness"])
 @pytest.mark.parametrize("subject", ["programs", "timed_programs"])
 def test_nothing_keeps_the_programs_of_an_earlier_check(subject, kind, name):
     before, prop = set(_SEARCHES), property_of(subject, kind)

@@ -231,9 +231,7 @@ def test_nothing_holds_because_an_exception_was_skipped(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "name", ["nodes, simulated", "timed nodes, guided", slow_case("timed programs")]
-)
+@pytest.mark.parametrize("name", ["nodes, simulated", "timed nodes, guided", "timed programs"])
 def test_a_violation_behind_a_skipped_exception_is_found(name):
     with skipping(lambda prop, reason: "the slip" in reason):
         verdict, raised = checked(name, below_three)

@@ -51,7 +51,6 @@ from properties.raft import safety as raft
 from properties.support.sizes import sized
 from tests.smt.random_protocols import NETWORKS, properties
 from tests.support.nodes import Counter, Ping, one_node
-from tests.support.tables import slow_case
 
 # -- agreement with exhaustive search -------------------------------------------------------------
 
@@ -126,8 +125,8 @@ def single_leader_per_term(size: int, **options: Any) -> Property:
     [
         (3, 2, None),
         (3, 1, Faults(crashes=1)),
-        slow_case(3, 3, None),
-        slow_case(3, 2, Faults(crashes=1)),
+        (3, 3, None),
+        (3, 2, Faults(crashes=1)),
     ],
 )
 def test_election_safety_of_raft_is_proved(size: int, terms: int, faults: Faults | None) -> None:

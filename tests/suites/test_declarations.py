@@ -17,7 +17,6 @@ from happysim.spec.policy import capabilities
 from happysim.spec.scenario import Scenario
 from happysim.suites.protocols.raft import leader_faults, nemesis
 from properties.support.sizes import sized
-from tests.support.tables import slow_case
 
 SHIPPED = [e for e in suites.__all__ if ".suites.protocols." in getattr(suites, e).__module__]
 GIVEN = {
@@ -123,10 +122,10 @@ def general(name: str, **options) -> suites.Suite:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "network",
-    [slow_case(None), ordered(), slow_case(duplicating())],
+    [None, ordered(), duplicating()],
     ids=["none", "FIFO", "copies"],
 )
-@pytest.mark.parametrize("timed", [False, slow_case(True)])
+@pytest.mark.parametrize("timed", [False, True])
 def test_a_general_suite_keeps_the_given_faults_and_network(network, timed: bool) -> None:
     for given in GIVEN.values():
         suite = general("leader_election", faults=given, network=network, timed=timed)

@@ -183,7 +183,7 @@ CORRECT = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [name if name == "store" else slow_case(name) for name in CORRECT])
+@pytest.mark.parametrize("name", CORRECT)
 def test_a_correct_implementation_raises_no_alarm(name: str) -> None:
     assert check(divide_runs(CORRECT[name](), 40)).unknown
 
@@ -244,7 +244,7 @@ class Lone:
     [
         (Reply, "value"),
         (Plain, "value"),
-        slow_case(lambda value: {"value": value}, "value"),
+        (lambda value: {"value": value}, "value"),
         (lambda value: ("ok", [value]), lambda response: response[1][0]),
     ],
 )

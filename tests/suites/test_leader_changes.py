@@ -9,7 +9,6 @@ import pytest
 from happysim import ClientRequest, Faults, RaftNode, check, ordered, replay, suites
 from happysim.protocols.raft import elections
 from properties.support.samples import divide_runs
-from tests.support.tables import slow_case
 
 MEMBER = "never_stuck[leader_changes]"
 
@@ -46,10 +45,10 @@ def test_two_survivors_must_be_able_to_elect_one(seed: int, monkeypatch: Any) ->
 @pytest.mark.parametrize(
     "options",
     [
-        slow_case({}),
+        {},
         {"network": ordered()},
-        slow_case({"faults": Faults()}),
-        slow_case({"nodes": 5}),
+        {"faults": Faults()},
+        {"nodes": 5},
     ],
 )
 def test_leader_changes_pass_a_correct_raft(options: dict[str, Any]) -> None:

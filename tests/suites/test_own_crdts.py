@@ -41,16 +41,14 @@ def violations(suite):
 @pytest.mark.parametrize(
     ("kind", "arguments"),
     [
-        slow_case(own.GCounter, {"updates": own.GCounter.increment, "replicas": 3}),
-        slow_case(own.Register, {"updates": WRITES, "value": lambda it: it.value}),
-        slow_case(
-            own.TaggedSet, {"updates": ADD_REMOVE, "state": "state", "value": own.TaggedSet.value}
-        ),
+        (own.GCounter, {"updates": own.GCounter.increment, "replicas": 3}),
+        (own.Register, {"updates": WRITES, "value": lambda it: it.value}),
+        (own.TaggedSet, {"updates": ADD_REMOVE, "state": "state", "value": own.TaggedSet.value}),
         (own.GCounter, {"updates": [own.GCounter.increment], "state": lambda it: it.counts}),
-        slow_case(own.FrozenMax, {"updates": lambda it, choose: it.raised(choose({1, 2}))}),
+        (own.FrozenMax, {"updates": lambda it, choose: it.raised(choose({1, 2}))}),
         (own.DeltaSet, {"updates": [lambda it: it.add(1), lambda it: it.add(2)]}),
-        slow_case(shipped.GCounter, {"updates": [lambda it: it.increment()], "state": "state"}),
-        slow_case(
+        (shipped.GCounter, {"updates": [lambda it: it.increment()], "state": "state"}),
+        (
             lambda name: frozenset(),
             {"updates": [lambda it: it | {1}], "merge": lambda a, b: a | b, "value": sorted},
         ),

@@ -198,7 +198,7 @@ def test_a_late_release_is_found_whenever_the_server_starts(server, clients, del
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("delay", [0, slow_case(3)])
+@pytest.mark.parametrize("delay", [0, 3])
 def test_an_idle_timeout_that_frees_a_held_lock_is_found(delay):
     clients = SESSIONS | {"acquire": partial(open_session, QuietSession)}
     assert check(

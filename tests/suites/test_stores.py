@@ -16,7 +16,6 @@ from properties.crdt.bugs import safety as wrong_stores
 from properties.multi_leader.bugs import regressions as stale_leaders
 from properties.multi_leader.bugs import safety as wrong_leaders
 from tests.support.suites import catches, check_sample
-from tests.support.tables import slow_case
 
 SUITES = {CRDTStore: suites.crdt_store, MultiLeaderNode: suites.multi_leader}
 
@@ -77,14 +76,14 @@ def test_two_leaders_converge_in_an_exhaustive_search():
 @pytest.mark.parametrize(
     ("kind", "member"),
     [
-        slow_case(wrong_stores.GossipsOnce, "converges[3_stores]"),
-        slow_case(wrong_stores.StoreOfTiedRegisters, "commutative[register_type]"),
-        slow_case(StoreOfLazySets, "updates_take_effect[3_stores_sets]"),
+        (wrong_stores.GossipsOnce, "converges[3_stores]"),
+        (wrong_stores.StoreOfTiedRegisters, "commutative[register_type]"),
+        (StoreOfLazySets, "updates_take_effect[3_stores_sets]"),
         (ReadsNothing, "read_your_writes[3_stores_simulated]"),
-        slow_case(ComparesLeftSubtrees, "converges[3_nodes_repair]"),
-        slow_case(wrong_leaders.ComparesOnce, "converges[3_nodes]"),
+        (ComparesLeftSubtrees, "converges[3_nodes_repair]"),
+        (wrong_leaders.ComparesOnce, "converges[3_nodes]"),
         (wrong_leaders.OverwritesWhatItHasNotRead, "no_lost_updates[3_nodes_siblings]"),
-        slow_case(wrong_leaders.ShowsTheWriteAlone, "reads_show_siblings[3_nodes_siblings]"),
+        (wrong_leaders.ShowsTheWriteAlone, "reads_show_siblings[3_nodes_siblings]"),
     ],
 )
 def test_a_member_catches_its_bug(kind, member):

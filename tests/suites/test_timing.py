@@ -17,7 +17,6 @@ from properties.raft.bugs.timing import HasNoMargin
 from properties.support.sizes import sized
 from tests.models.leased_servers import CountsFromThePromise, Elector, election, lock, register
 from tests.suites.test_declarations import SHIPPED
-from tests.support.tables import slow_case
 
 BOUNDED = Timing(latency=(0.001, 0.02), drift=0.01)
 TAKE_TIMING = [name for name in SHIPPED if name != "phi_accrual"]
@@ -36,12 +35,12 @@ def pausing(seconds):
 @pytest.mark.parametrize(
     "make",
     [
-        slow_case(election),
-        slow_case(register),
-        slow_case(lock),
+        election,
+        register,
+        lock,
         # The leader's margin is 0.2 s, and the grant of a counting one takes at most 0.04 s.
-        slow_case(lambda: election(timing=Timing(), faults=pausing(0.15))),
-        slow_case(lambda: election(CountsFromThePromise, BOUNDED)),
+        lambda: election(timing=Timing(), faults=pausing(0.15)),
+        lambda: election(CountsFromThePromise, BOUNDED),
     ],
 )
 def test_a_correct_lease_is_checked_and_not_accused(make) -> None:
@@ -58,12 +57,12 @@ def test_a_correct_lease_is_checked_and_not_accused(make) -> None:
     ("make", "invariant"),
     [
         (lambda: election(hold=3), "single_leader"),
-        slow_case(lambda: election(forgets=True), "single_leader"),
-        slow_case(lambda: election(CountsFromThePromise), "single_leader"),
-        slow_case(lambda: election(faults=pausing(2)), "single_leader"),
-        slow_case(lambda: register(hold=1.0), "linearizable"),
-        slow_case(lambda: lock(guard=0.5), "fencing_monotonic"),
-        slow_case(lambda: suites.raft(HasNoMargin, timing=BOUNDED), "lease_safety"),
+        (lambda: election(forgets=True), "single_leader"),
+        (lambda: election(CountsFromThePromise), "single_leader"),
+        (lambda: election(faults=pausing(2)), "single_leader"),
+        (lambda: register(hold=1.0), "linearizable"),
+        (lambda: lock(guard=0.5), "fencing_monotonic"),
+        (lambda: suites.raft(HasNoMargin, timing=BOUNDED), "lease_safety"),
     ],
 )
 def test_a_lease_bug_is_found(make, invariant) -> None:
@@ -120,8 +119,8 @@ STAMPED = Timing(latency=(0.002, 0.02))
     "make",
     [
         lambda: election(with_stopwatch(Elector), STAMPED),
-        slow_case(lambda: suites.raft(with_stopwatch(RaftNode), timing=STAMPED)),
-        slow_case(lambda: suites.paxos(with_stopwatch(PaxosNode), timing=STAMPED)),
+        lambda: suites.raft(with_stopwatch(RaftNode), timing=STAMPED),
+        lambda: suites.paxos(with_stopwatch(PaxosNode), timing=STAMPED),
     ],
 )
 def test_simulated_messages_and_timers_are_punctual(make) -> None:

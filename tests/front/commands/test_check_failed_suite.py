@@ -5,7 +5,6 @@ import json
 import pytest
 
 from happysim.front.commands import check_results
-from tests.support.tables import slow_case
 
 SUITE = """
 from happysim.suites.suite import Case, Suite
@@ -38,7 +37,7 @@ def test_the_scenarios_beyond_the_limit_are_skipped_and_named(suites):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("options", [["--full"], slow_case(["--for", "60s", "--workers", "1"])])
+@pytest.mark.parametrize("options", [["--full"], ["--for", "60s", "--workers", "1"]])
 def test_nothing_is_skipped_on_request(suites, options, monkeypatch):
     monkeypatch.setattr("happysim.runner.long_check.LongCheck._jobs", lambda *given: iter(()))
     assert "8 passed, 2 failed" in suites.run("check", "p.py", *options).out

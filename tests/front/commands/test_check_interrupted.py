@@ -83,7 +83,7 @@ def test_a_violation_counts_although_the_next_turn_has_not_found_it_yet(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["drawing", slow_case("saved_trace")])
+@pytest.mark.parametrize("name", ["drawing", "saved_trace"])
 def test_ctrl_c_while_a_counterexample_is_presented_does_not_lose_it(project, monkeypatch, name):
     monkeypatch.setattr(reporter, name, in_order(interrupted, getattr(reporter, name)))
     project.count("p.py", SUITE)

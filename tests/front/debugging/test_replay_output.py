@@ -9,7 +9,6 @@ import pytest
 
 from tests.support.json_output import document_of
 from tests.support.project import Project
-from tests.support.tables import slow_case
 
 
 def output_of(project: Project, trace: object, *options: str) -> list[tuple[int, str, str]]:
@@ -99,9 +98,9 @@ def boots_once(world):
     ("prop", "options", "expected"),
     [
         ("early", [], ["boot 1", "tick", "tick", "tick"]),
-        slow_case("early", ["--in-time"], ["boot 1", "tick", "tick", "tick"]),
+        ("early", ["--in-time"], ["boot 1", "tick", "tick", "tick"]),
         ("reboots", [], ["boot 1", "tick"]),
-        slow_case("boots_once", [], ["boot 1", "boot 2"]),
+        ("boots_once", [], ["boot 1", "boot 2"]),
     ],
 )
 def test_equal_steps_restarts_and_cycles_print_each_time(

@@ -4,8 +4,6 @@ import os
 
 import pytest
 
-from tests.support.tables import slow_case
-
 USES = """
 from limits import LIMIT
 
@@ -16,7 +14,7 @@ def small(world):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("folder", [slow_case(""), "checks/", "some/checks/", "other-checks/"])
+@pytest.mark.parametrize("folder", ["", "checks/", "some/checks/", "other-checks/"])
 def test_a_file_imports_its_sibling_wherever_it_is(project, folder):
     project.count(f"{folder}p.py", USES)
     project.write(f"{folder}limits.py", "from deeper.more import LIMIT")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from tests.front.plugin.conftest import Runner
-from tests.support.tables import slow_case
 
 MODEL = """
 import signal
@@ -68,11 +67,11 @@ def run_first(run: Runner, body: str, *options: str) -> tuple[int, bool]:
 @pytest.mark.parametrize(
     "body",
     [
-        slow_case("check(calling(ctrl_c))"),
-        slow_case("explore(counting, calling(ctrl_c))"),
+        "check(calling(ctrl_c))",
+        "explore(counting, calling(ctrl_c))",
         "check(calling(ctrl_c)); Path('next').touch()",
-        slow_case("check(calling(lambda: Dying() and None))"),
-        slow_case("prove(calling(ctrl_c))"),
+        "check(calling(lambda: Dying() and None))",
+        "prove(calling(ctrl_c))",
     ],
     ids=["check", "explore", "rest of the test", "finalizer", "prove"],
 )

@@ -15,7 +15,6 @@ import pytest
 from happysim.front.plugin.session_progress import SessionProgress
 from happysim.front.reporting import progress
 from happysim.kernel.contract import Exploration
-from tests.support.tables import slow_case
 
 COLUMNS = 60
 # No search here reports counts, and each handler lasts for several polls.
@@ -87,9 +86,7 @@ def on_terminal(*options: str) -> str:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "options", [["-q"], slow_case([]), slow_case(["-v"])], ids=["quiet", "default", "verbose"]
-)
+@pytest.mark.parametrize("options", [["-q"], [], ["-v"]], ids=["quiet", "default", "verbose"])
 def test_on_a_terminal_only_the_output_of_pytest_remains(
     pytester: pytest.Pytester, options: list[str]
 ) -> None:

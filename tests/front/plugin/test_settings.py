@@ -169,8 +169,8 @@ def test_a_setting_may_be_written_as_in_toml(
     ("line", "error"),
     [
         ("max_worlds = 1.5", "happysim_max_worlds = 1.5: *not a whole number*"),
-        slow_case("reduce = 'flase'", "happysim_reduce = 'flase': write true or false"),
-        slow_case("disk = true", "happysim_disk = True: write a string"),
+        ("reduce = 'flase'", "happysim_reduce = 'flase': write true or false"),
+        ("disk = true", "happysim_disk = True: write a string"),
     ],
 )
 def test_a_value_of_the_wrong_type_is_named(

@@ -139,8 +139,8 @@ second = eventually(idle, {fair})(lambda world: world["a"].ticks == 3)
     ("by", "fair"),
     [
         ("", ""),
-        slow_case("max_worlds=100", "fair=eventual_synchrony()"),
-        slow_case("by=simulated(until=5)", ""),
+        ("max_worlds=100", "fair=eventual_synchrony()"),
+        ("by=simulated(until=5)", ""),
     ],
     ids=["lasso", "stall", "simulated"],
 )

@@ -28,7 +28,6 @@ from happysim import (
 from happysim.notes import NoteKind
 from happysim.sandbox import entropy_log
 from properties.support.sizes import sized
-from tests.support.tables import slow_case
 
 HEADER = "import base64, os, random, secrets, uuid\n"
 NUMBERS = itertools.count()
@@ -210,7 +209,7 @@ def test_an_id_of_a_library_differs_after_a_restart(imported):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "how",
-    ["attribute", slow_case("object"), "shortened", slow_case("global"), slow_case("default")],
+    ["attribute", "object", "shortened", "global", "default"],
 )
 def test_an_id_whose_draw_was_not_logged_differs_or_is_named(imported, monkeypatch, how):
     monkeypatch.setattr(entropy_log, "log", lambda *args: None)

@@ -67,7 +67,7 @@ def peer():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("main", [slow_case(in_main), in_thread, in_task, slow_case(in_job)])
+@pytest.mark.parametrize("main", [in_main, in_thread, in_task, in_job])
 @pytest.mark.parametrize(
     "by",
     [

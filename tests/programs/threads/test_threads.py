@@ -660,8 +660,8 @@ async def like_twice(path, begin):
     ("begin", "expected"),
     [
         ("select 1", [{1, 2}, {1}]),
-        slow_case("begin", [{1, 2}, {1, "OperationalError"}]),
-        slow_case("begin immediate", [{1, 2}]),
+        ("begin", [{1, 2}, {1, "OperationalError"}]),
+        ("begin immediate", [{1, 2}]),
     ],
 )
 def test_threads_switch_at_sql_statements(tmp_path, begin, expected) -> None:

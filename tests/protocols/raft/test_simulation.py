@@ -22,7 +22,6 @@ from happysim import (
 from happysim.protocols.raft import ClientRequest, RaftNode, ReadRequest, Role
 from happysim.protocols.raft.state import BASIC_OPTIONS
 from properties.raft.simulation import in_datacenter, makes_lead
-from tests.support.tables import slow_case
 
 
 def servers(size: int = 3, **options: Any) -> list[RaftNode]:
@@ -30,7 +29,7 @@ def servers(size: int = 3, **options: Any) -> list[RaftNode]:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [slow_case(1), 3, slow_case(5)])
+@pytest.mark.parametrize("size", [1, 3, 5])
 @pytest.mark.parametrize(
     "options",
     # Without pre-vote, a follower that did not reset its timer on heartbeats would start a term.

@@ -94,9 +94,7 @@ def stops(monkeypatch):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "options", [{}, slow_case({"network": ordered()})], ids=["unordered", "ordered"]
-)
+@pytest.mark.parametrize("options", [{}, {"network": ordered()}], ids=["unordered", "ordered"])
 def test_the_runs_lose_no_work_to_a_search_that_stops(options, monkeypatch):
     early = searched(stored(**options))
     monkeypatch.setattr(TurnLoop, "may_save_work", lambda loop: False)

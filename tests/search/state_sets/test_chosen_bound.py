@@ -15,7 +15,6 @@ from happysim.sans_io import connect
 from happysim.search.interleaved import proof_turns
 from tests.models.resending import Grower, Writer, confirmed_is_stored, writer_and_disk
 from tests.support.kernels import one_kernel
-from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
@@ -135,7 +134,7 @@ class LateLeader(Node):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("first_term", "is_said"), [(1, True), slow_case(20, False)])
+@pytest.mark.parametrize(("first_term", "is_said"), [(1, True), (20, False)])
 def test_a_bound_in_which_the_invariant_checks_nothing_is_not_reported(
     first_term, is_said, monkeypatch
 ) -> None:

@@ -54,7 +54,7 @@ def with_arguments(trace, **arguments):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("reads_clock", [False, slow_case(True)])
+@pytest.mark.parametrize("reads_clock", [False, True])
 def test_a_restart_that_forgets_to_end_the_lease_is_stuck(reads_clock):
     prop = models.is_granted.over(lending, forgets=True, reads_clock=reads_clock)
     short = shrink(checked(prop, guided()), effort_max=5000)

@@ -29,7 +29,6 @@ from properties.support.sizes import sized
 from tests.models.leases import clock_lease, lease, one_holder
 from tests.sim.adversary.test_runs import COMBINATIONS, chat
 from tests.support.kernels import one_kernel
-from tests.support.tables import slow_case
 
 pytestmark = one_kernel
 
@@ -101,9 +100,9 @@ def test_a_reading_must_be_that_of_the_clock():
     ("arguments", "others"),
     [
         ({"trust": 11, "drift": 0.01}, []),
-        slow_case({"trust": 9.5, "drift": 0.03}, [Kind.CLOCK] * 2),
+        ({"trust": 9.5, "drift": 0.03}, [Kind.CLOCK] * 2),
         ({"forgets": True, "drift": 0.01}, [Kind.CRASH, Kind.RESTART]),
-        slow_case({"pause": 5}, [Kind.PAUSE]),
+        ({"pause": 5}, [Kind.PAUSE]),
     ],
     ids=str,
 )

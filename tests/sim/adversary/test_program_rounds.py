@@ -13,7 +13,6 @@ from happysim.sim.adversary.program_rounds import Chase, Overtake, Scatter
 from happysim.sim.adversary.program_runs import Adversarial
 from happysim.sim.single_run import run_once
 from tests.suites.test_programs import log, paxos, quorums
-from tests.support.tables import slow_case
 
 
 class Candidate:
@@ -90,7 +89,7 @@ def test_the_seed_of_a_run_repeats_its_style():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("style", [Chase, slow_case(Scatter)])
+@pytest.mark.parametrize("style", [Chase, Scatter])
 def test_no_message_is_lost_unless_the_timing_allows_it(style):
     timing = Timing(latency=(0, 0.1), loses=False)
     member = election(True, timing=timing)["single_leader_per_term[3_nodes]"]

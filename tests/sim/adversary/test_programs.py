@@ -61,7 +61,6 @@ from tests.support.clusters import (
     lease,
     stream,
 )
-from tests.support.tables import slow_case
 
 QUICK = Timing(latency=(0, 0.1))
 EVERY_FAULT = Faults(crashes=2, partitions=1, cuts=2, pauses=1, pause_max=2, drops=2, duplicates=1)
@@ -133,7 +132,7 @@ def test_without_a_timing_a_crash_is_brief_and_nothing_is_lost() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", [eventually, eventually_always])
-@pytest.mark.parametrize("faults", [Faults(drops=1), slow_case(Faults(cuts=2))])
+@pytest.mark.parametrize("faults", [Faults(drops=1), Faults(cuts=2)])
 def test_a_goal_needs_a_retry_only_after_a_declared_fault(kind: Any, faults: Faults) -> None:
     def verdict(tries: int, faults: Faults | None, steps: int) -> Any:
         return verdict_on(

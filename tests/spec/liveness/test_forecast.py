@@ -11,7 +11,6 @@ from happysim.spec.liveness.counting import Outlook, forecast
 from tests.models import slow_recoveries
 from tests.models.slow_recoveries import LIMIT, Counting
 from tests.support.liveness import Sender, Sink, Ticker, continued, never, prefix_of
-from tests.support.tables import slow_case
 
 pytestmark = pytest.mark.skipif(not is_supported(), reason="operands cannot be read")
 
@@ -78,7 +77,7 @@ def test_a_limit_that_no_condition_shows_is_passed_blindly():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [slow_case("ThreeStages"), "InTimerData"])
+@pytest.mark.parametrize("name", ["ThreeStages", "InTimerData"])
 def test_counts_of_other_shapes_recover(name):
     assert forecast_for(getattr(slow_recoveries, name)("waiter")).outlook is Outlook.RECOVERS
 

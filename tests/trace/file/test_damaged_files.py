@@ -13,7 +13,6 @@ from happysim.trace.divergence.impossible_steps import misspelling
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.parser import loads
 from happysim.trace.file.storage import read
-from tests.support.tables import slow_case
 
 TEXT = """happysim trace 2
 property: lock:unfenced
@@ -59,7 +58,7 @@ def test_a_misspelled_header_gets_one_suggestion() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("value", [LONG_STRING, slow_case(LONG_LIST)], ids=["string", "list"])
+@pytest.mark.parametrize("value", [LONG_STRING, LONG_LIST], ids=["string", "list"])
 def test_a_long_step_takes_little_memory(value: str) -> None:
     text = TEXT.replace("'a'", value)
     assert peak_mib(lambda: misspelling(loads(text).steps[0].choice)) < 10

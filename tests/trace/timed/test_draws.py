@@ -155,7 +155,7 @@ def test_a_step_records_few_of_many_draws_and_repeats_all() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [slow_case(1), slow_case(2), 3])
+@pytest.mark.parametrize("seed", [1, 2, 3])
 def test_requests_that_were_planned_in_advance_are_removed(seed) -> None:
     async def main():
         kinds = [random.choice(["get", "put", "list", "scan", "drop"]) for _ in range(12)]

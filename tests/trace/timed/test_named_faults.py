@@ -108,7 +108,7 @@ def faults_after_shrinking(fault, *other_plans) -> list[str]:
     [
         "uplink",
         "log -> sensor",
-        slow_case("log | sensor"),
+        "log | sensor",
         "east -> west",
         "x (links: none)",
         " a @ ? ",

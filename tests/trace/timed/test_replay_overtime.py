@@ -29,7 +29,6 @@ from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
-from tests.support.tables import slow_case
 
 NEVER = 10**9
 LEASE = NEVER
@@ -102,7 +101,7 @@ def saved(prop, is_old, **options):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_old", [False, True])
-@pytest.mark.parametrize("prop", [node_ends, declared_ends, slow_case(program_ends)])
+@pytest.mark.parametrize("prop", [node_ends, declared_ends, program_ends])
 def test_a_trace_passes_once_its_check_does(prop, is_old, monkeypatch):
     text = saved(prop, is_old)
     assert fails(text)

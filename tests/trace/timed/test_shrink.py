@@ -37,7 +37,6 @@ from tests.models.broken.bad_nodes import (
     a_slow_disk_falls_behind,
     all_are_suspected_at_once,
 )
-from tests.support.tables import slow_case
 
 
 def found(prop: Property, **options: object) -> Broken:
@@ -63,10 +62,10 @@ def check_happens(broken: Broken) -> None:
 @pytest.mark.parametrize(
     ("prop", "fault", "needed"),
     [
-        slow_case(a_read_is_stale_after_a_pause, "pause", ["pause n2", "resume n2"]),
-        slow_case(a_log_is_lost_in_a_crash, "crash", ["crash n2", "restart n2"]),
+        (a_read_is_stale_after_a_pause, "pause", ["pause n2", "resume n2"]),
+        (a_log_is_lost_in_a_crash, "crash", ["crash n2", "restart n2"]),
         (all_are_suspected_at_once, "clock jumps ahead", ["clock n2 by 5 s"]),
-        slow_case(a_buffer_is_never_emptied, "clock stops", ["clock n2 by 0 s stopped"]),
+        (a_buffer_is_never_emptied, "clock stops", ["clock n2 by 0 s stopped"]),
     ],
 )
 def test_only_the_fault_that_matters_is_left(prop: Property, fault: str, needed: list[str]) -> None:

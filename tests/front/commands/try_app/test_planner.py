@@ -12,7 +12,6 @@ from happysim.front.commands.try_app import time_budget
 from happysim.front.commands.try_app.example_values import ExampleValues, Style
 from happysim.front.commands.try_app.volatile_fields import VolatileFields
 from happysim.programs.http_clients import Request
-from tests.support.tables import slow_case
 
 pytest.importorskip("fastapi")
 
@@ -212,16 +211,16 @@ def tried(tmp_path, monkeypatch, capsys):
     ("routes", "said"),
     [
         (SHOP, r'POST /orders .*, twice at once:\n  after POST /products {"code": "\w\w-\d{3}"'),
-        slow_case(
+        (
             LOGIN,
             r"POST /points, twice at once:\n  after POST /users .*\n  after POST /login",
         ),
-        slow_case(
+        (
             TABLE,
             r"PUT /birthday/77, twice at once:(.|\n)*,21\]\], expected 200 .*,22\]\]",
         ),
         (STEPS, r"POST /ship, twice at once:\n  after POST /pay\n"),
-        slow_case(
+        (
             FIELDS,
             r'/notes/n7 {"title": "."} and PATCH /notes/n7 {"colour": "."}, at once',
         ),

@@ -198,8 +198,8 @@ def test_the_runs_of_top_ups_add_up(project, session, style):
     ("handler", "answer"),
     [
         ("", "world['a'].side != BAD"),
-        slow_case("assert side != BAD", "world['a'].side >= 0"),
-        slow_case("", "1 / (world['a'].side - BAD) != 0"),
+        ("assert side != BAD", "world['a'].side >= 0"),
+        ("", "1 / (world['a'].side - BAD) != 0"),
     ],
     ids=["violation", "exception", "error"],
 )

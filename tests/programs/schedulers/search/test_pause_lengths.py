@@ -69,7 +69,7 @@ def test_the_note_gives_the_longest_pause(longest, shown):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("pauses", [1, slow_case(2)])
+@pytest.mark.parametrize("pauses", [1, 2])
 def test_a_pause_is_cut_short_if_another_thread_polls_for_its_end(pauses):
     notes = notes_with(Faults(pauses=pauses), polls)
     assert ["pause_max" in each for each in notes if each.kind.is_gap] == [True]

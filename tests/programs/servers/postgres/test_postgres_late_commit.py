@@ -93,7 +93,7 @@ async def polls(writes):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("writes", [False, slow_case(True)])
+@pytest.mark.parametrize("writes", [False, True])
 def test_a_busy_loop_does_not_put_a_commit_off_forever(writes):
     server = postgres_server("db", setup=WALLETS)
     found = searched(server, program("ann", polls, writes), program("bob", simply, NEXT))
@@ -111,7 +111,7 @@ def states_of(*workers):
     [
         [(simply, NEXT, NEXT)],
         [(simply, "table log", "delete from log")] * 2,
-        slow_case([(simply, "begin", NEXT, "commit")] * 2),
+        [(simply, "begin", NEXT, "commit")] * 2,
     ],
     ids=["one client", "no rows", "transactions"],
 )

@@ -190,9 +190,7 @@ def sends(*words):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "command", [slow_case("SHUTDOWN"), "CONFIG SET maxmemory 1", slow_case("CLIENT PAUSE 9")]
-)
+@pytest.mark.parametrize("command", ["SHUTDOWN", "CONFIG SET maxmemory 1", "CLIENT PAUSE 9"])
 def test_a_command_that_cannot_be_checked_is_rejected_with_its_line(command: str) -> None:
     def scenario() -> World:
         return World.of(server("db"), program("a", sends, *command.split()))
