@@ -42,11 +42,16 @@ class TimedContinuation(Continuation):
     def __init__(self, times: Times, steps: Steps, *others: Any) -> None:
         self._times, self._at, declared = times, list[int](), steps.tables.declared
         self._latency_ns, self._delay_ns = cache(declared.latency_ns), cache(declared.delay_ns)
+        # The clock reading that a step's handler got, if any, by the step's index in `taken`.
+        self._readings: dict[int, str] = {}
         super().__init__(steps, *others)
 
     @property
     def schedule(self) -> list[Choice]:
-        return [replace(e.choice, at=at) for e, at in zip(self.taken, self._at, strict=True)]
+        return [
+            replace(effect.choice, at=self._at[index], reading=self._readings.get(index, ""))
+            for index, effect in enumerate(self.taken)
+        ]
 
     def resumed(self, start: Start, messages: Sequence[int], rounds: int) -> Start:
         left = [due - self.now for due, _, _, e in sorted(self._queue) if type(e) is int]
@@ -106,7 +111,10 @@ class TimedContinuation(Continuation):
                 readers.add((slot, sort))
         times = self._times
         reading = times.clocks[slot].read(times.now + self.now) + times.ahead
-        return self.steps.outcomes(slot, state, cause, reading)
+        outcomes = self.steps.outcomes(slot, state, cause, reading)
+        if outcomes:
+            self._readings[len(self.taken)] = str(reading)
+        return outcomes
 
     def _take(self, slot: int, cause: int | Event, effect: Effect, sent: list[int]) -> None:
         self._at.append(self._times.now + self.now)

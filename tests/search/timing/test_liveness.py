@@ -8,11 +8,16 @@ from pathlib import Path
 import pytest
 
 from happysim import (
+    Node,
+    Timing,
+    World,
     bfs,
     check,
     eventually,
+    eventually_always,
     guided,
     no_deadlock,
+    on,
     patient,
     portfolio,
     quiescent,
@@ -120,6 +125,36 @@ def test_a_message_that_expires_during_a_crash_is_lost():
 def test_an_answer_that_comes_too_late_by_the_clock_is_found(stated):
     assert checked(stated(asking, patience=0.15)(models.is_done)).broken
     assert checked(stated(asking, patience=0.25)(models.is_done), max_worlds=100).unknown
+
+
+class Detector(Node):
+    """Its threshold is shorter than the period of the heartbeats."""
+
+    heard_at: float = 0.0
+    is_alive: bool = False
+
+    def on_start(self, host):
+        host.set_timer("beat", seconds=3)
+        host.set_timer("poll", seconds=1)
+
+    @on.timer("beat")
+    def beat(self, host):
+        self.heard_at = host.now_seconds
+        self.is_alive = True
+        host.set_timer("beat", seconds=3)
+
+    @on.timer("poll")
+    def poll(self, host):
+        if self.is_alive and host.now_seconds - self.heard_at > 1.5:
+            self.is_alive = False
+        host.set_timer("poll", seconds=1)
+
+
+def test_the_steps_after_a_dead_state_are_drawn_although_they_read_the_clock():
+    world = World.of(Detector("d"), timing=Timing())
+    found = shrink(checked(eventually_always(world)(lambda world: world["d"].is_alive)))
+    assert found.stall.aftermath
+    assert "is_alive: True → False" in show(found)
 
 
 def test_a_recovery_that_ignores_time_proves_nothing():
