@@ -2,6 +2,6 @@
 
 from happysim import suites
 from properties.support.samples import divide_runs
-from properties.support.sizes import slow
+from properties.support.sizes import sized, slow
 
-suite = divide_runs(suites.flexible_paxos(), 4).marked(slow, except_in="fault_free")
+suite = divide_runs(suites.flexible_paxos(), sized(4, 2)).marked(slow, except_in="fault_free")

@@ -125,10 +125,15 @@ class _Cluster:
 
     def guided(self) -> Iterator[Case]:
         """Yield a guided search for counters, registers and sets, and one with falsy values."""
-        plans = {"counters": _counters, "registers": _registers, "sets": _sets}
-        for name, plan in (plans | {"falsy_values": _falsy_values}).items():
+        plans = {
+            "counters": _counters,
+            "registers": _registers,
+            "sets": _sets,
+            "falsy_values": _falsy_values,
+        }
+        for name, plan in plans.items():
             make = partial(self._untimed, plan, GUIDED_FAULTS, 2, name != "registers")
-            by = self.environment.guided(60 if name in plans else 10)
+            by = self.environment.guided(60)
             checks = _checks(plan) | _OF_TYPES | _OF_HISTORY
             yield Case(f"{len(self.names)}_stores_{name}", make, checks, by)
 
