@@ -59,7 +59,10 @@ class Model(Protocol):
         """Return the number of the local state in `cell`, which numbers a state and an inbox."""
 
     def put(self, slot: int, cell: int, batch: int) -> int:
-        """Return the number of `cell` (a local state and inbox) once messages `batch` arrive."""
+        """Return the number of `cell` (a local state and inbox) once messages `batch` arrive.
+
+        The local state may change too: on `tcp()` it holds the connections to the sender.
+        """
 
     def pay(self, fault_state: int, cost: int) -> int:
         """Return the number of the fault budgets that remain in `fault_state` after one fault.

@@ -1,6 +1,6 @@
 """The steps from a packed state, as additions to its key. This is the reference kernel's hot loop.
 
-The change to the acting process's cell is precomputed, and the change to each receiver's inbox is
+The change to the acting process's cell is precomputed, and the change to each receiver's cell is
 looked up. So most steps cost one or two additions and one lookup in the visited set.
 """
 
@@ -79,11 +79,18 @@ def _moves(
 
 
 def _arrivals(model: Model, slot: int, cell: int) -> _Cache:
-    """Map each list of messages to what it adds to a key when it reaches `slot`.
+    """Map each list of messages to what it adds to a key and a local key when it reaches `slot`.
 
     `cell` is the number of the local state and inbox of that process.
     """
-    return _Cache(lambda batch: (model.put(slot, cell, batch) - cell) << (BITS * slot))
+
+    def increments(batch: int) -> tuple[int, int]:
+        shift = BITS * slot
+        after = model.put(slot, cell, batch)
+        local_change = model.state(slot, after) - model.state(slot, cell)
+        return (after - cell) << shift, local_change << shift
+
+    return _Cache(increments)
 
 
 def _partition_changes(model: Model, shift: int, fault_state: int) -> list[int]:
@@ -129,10 +136,14 @@ class Steps:
         omitted = 0
         all_special: list[SpecialMove] = []
         for simple, special, _ in map(getitem, self._moves, cells):  # each process's moves
-            for change, local_change, sends in simple:
+            for change, own_local_change, sends in simple:
                 after = key + change
+                local_change = own_local_change
                 for target, batch in sends:
-                    after += arrivals[target][cells[target]][batch]
+                    arrival, local_arrival = arrivals[target][cells[target]][batch]
+                    after += arrival
+                    if local_arrival:
+                        local_change += local_arrival
                 if after not in finished:
                     local_after = local_key + local_change
                     if checks_steps or local_after not in checks.outside_local_keys:
@@ -176,12 +187,15 @@ class Steps:
             if move.record and self._has_history:
                 recorded = (model.record(history, move.record) - history) << self._history_shift
             after = key + change + paid + recorded
+            local_after = local_key + local_change + recorded
             for target, batch in sends:
-                after += self._arrivals[target][cells[target]][batch]
+                arrival, local_arrival = self._arrivals[target][cells[target]][batch]
+                after += arrival
+                local_after += local_arrival
             # Step properties do not see a delivery that only consumes an ignored message.
             needs_check = checks_steps and not (move.cost and move.source >= 0 and move.is_ignored)
             if needs_check or after not in self._finished:
-                yield after, local_key + local_change + recorded, needs_check
+                yield after, local_after, needs_check
             else:
                 self._found.steps += 1
 
