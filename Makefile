@@ -24,7 +24,7 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help check quick test record test-rust test-wine lint docs picture lock bench corpus verify mutate soak clean
+.PHONY: help check quick test record test-rust test-wine lint docs picture lock bench corpus verify mutate soak fuzz clean
 
 help: ## List these targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-9s %s\n", $$1, $$2 }' Makefile
@@ -57,6 +57,10 @@ soak: $(READY) ## Run the tests, slow ones too, with full samples; it resumes, a
 	@$(RUN) -m compileall -q -x /native/ happysim
 	@HAPPYSIM_SAMPLES=full $(RUN) -m pytest -q -rsfE -m "" --numprocesses auto --dist load \
 		--ignore properties/main_invariants.py -p tests.support.soak --shard=$(SHARD)
+
+# FUZZ holds options, such as "--minutes 60 --processes 4" or "--first 5000 --count 1000".
+fuzz: $(READY) ## Take fresh generated model files through the commands, for 10 minutes
+	@$(RUN) -m tests.generated.fuzz $(FUZZ)
 
 record: $(READY) ## Record the runs of fixed seeds again, after a deliberate change to a heuristic
 	@GOLDEN=write $(RUN) -m pytest -q tests/test_recorded_runs.py

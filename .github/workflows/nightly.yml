@@ -30,3 +30,19 @@ jobs:
         with:
           name: soak-${{ matrix.python }}-${{ matrix.shard }}
           path: build/soak
+
+  fuzz:
+    name: Generated model files
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-python@v7
+        with:
+          python-version: "3.11"
+      - run: make fuzz FUZZ="--minutes 30 --processes 4"
+      - if: always()
+        uses: actions/upload-artifact@v7
+        with:
+          name: fuzz
+          path: build/fuzz
