@@ -3,15 +3,18 @@
 `logs_agree` fails only once a later leader has committed another entry in place of a lost one. This
 invariant fails as soon as the entry can be lost, so it needs a smaller bound and a shorter run.
 
-It reads nothing but one `Past`, so it knows a node that is down by that node's last log.
+It reads nothing but one `Past`, so it knows a node that is down by that node's last log. A lost
+disk is not the leader's bug, so a node still counts for the entries that it has lost in a crash.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from typing import Any, Literal, NamedTuple
 
+from happysim.content.freeze import Frozen
 from happysim.errors import HappysimError, ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.consensus import Entries, by_index, with_new_entries
@@ -42,11 +45,10 @@ def committed_on_quorum(
 ) -> Property:
     """State that each entry that was ever committed is in the logs of a quorum.
 
-    It fails one election before `logs_agree`. A node also counts as holding an entry while it is
-    down, if it has compacted that index, and once it has been wiped: it has restarted with its
-    initial log, or without an entry that it had. In a search without disk faults, that does not
-    excuse a node whose own `on_start` discards a durable entry. None, a no-op, is not checked, and
-    the invariant is vacuous if nothing else is committed.
+    It fails one election before `logs_agree`. A node that is down counts for the entries that it
+    had. So does a node that has restarted without them, or has compacted them. In a search without
+    disk faults, that does not excuse a node whose own `on_start` discards a durable entry. None, a
+    no-op, is not checked, and the invariant is vacuous if nothing else is committed.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -65,14 +67,14 @@ def committed_on_quorum(
     check_quorum(_NAME, quorum)
     read = Subjects(_NAME, of, committed=committed, log=log)
     recorder = _Recorder(of, committed=committed, log=log, compacted=compacted, voters=voters)
-    past: Past[_Record] = read.past(_Record(), recorder.update)
+    past = _Records(read, recorder)
 
     def records_in(world: World) -> dict[str, _Record]:
         records = {}
         for node in read.nodes(world):
             record = past.of(world, node)
-            if record.has_lost_saved and _may_lose_disks(world):
-                record = record._replace(last=None)
+            if record.discarded and _may_lose_disks(world):
+                record = record._replace(lost=record.lost + record.discarded)
             # A program that has never shown a log may be a client.
             if record.first is not None or read.covers(node.__class__):
                 records[node.name] = record
@@ -123,9 +125,18 @@ class _Log(NamedTuple):
         return self._has_compacted(index)
 
     def includes(self, earlier: _Log) -> bool:
-        if earlier.compacted is not None and not self._has_compacted(earlier.compacted):
-            return False
-        return all(self.holds(index, entry) for index, entry in earlier.entries.items())
+        return not earlier.without([self])
+
+    def without(self, others: Iterable[_Log]) -> tuple[_Log, ...]:
+        """Return a copy of the part that none of the `others` holds, unless it is empty."""
+        entries, compacted = self
+        for other in others:
+            entries = {at: entry for at, entry in entries.items() if not other.holds(at, entry)}
+            if compacted is not None and other._has_compacted(compacted):
+                compacted = None
+        if not entries and compacted is None:
+            return ()
+        return (_Log(deepcopy(entries), compacted),)
 
     def _has_compacted(self, index: Any) -> bool:
         return self.compacted is not None and index <= self.compacted
@@ -138,10 +149,11 @@ class _Record(NamedTuple):
         committed: All entries that it has committed.
         configurations: All sets of voters that it has had.
         first: Its initial log, or None until it has one.
-        last: Its latest log, or None if it has been wiped.
+        last: Its latest log, or None until it has one.
         is_up: Whether that log is its present one.
         is_saved: Whether it is down, and its durable fields still have that log.
-        has_lost_saved: Whether it has ever restarted without an entry of such a log.
+        lost: The parts of its log that it has lost in crashes.
+        discarded: Those that were saved, but that it has restarted without.
     """
 
     committed: Entries = ()
@@ -150,21 +162,38 @@ class _Record(NamedTuple):
     last: _Log | None = None
     is_up: bool = False
     is_saved: bool = False
-    has_lost_saved: bool = False
+    lost: tuple[_Log, ...] = ()
+    discarded: tuple[_Log, ...] = ()
 
-    def holds(self, index: Any, entry: Any) -> bool:
-        return not self.is_up or self.last is None or self.last.holds(index, entry)
+    @property
+    def logs(self) -> tuple[_Log, ...]:
+        """The logs that the node counts for."""
+        return self.lost if self.last is None else (self.last, *self.lost)
 
-    def is_wiped(self, log: _Log) -> bool:
-        """Return whether the node, whose log is now `log`, may have lost entries in a crash."""
-        if self.first is None:
-            return False
+    def restarted_with(self, log: _Log) -> _Record:
+        """Return this record with the entries that are missing from `log` after a crash."""
         if self.last is None:
-            return True
-        if self.is_up or self.is_saved:
-            return False
-        # With its initial log, it may have lost an entry in the very step that acknowledged it.
-        return not log.includes(self.last) or self.first.includes(log)
+            return self
+        if self.is_saved:
+            missing = self.last.without([log, *self.discarded])
+            return self._replace(discarded=self.discarded + missing)
+        return self._replace(lost=self.lost + self.last.without([log, *self.lost]))
+
+
+class _Records(Past[_Record]):
+    """The `_Record` of each node that `read` covers."""
+
+    def __init__(self, read: Subjects, recorder: _Recorder) -> None:
+        self._interrupted = read.past(_Record(), recorder.add_interrupted)
+        programs = self._interrupted.programs
+        super().__init__(_Record(), recorder.update, of=read.covers, name=_NAME, programs=programs)
+
+    def after_announcing(self, value: Frozen, announced: Sequence[Any], last: Any) -> Frozen:
+        """Also count the log of `last`, because a handler may reply before it assigns its log."""
+        value = super().after_announcing(value, announced, last)
+        with suppress(ScenarioError):  # The node may be half updated.
+            value = self._interrupted.after(value, last)
+        return value
 
 
 class _Recorder:
@@ -189,15 +218,23 @@ class _Recorder:
         configurations = record.configurations
         if voters := _checked_voters(values.get("voters"), node.name):
             configurations |= {voters}
-        has_lost = record.is_saved and record.last is not None and not log.includes(record.last)
-        return _Record(
+        if not record.is_up:
+            record = record.restarted_with(log)
+        return record._replace(
             committed=with_new_entries(record.committed, committed),
             configurations=configurations,
             first=record.first or deepcopy(log),
-            last=None if record.is_wiped(log) else log,
+            last=log,
             is_up=True,
-            has_lost_saved=record.has_lost_saved or has_lost,
+            is_saved=False,
         )
+
+    def add_interrupted(self, record: _Record, node: Any) -> _Record:
+        """Add the entries that `node` had when it crashed inside a handler."""
+        log = self.update(record, node).last
+        if log is None:
+            return record
+        return record._replace(lost=record.lost + log.without(record.logs))
 
     def _is_saved(self, record: _Record, node: Any) -> bool:
         """Return whether the crashed `node` still has the entries that it has added to its log."""
@@ -285,7 +322,7 @@ class _Cluster:
                 if index in checked and same(checked[index], entry):
                     continue
                 checked[index] = entry
-                holders = [name for name in records if records[name].holds(index, entry)]
+                holders = [name for name in records if self._holds(name, index, entry)]
                 if not self.is_quorum(holders):
                     lacks = [self._lack(name, index) for name in records if name not in holders]
                     return (
@@ -294,9 +331,17 @@ class _Cluster:
                     )
         return ""
 
+    def _holds(self, name: str, index: Any, entry: Any) -> bool:
+        logs = self._records[name].logs
+        if self._records[name].first is None:
+            # It has been down since the initial state, and may have any entry from before that.
+            logs += tuple(other.first for other in self._records.values() if other.first)
+        return any(log.holds(index, entry) for log in logs)
+
     def _lack(self, name: str, index: Any) -> str:
-        log = self._records[name].last
-        assert log is not None
-        if index in log.entries:
-            return f"{name} has {shown(log.entries[index])} there"
+        record = self._records[name]
+        if not record.is_up or record.last is None:
+            return f"{name} went down without it"
+        if index in record.last.entries:
+            return f"{name} has {shown(record.last.entries[index])} there"
         return f"{name} lacks it"

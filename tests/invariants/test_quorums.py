@@ -19,6 +19,7 @@ from happysim import (
     message,
     on,
     program,
+    replay,
     suites,
     swarm,
     uniform,
@@ -27,6 +28,8 @@ from happysim.invariants import committed_on_quorum, logs_agree
 from happysim.proofs import state_sets
 from happysim.sans_io import connect
 from properties.raft import membership, snapshots
+
+ELECTION = ("act a campaign", "deliver a -> c Ask(term=1)", "deliver c -> a Vote(log=())")
 
 
 @message
@@ -159,6 +162,37 @@ def test_each_strategy_distinguishes_the_bug_from_the_fix(by):
 )
 def test_a_node_that_is_down_or_was_wiped_counts(kind, faults, by):
     assert check(on_quorum(kind=kind, faults=faults), by=by).holds
+
+
+@pytest.mark.slow
+def test_a_simulated_node_counts_for_an_entry_that_it_lost_inside_a_handler():
+    prop = on_quorum(kind=Diskless, faults=Faults(crashes=2, partial_sends=2))
+    assert not check(prop, by=swarm(runs=200, workers=1)).broken
+
+
+@pytest.mark.parametrize("kind", [Server, Diskless])
+@pytest.mark.parametrize(
+    ("before", "during", "lack"),
+    [
+        ([], ["crash b"], "b went down without it"),
+        (["crash b"], [], "b went down without it"),
+        ([], ["crash b", "restart b"], "b lacks it"),
+    ],
+)
+def test_a_crashed_node_does_not_count_for_an_entry_that_it_never_had(kind, before, during, lack):
+    def scenario():
+        return cluster(kind, faults=Faults(crashes=1), acks_needed=0).after(*before)
+
+    prop = committed_on_quorum(scenario, committed="committed", log="log")
+    assert lack in check(prop, by=replay([*during, *ELECTION])).reason
+
+
+def test_a_node_that_is_down_from_the_start_counts_for_earlier_entries():
+    def scenario():
+        world = cluster(Diskless, faults=Faults(crashes=1, restarts=0))
+        return world.after(*ELECTION, "deliver a -> c Append(term=1, log=('a',))", "crash c")
+
+    assert check(committed_on_quorum(scenario, committed="committed", log="log"), by=bfs()).holds
 
 
 def test_entries_may_be_mutable():
