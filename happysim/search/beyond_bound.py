@@ -3,7 +3,7 @@
 A bound that lets a search end may also hide a shallow bug. So the proved properties are checked
 again without it, but still under `assuming`: by a small breadth-first search, which finds the
 shallowest bugs with any seed, and then by random runs. A failure there is only a warning, because
-`within` may state an assumption too. Nothing else in the sample changes the result of the check.
+`within` may state an assumption too. The same runs show which handlers the bound excludes.
 
 The sample has its own cache of steps, and its size is counted in work (`runs/work.py`). The clock
 ends it only at the user's time limit, or if the code hangs or is far slower than its price.
@@ -32,6 +32,7 @@ from happysim.search.jobs import run_job, under_timing
 from happysim.search.liveness.dispatch import jobs_for
 from happysim.search.runs import work as prices
 from happysim.search.strategies.short import ShortBfs, short_runs, step_price
+from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.users_bound import bounded_passes, with_excluded_handlers, with_notes
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
@@ -59,12 +60,16 @@ class _Stopped(Exception):
 
 
 def with_sample_beyond_bound(
-    report: Report, properties: Sequence[Property], bounds: Bounds, seconds_used: float
+    report: Report,
+    properties: Sequence[Property],
+    bounds: Bounds,
+    seconds_used: float,
+    reached: Reached,
 ) -> Report:
     """Return `report` with a warning for each of `properties` that fails beyond `within`.
 
     `bounds` are those of its search, which has taken `seconds_used`. After Ctrl-C the verdicts
-    stand, and the report says that it was interrupted.
+    stand, and the report says that it was interrupted. The runs are recorded in `reached`.
     """
     if report.stopped == "interrupt":
         return report
@@ -74,7 +79,7 @@ def with_sample_beyond_bound(
         return report
     sample = _Sample(report, bounds, seconds_used)
     try:
-        sample.run(proved)
+        sample.run(proved, reached)
     except KeyboardInterrupt:
         report = replace(report, stopped="interrupt")
     verdicts = dict(report.verdicts)
@@ -84,14 +89,18 @@ def with_sample_beyond_bound(
 
 
 def with_evidence_of_bound(
-    report: Report, properties: Sequence[Property], bounds: Bounds, seconds_used: float
+    report: Report,
+    properties: Sequence[Property],
+    bounds: Bounds,
+    seconds_used: float,
+    reached: Reached,
 ) -> Report:
     """Return `report` with the handlers that run only beyond `bounds`; see `users_bound.py`."""
     passes = bounded_passes(report, properties)
     # A depth of 1 plainly asks for the initial states alone, such as those of a scripted run.
     if not passes or bounds.max_depth == 1 or report.stopped == "interrupt":
         return report
-    compare = partial(with_excluded_handlers, report, passes, bounds)
+    compare = partial(with_excluded_handlers, report, passes, bounds, reached)
     try:
         return _Sample(report, bounds, seconds_used).guarded(compare)
     except KeyboardInterrupt:
@@ -132,12 +141,12 @@ class _Sample:
         # The user's properties that need more of the sample, each by its copy for the sample.
         self._open: dict[Property, Property] = {}
 
-    def run(self, properties: list[Property]) -> None:
+    def run(self, properties: list[Property], reached: Reached) -> None:
         """Sample `properties`. Raise nothing but `KeyboardInterrupt`."""
         self._open = {prop: prop for prop in properties}
         try:
             with rare_collection(OBJECTS_PER_COLLECTION):
-                self.guarded(partial(self._search, properties))
+                self.guarded(partial(self._search, properties, reached))
         except KeyboardInterrupt:
             raise
         except BaseException as error:
@@ -145,7 +154,7 @@ class _Sample:
         for broken in self._failures:
             self.warnings.append(self._warning(self._shortened(broken)))
 
-    def _search(self, properties: list[Property]) -> None:
+    def _search(self, properties: list[Property], reached: Reached) -> None:
         """Search breadth first if steps are cheap, then make runs, and record the failures."""
         report, seed = self._report, getattr(self._bounds.by, "seed", None)
         scenario, work = report.scenario.with_new_tables(), _work_for(report, properties)
@@ -156,7 +165,7 @@ class _Sample:
             self._check(scenario, ShortBfs(work=_WORK_OF_BFS), _WORK_OF_BFS, depth)
         else:
             work += _WORK_OF_BFS
-        self._check(scenario, short_runs(seed if isinstance(seed, int) else 1, work), work)
+        self._check(scenario, short_runs(seed if isinstance(seed, int) else 1, work, reached), work)
 
     def _check(
         self, scenario: Scenario, policy: Policy, work: int, depth: int | None = None

@@ -101,7 +101,7 @@ def limited(
             patch.setattr(trials.Trials, "share", 100)
         else:
             # The runs for evidence would take most of the work.
-            patch.setattr(prover, "_WORK_BEFORE_PROBE", 2 * WORK_MAX)
+            patch.setattr(prover, "_WORK_BEFORE_EVIDENCE", 2 * WORK_MAX)
         if slice_work is not None:
             patch.setattr(modes, "SLICE", slice_work)
             patch.setattr(attempt, "_FIRST_TEST", 2)

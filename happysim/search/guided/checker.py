@@ -9,12 +9,13 @@ from typing import Any
 from happysim.content.freeze import freeze
 from happysim.content.overriding import overriding
 from happysim.errors import FreezeError
-from happysim.kernel.contract import DONE, FOUND, Numbers
+from happysim.kernel.contract import DONE, FOUND, OUTSIDE, Numbers
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.guided import values
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import Finding, PropertyChecker
+from happysim.search.vacuity.reached import Recorder
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import PropertyError, Sort
 from happysim.spec.witness import is_companion
@@ -70,7 +71,8 @@ class GuidedChecker:
     """Checks the states and steps of guided runs, and returns the flags of `kernel.contract`.
 
     `property_checker` must not be in use elsewhere. At most one of its properties is a monitor.
-    `monitors` has its state in each initial world that is the middle of a run.
+    `monitors` has its state in each initial world that is the middle of a run. `recorder` is shown
+    each state that is checked.
     """
 
     def __init__(
@@ -78,7 +80,9 @@ class GuidedChecker:
         property_checker: PropertyChecker,
         novelty: Novelty | None,
         monitors: Mapping[Numbers, MonitorState],
+        recorder: Recorder | None = None,
     ) -> None:
+        self.recorder = recorder
         self.property_checker, self.tables = property_checker, property_checker.tables
         property_checker.world_class, updater = LocalWorld, self.tables.pasts
         self.reads = Reads(len(self.tables.names), len(updater.pasts) if updater else 0)
@@ -100,6 +104,10 @@ class GuidedChecker:
         That numbers the result of the user's `novelty` function, and is 0 if there is no function.
         """
         bits = self._retried(self._check_world, state) | self._note_reads()
+        if self.recorder is not None and self.recorder.rivals and not bits & OUTSIDE:
+            world = self.property_checker.world_of(self._without_messages(state))
+            if self.recorder.finds_rival(world, self.property_checker.findings):
+                bits |= FOUND
         if self._novelty is None:
             return bits, 0
         found: list[int] = []

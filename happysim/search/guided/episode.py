@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -23,6 +23,7 @@ from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.walk import seed_words
 from happysim.search.runs.work import CHECK, GUIDED_CALL, GUIDED_STEP, SECOND, call_work
 from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
+from happysim.search.vacuity.reached import Path, Reached, Recorder
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.evidence import Seen
 from happysim.spec.property import Property
@@ -131,7 +132,8 @@ class Result:
 class Episode:
     """A series of guided runs for `search` that share one archive of states to restart from.
 
-    `property_checker` must not be in use elsewhere. The episode ends early after `work_max`.
+    `property_checker` must not be in use elsewhere. The episode ends early after `work_max`. Its
+    runs are recorded in `reached`.
     """
 
     def __init__(
@@ -142,15 +144,19 @@ class Episode:
         number: int,
         limits: Limits,
         style: int = PLAIN,
+        reached: Reached | None = None,
     ) -> None:
+        self._recorder = None if reached is None else Recorder(reached, search.tables)
         self.search, self.result, self.limits = search, Result(), limits
         self.is_over, self._observed = False, ObservedRuns.of(search)
         native, stream = getattr(kernel(), "GuidedRuns", None), f"episode {number}"
         with search.setting_uses_up():
             starts = list(search.starts.values())
-            checker = GuidedChecker(property_checker, plan.novelty, plan.monitors)
+            checker = GuidedChecker(property_checker, plan.novelty, plan.monitors, self._recorder)
             cap = None if plan.growth is None else Cap(starts, plan.growth)
-            self.model = Model(starts, checker, search.needs_all_steps, plan.patience, style, cap)
+            self.model = Model(
+                starts, checker, search.needs_all_steps, plan.patience, style, cap, plan.admits
+            )
             if plan.may_guess and number % _EXACT_EVERY < _EXACT_EVERY - 1:
                 self.model.ignore_clocks()
             setup = self.model.setup
@@ -211,11 +217,16 @@ class Episode:
             self.model.values_read - values_read,
         )
         tally.add(run)
+        if self._recorder is not None:
+            self._recorder.add_run(self.runs.steps(), self._path_of, run.work)
         is_full = calls + checks >= _FACTS_MAX or steps >= _STEPS_MAX or tally.work > self.work_max
         is_done = bool(self.result.hits) and self.model.is_done
         is_large = self.model.values_read >= _VALUES_MAX and self.is_starved
         self.is_over = is_done or is_full or is_large or tally.has_reached(self.limits)
         return run
+
+    def _path_of(self, steps: Sequence[int]) -> Path:
+        return Path(self.runs.start(), self.model.schedule(steps))
 
     def _seen(self) -> Seen | None:
         if self._observed is None or not is_observed(self.result.tally.runs):
@@ -245,7 +256,8 @@ class Plan:
 
     Each episode (series of runs) has its own cache of states and steps, which is freed with it,
     unless `shares_tables`. `monitors` is as for `GuidedChecker`. With `may_guess`, the caller
-    replays each `Hit` before it trusts it. If `growth` is given, the runs have that `Cap`.
+    replays each `Hit` before it trusts it. If `growth` is given, the runs have that `Cap`. If
+    `admits` is given, a process enters only local states for which `admits(slot, state)` is true.
     """
 
     scenario: Scenario
@@ -258,6 +270,7 @@ class Plan:
     monitors: Mapping[Numbers, MonitorState] = field(default_factory=dict)
     may_guess: bool = False
     growth: int | None = None
+    admits: Callable[[int, int], bool] | None = None
 
     def episode(self, number: int, limits: Limits) -> Episode:
         """Return the episode (series of guided runs) with this `number`, before its first run.

@@ -39,6 +39,7 @@ from happysim.search.guided.model import FLOODING, REDELIVERIES
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.runs.work import BUDGET_GUIDED_SHARE, BUDGET_GUIDED_STEP, GUIDED_STEP, SECOND
 from happysim.search.schedule import follow
+from happysim.search.vacuity.reached import Reached
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -65,7 +66,11 @@ _QUIET_RUNS = 1000
 
 @dataclass(frozen=True)
 class Options:
-    """The arguments of the strategy `guided`, and `tick`, which gets the totals after each run."""
+    """The arguments of the strategy `guided`, and `tick`, which gets the totals after each run.
+
+    `reached` records the first episode, which is always made in this process, if that shares the
+    step cache of the search.
+    """
 
     seed: int
     novelty: Novelty | None = None
@@ -73,6 +78,7 @@ class Options:
     workers: int | None = None
     executor: Any = None
     tick: Callable[[Tally], None] | None = None
+    reached: Reached | None = None
 
 
 class GuidedSearch:
@@ -110,7 +116,9 @@ class GuidedSearch:
         first = (
             self._plan.episode(0, options.limits)
             if property_checker is None
-            else Episode(search, property_checker, self._plan, 0, options.limits)
+            else Episode(
+                search, property_checker, self._plan, 0, options.limits, reached=options.reached
+            )
         )
         is_shared = len(first.model.setup.nodes) > 1 and options.limits.runs >= _RUNS_TO_SHARE
         self._small_work = 0

@@ -19,12 +19,13 @@ from happysim.search.guided.columns import Columns
 from happysim.search.guided.idle_ticks import IdleTicks
 from happysim.search.guided.values import Numbers, Values
 from happysim.search.property_checker import PropertyChecker
+from happysim.search.vacuity.reached import Path
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.updates import StepsWithoutUpdates
 from happysim.spec.property import Property, Sort
 from happysim.step import local_step
 from happysim.step.process import NodeProcess
-from happysim.worlds.tables.rows import DROP, IGNORED, Effect
+from happysim.worlds.tables.rows import DROP, IGNORED, NOWHERE, Effect
 from happysim.worlds.world import World
 
 # What `Model.outcomes` can be asked for.
@@ -113,7 +114,7 @@ class Model:
     `found` has the initial state and the schedule of each violated or reached property. With
     `fills_rows`, every step of a local state other than a delivery is computed even if no run takes
     it, because coverage needs them. `patience` is given if the property has `patient` rules.
-    `style` is one of `STYLES`, and `cap` hides some timers and actions.
+    `style` is one of `STYLES`, and `cap` hides some timers and actions. `admits` is as in `Plan`.
 
     `values_read` is the total size of the local states for which `outcomes` was called.
     """
@@ -126,10 +127,12 @@ class Model:
         patience: Patience | None = None,
         style: int = PLAIN,
         cap: Cap | None = None,
+        admits: Callable[[int, int], bool] | None = None,
     ) -> None:
         self.starts, self.checker, self._fills_rows = starts, checker, fills_rows
         self._patience = patience
         self.cap = cap
+        self._admits = admits
         self.values_read = 0
         self.tables = tables = checker.tables
         self.found: dict[Property, tuple[int, tuple[Choice, ...]]] = {}
@@ -268,6 +271,11 @@ class Model:
                 effects = [skip[1]] * _SKIP_ODDS + effects
         else:
             effects = tables.fault_effects(slot, state)
+        if self._admits is not None:
+            effects = [e for e in effects if e.raised is None and self._admits(slot, e.state)]
+        if self.checker.recorder is not None and what != FAULT:
+            envelope = which if what == DELIVERY else NOWHERE
+            self.checker.recorder.add_steps(len(self.steps), effects, slot, state, envelope)
         steps, batches, outcomes = self.steps, tables.batches.values, []
         for effect in effects:
             after, sent, sends, record, cost, choice, _, _, _ = effect
@@ -320,9 +328,11 @@ class Model:
 
     def note_found(self, start: int, steps: Sequence[int]) -> None:
         """Record `steps` from the initial state `start` as the schedule of each new finding."""
-        for prop in self.checker.property_checker.findings:
-            if prop not in self.found:
-                self.found[prop] = start, self.schedule(steps)
+        new = [prop for prop in self.checker.property_checker.findings if prop not in self.found]
+        path = Path(start, self.schedule(steps))
+        self.found.update(dict.fromkeys(new, path))
+        if self.checker.recorder is not None:
+            self.checker.recorder.add_findings(new, path)
 
     # -- what counts for novelty -----------------------------------------------------------------
 

@@ -298,6 +298,7 @@ class Interleaving(TurnLoop):
             side.checker = side.checker_of(side.properties)
         limits = Limits(steps=self.search.bounds.max_worlds or Limits().steps)
         options = Options(self.policy.seed, None, limits, self.policy.workers, self.policy.executor)
+        options = replace(options, reached=self.proofs.reached)
         # A checkpoint replays the tables' steps in order, so guided runs must not add partial ones.
         guided = GuidedSearch(side, options, None if self.search.checkpointed else side.checker)
         self.guided = self.cleanup.enter_context(closing(guided))

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from happysim.search.exhaustive import Exhaustive
 from happysim.search.interleaved.shares import Spent
 from happysim.search.runs.work import SECOND
-from happysim.search.state_sets.obstacles import obstacle_note
+from happysim.search.state_sets.obstacles import obstacle_in, obstacle_note
+from happysim.search.vacuity.reached import Reached
 from happysim.spec.bounded_proof import no_proof
 from happysim.spec.budget import SECONDS, Outlook
 from happysim.spec.property import Property
@@ -79,6 +81,14 @@ class ProofTurns:
         self._is_wanted = not (search.checkpointed or is_sample_of_suite)
         if search.bounds.budget is not None and search.bounds.budget.earlier_work:
             self._is_wanted = False  # It has had its turns before the memory was full.
+
+    @cached_property
+    def reached(self) -> Reached | None:
+        """The record for the guided runs, if the prover may choose a bound to compare with them."""
+        search = self._search
+        if not self._is_wanted or search.bounds.has_size_bound or obstacle_in(search):
+            return None
+        return Reached(search.properties)
 
     @property
     def found(self) -> Mapping[Property, Verdict]:
@@ -179,7 +189,7 @@ class ProofTurns:
                 search.tables.states_in_order = search.meter.states
             bounds = replace(search.bounds, history=search.history, uses_up=search.uses_up)
             *properties, no_raise = search.properties
-            self._prover = Prover(search.scenario, properties, bounds, no_raise)
+            self._prover = Prover(search.scenario, properties, bounds, no_raise, self.reached)
             self._prover.began, self._prover.misses = search.began, search.misses
         self._prover.mark_decided(decided)
         return self._prover

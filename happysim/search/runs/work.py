@@ -23,8 +23,8 @@ from happysim.worlds.world import World
 FIELD_CHECK = 16
 # A step of a guided run whose handler call and checks are cached.
 GUIDED_STEP = 15
-# A step of a run that collects evidence, with its handler call and its witnesses.
-PROBE_STEP = 80
+# A step of a run that is replayed and measured, with its handler call.
+MEASURED_STEP = 80
 # A step of a run of programs.
 PROGRAM_STEP = 200
 # A handler call of a guided run costs this many of a search, because its result is examined too.

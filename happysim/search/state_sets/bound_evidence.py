@@ -8,20 +8,23 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from functools import partial
-from itertools import accumulate
+from functools import cache, cached_property
 from typing import NamedTuple
 
+from happysim.errors import HandlerRaised, ScheduleError
+from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.runs.work import MEASURED_STEP
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.run_sizes import Ceiling, RunSizes, exceeded
 from happysim.search.state_sets.sizes import Quantity
-from happysim.search.vacuity.facts import Lack, lacks_of
-from happysim.search.vacuity.probe import Probe
-from happysim.spec.evidence_rule import Facts, Handler
+from happysim.search.vacuity.facts import Lack, as_facts, lacks_of
+from happysim.search.vacuity.reached import Path, Reached
+from happysim.search.vacuity.sample import SAMPLE_WORK, sample
+from happysim.spec.evidence_rule import Handler
 from happysim.spec.property import Property
+from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds, Verdict
-from happysim.spec.witness import is_companion
 from happysim.worlds.world import World
 
 Limits = Mapping[Quantity, int]
@@ -42,60 +45,100 @@ def is_essential(lack: Lack) -> bool:
 class BoundEvidence:
     """The facts that runs of `search` have reached, with the sizes along those runs.
 
+    `reached` has the runs that the check makes anyway.
+
     Attributes:
         ceilings: The quantities that seem to stop growing.
-        work: The work of its own runs.
+        work: The work of its samples and replays.
     """
 
-    def __init__(self, search: CheckedSearch, graph: LocalGraph) -> None:
+    def __init__(self, search: CheckedSearch, graph: LocalGraph, reached: Reached) -> None:
         self._search = search
-        self._graph = graph
+        self._reached = reached
+        self._run_sizes = RunSizes(graph)
         self.ceilings: dict[Quantity, Ceiling] = {}
-        self._contested: list[Property] = []
-        self._has_probed = False
         self.work = 0
+        self._has_begun = False
+        self._paths_measured = 0
         self._sizes: defaultdict[Handler | Property, list[Limits]] = defaultdict(list)
-        self._probed: list[Limits] = []
+        self._sampled: list[tuple[Limits, int]] = []
+        # Guided runs share most of their steps.
+        self._steps: dict[tuple[object, Choice], World] = {}
 
-    def probe(self) -> list[Property]:
-        """Make a few runs without a bound, unless that was done. Return `Probe.contested`."""
-        if self._has_probed:
-            return []
-        self._has_probed = True
-        search = self._search
-        probe = Probe(search.scenario, search.properties, search.bounds.within)
-        probe.run()
-        sizes = RunSizes(self._graph)
-        self._add_probe(probe, sizes)
-        self._contested = probe.contested
-        self.ceilings = sizes.ceilings(probe.whole_runs)
-        return probe.contested
+    @cached_property
+    def _scenario(self) -> Scenario:
+        """The scenario with a cache of its own, so that no other search is changed."""
+        return self._search.scenario.with_new_tables()
 
-    def probe_within(self, limits: Limits, properties: Collection[Property]) -> None:
-        """Make a few runs within `limits`, to look for the evidence that `properties` lack."""
+    def update(self) -> list[Property]:
+        """Measure the new runs of the check, and return the new ones of `Reached.contested`."""
+        reached = self._reached
+        if not self._has_begun:
+            self._has_begun = True
+            work_before = reached.work
+            sample(reached, self._scenario, self._search.properties, self._search.bounds.within)
+            self.work += reached.work - work_before
+            runs = [*filter(None, map(self._replayed, reached.varied_runs))]
+            self.ceilings = self._run_sizes.ceilings(runs)
+        new = reached.paths[self._paths_measured :]
+        self._paths_measured = len(reached.paths)
+        self._measure(new)
+        return [companion for companion in reached.contested if companion in dict(new)]
+
+    def sample_within(
+        self, limits: Limits, properties: Collection[Property], work: int = SAMPLE_WORK
+    ) -> None:
+        """Make runs within `limits`, to look for the evidence that `properties` lack."""
         missing = {lack.fact for prop in properties for lack in self.lacks(prop, limits)}
-        if not missing or limits in self._probed:
+        if not missing or (limits, work) in self._sampled:
             return
-        self._probed.append(limits)
-        search = self._search
-        sizes = RunSizes(self._graph)
-        companions = [prop for prop in (*search.properties, *self._contested) if prop in missing]
-        probe = Probe(search.scenario, companions, search.bounds.within, seed=len(self._probed))
-        probe.keep_only(partial(sizes.is_within, limits))
-        probe.run(lambda facts: missing <= facts.handlers | facts.witnesses)
-        self._add_probe(probe, sizes)
+        self._sampled.append((limits, work))
+        companions = (*self._search.properties, *self._reached.contested)
+        start = next(iter(self._scenario.worlds.values()))
 
-    def _add_probe(self, probe: Probe, sizes: RunSizes) -> None:
-        self.work += probe.work
-        for fact, run in probe.runs_to.items():
-            self._sizes[fact].append(sizes.largest(run))
+        @cache
+        def admits(slot: int, state: int) -> bool:
+            return not exceeded(self._run_sizes.of_state(start, slot, state), limits)
+
+        inside = sample(
+            Reached(),
+            self._scenario,
+            [companion for companion in companions if companion in missing],
+            self._search.bounds.within,
+            work=work,
+            seed=len(self._sampled),
+            admits=admits,
+            until=missing,
+        )
+        self.work += inside.work
+        self._reached.error = self._reached.error or inside.error
+        self._measure(inside.paths)
 
     def add_run(self, prop: Property, verdict: Verdict) -> None:
         """Record the run with which `verdict` has decided `prop`."""
         if isinstance(verdict, Holds | Broken) and verdict.schedule is not None:
-            start = self._search.starts[verdict.start]
-            run = list(accumulate(verdict.schedule, World.step, initial=start))
-            self._sizes[prop].append(RunSizes(self._graph).largest(run))
+            start = [*self._search.starts].index(verdict.start)
+            self._measure([(prop, Path(start, verdict.schedule))])
+
+    def _measure(self, paths: Iterable[tuple[Handler | Property, Path]]) -> None:
+        for fact, path in paths:
+            if run := self._replayed(path):
+                self._sizes[fact].append(self._run_sizes.largest(run))
+
+    def _replayed(self, path: Path) -> list[World] | None:
+        """Return the states of `path`, or None if it was a wrong guess; see `idle_ticks.py`."""
+        run = [[*self._scenario.worlds.values()][path.start]]
+        with self._scenario.tables.using_up(True):
+            for choice in path.schedule:
+                key = run[-1].numbers, choice
+                if key not in self._steps:
+                    self.work += MEASURED_STEP
+                    try:
+                        self._steps[key] = run[-1].step(choice)
+                    except (ScheduleError, HandlerRaised):
+                        return None
+                run.append(self._steps[key])
+        return run
 
     def is_inside(self, fact: Handler | Property, limits: Limits) -> bool:
         """Return whether a known run reaches `fact` within `limits`."""
@@ -104,7 +147,7 @@ class BoundEvidence:
     def lacks(self, prop: Property, limits: Limits) -> list[Lack]:
         """Return the evidence for `prop` that only runs beyond `limits` have reached."""
         inside = [fact for fact in self._sizes if self.is_inside(fact, limits)]
-        return lacks_of(prop, _as_facts(inside), _as_facts(self._sizes))
+        return lacks_of(prop, as_facts(inside), as_facts(self._sizes))
 
     def needed(self, properties: Collection[Property], limits: Limits, work_max: float) -> Need:
         """Return the higher `limits` that admit the nearest run to evidence that they lack.
@@ -113,10 +156,10 @@ class BoundEvidence:
         a run that needs no higher limit, or only one.
         """
         if self.work < work_max:
-            self.probe_within(limits, properties)
+            self.sample_within(limits, properties)
         for quantity, size in self._nearest(properties, limits).limits.items():
             if self.work < work_max and len(self._nearest(properties, limits).limits) > 1:
-                self.probe_within({**limits, quantity: size}, properties)
+                self.sample_within({**limits, quantity: size}, properties)
         return self._nearest(properties, limits)
 
     def _nearest(self, properties: Iterable[Property], limits: Limits) -> Need:
@@ -126,11 +169,3 @@ class BoundEvidence:
         needs = (exceeded(sizes, limits) for sizes in runs)
         nearest = min(needs, key=lambda sizes: (len(sizes), sum(sizes.values())), default={})
         return Need(nearest, bool(essential))
-
-
-def _as_facts(reached: Collection[Handler | Property]) -> Facts:
-    goals = (fact for fact in reached if isinstance(fact, Property))
-    return Facts(
-        handlers=frozenset(fact for fact in reached if isinstance(fact, Handler)),
-        witnesses=frozenset(filter(is_companion, goals)),
-    )

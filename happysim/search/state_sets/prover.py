@@ -14,7 +14,7 @@ from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.option_notes import symmetry_notes
 from happysim.search.property_checker import bound
-from happysim.search.runs.work import PROBE_STEP, SECOND
+from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.attempt import Attempt, Findings
 from happysim.search.state_sets.bound_evidence import BoundEvidence, Limits
 from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_bound
@@ -28,6 +28,7 @@ from happysim.search.state_sets.region import NOT_PER_NODE, Declined, Region
 from happysim.search.state_sets.run_sizes import exceeded
 from happysim.search.state_sets.sizes import Quantity, Sizes
 from happysim.search.state_sets.widening import Widening
+from happysim.search.vacuity.reached import Reached
 from happysim.spec.bounded_proof import BoundedProof, no_proof
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -40,11 +41,13 @@ from happysim.spec.witness import is_companion
 
 # The search of the widest bound gets this many turns for each of a narrower one.
 _TURNS_OF_WIDEST = 3
-# The runs that look for evidence wait for as much work as they cost. A small proof needs none.
-_WORK_BEFORE_PROBE = 1000 * PROBE_STEP
-# While evidence is missing, they get at most this much work, and this part of all work.
-_WORK_FOR_PROBES = SECOND // 3
-_PART_FOR_PROBES = 1 / 8
+# Runs are measured only after about as much work as that costs. A small proof needs none.
+_WORK_BEFORE_EVIDENCE = SECOND // 12
+# While evidence is missing, samples get at most this much work, and this part of all work.
+_WORK_FOR_SAMPLES = SECOND // 3
+_PART_FOR_SAMPLES = 1 / 8
+# The sample inside the last bound is longer, because the verdict names the evidence that it misses.
+_WORK_OF_LAST_SAMPLE = SECOND // 2
 _UNFINISHED = "not proved, because even the smallest bound takes longer"
 _UNBOUNDED = (
     "it needs more time, unless something grows that it cannot bound: a string, a float, a timer's "
@@ -62,7 +65,8 @@ class _Bounded(NamedTuple):
 class Prover(CheckedSearch):
     """The search over sets of local states. `advance` gives it work.
 
-    If it runs beside another search, `no_raise` is the `no_handler_raises` of that one.
+    If it runs beside another search, `no_raise` is the `no_handler_raises` of that one, and
+    `reached` records its guided runs.
 
     Attributes:
         found: The verdict on each property that it has violated or reached first.
@@ -76,8 +80,10 @@ class Prover(CheckedSearch):
         properties: Sequence[Property],
         bounds: Bounds,
         no_raise: Property | None = None,
+        reached: Reached | None = None,
     ) -> None:
         super().__init__(scenario, properties, bounds)
+        self._reached = reached or Reached(properties)
         self.properties[-1] = no_raise or self.properties[-1]
         self.findings = Findings()
         self.proved: dict[Property, Verdict] = {}
@@ -124,7 +130,7 @@ class Prover(CheckedSearch):
         self._modes = Modes(self, self._names, graph, self._functions, self.findings)
         growth = None if self.bounds.has_size_bound else Growth.uniform(Sizes(graph), starts)
         wanted = [prop for prop in self._asked if not self._obstacles[prop]]
-        self._evidence = BoundEvidence(self, graph)
+        self._evidence = BoundEvidence(self, graph, self._reached)
         search = self._search_within(growth, wanted)
         self._widenings.append(Widening(search, wanted, self._search_within))
 
@@ -327,14 +333,14 @@ class Prover(CheckedSearch):
         self._widenings.insert(self._widenings.index(widening) + 1, behind)
         widening.wanted = [prop for prop in widening.wanted if prop in proved or prop not in main]
         evidence = self._evidence
-        if self.work >= _WORK_BEFORE_PROBE:
-            self._probe()
-        work_max = _WORK_FOR_PROBES + _PART_FOR_PROBES * self.work
+        if self.work >= _WORK_BEFORE_EVIDENCE:
+            self._update_evidence()
+        work_max = _WORK_FOR_SAMPLES + _PART_FOR_SAMPLES * self.work
         widening.widen(cuts, evidence.needed(widening.wanted, limits, work_max), evidence.ceilings)
 
-    def _probe(self) -> None:
+    def _update_evidence(self) -> None:
         """Find out what runs reach without a bound, and let later attempts look for it too."""
-        for companion in self._evidence.probe():
+        for companion in self._evidence.update():
             self._functions[companion] = _parts_of(MemoizedProperty.of(companion))
             self.decided.add(companion)
 
@@ -407,14 +413,15 @@ class Prover(CheckedSearch):
                 return (info(text),)
             return (no_proof(f"{text}; {_UNBOUNDED}", _UNFINISHED),)
         proof, limits = self._bounded[prop]
-        self._probe()
+        self._update_evidence()
         goals = [goal for goal in verdicts if _needs_run(goal) and not verdicts[goal].unknown]
         for goal in goals:
             if not self._evidence.is_inside(goal, limits):
                 self._evidence.add_run(goal, verdicts[goal])
-        self._evidence.probe_within(limits, self._bounded)
+        self._evidence.sample_within(limits, self._bounded, _WORK_OF_LAST_SAMPLE)
         names = [goal.name for goal in self._goals_beyond(prop) if not is_companion(goal)]
-        return notes_on_bound(proof._replace(beyond=(*names,)), self._evidence.lacks(prop, limits))
+        notes = notes_on_bound(proof._replace(beyond=(*names,)), self._evidence.lacks(prop, limits))
+        return (*notes, *self._reached.notes)
 
     def cut_off_warnings(self, verdicts: Mapping[Property, Verdict]) -> list[Note]:
         """Return the warnings of violations just outside `within`, unless `verdicts` has one."""

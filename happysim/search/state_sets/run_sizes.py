@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.sizes import Quantity, Sizes, integers_in, keep_largest
+from happysim.worlds.tables.rows import Cell
 from happysim.worlds.world import World
 
 # A run is measured only until a container has so many items, because large states are costly.
@@ -31,6 +32,7 @@ class _Rise(NamedTuple):
     size: int
     before: World
     slot: int
+    depth: int
 
 
 def exceeded(sizes: Mapping[Quantity, int], limits: Mapping[Quantity, int]) -> dict[Quantity, int]:
@@ -52,9 +54,11 @@ class RunSizes:
             self._of_states[key] = dict(self._sizes.in_world(world, slot))
         return self._of_states[key]
 
-    def is_within(self, limits: Mapping[Quantity, int], world: World) -> bool:
-        """Return whether no quantity of `world` is above its `limits`."""
-        return not any(exceeded(self._of(world, slot), limits) for slot in self._slots)
+    def of_state(self, start: World, slot: int, state: int) -> dict[Quantity, int]:
+        """Return the sizes in the local `state` of process `slot`, in the tables of `start`."""
+        cells = [*start.cells]
+        cells[slot] = start.tables.cells[slot].number(Cell(state, ()))
+        return self._of(World(start.tables, tuple(cells), start.ledger, -1), slot)
 
     def largest(self, run: Sequence[World]) -> dict[Quantity, int]:
         """Return the largest size of each quantity in the states of `run`."""
@@ -64,11 +68,12 @@ class RunSizes:
                 keep_largest(sizes, self._of(world, slot).items())
         return sizes
 
-    def ceilings(self, runs: Iterable[Sequence[World]]) -> dict[Quantity, Ceiling]:
+    def ceilings(self, runs: Sequence[Sequence[World]]) -> dict[Quantity, Ceiling]:
         """Guess which quantities stop growing, from `runs` of very different lengths.
 
-        One that keeps growing has its largest size only in the longest run.
+        One that keeps growing has its largest size only late in the longest runs.
         """
+        early = max(map(len, runs), default=0) / 2
         climbs: defaultdict[Quantity, list[list[_Rise]]] = defaultdict(list)
         for run in runs:
             for quantity, rises in self._rises_in(run).items():
@@ -77,9 +82,13 @@ class RunSizes:
         for quantity, own in climbs.items():
             size = max(rises[-1].size for rises in own)
             highest = [rises for rises in own if rises[-1].size == size]
-            if any(len(rises) == 1 for rises in highest):
+            is_early = any(rises[-1].depth < early for rises in highest)
+            fewest = min(map(len, highest))
+            # Most guided runs share their first steps, so the largest value may only come second.
+            skips_a_size = fewest < len({rise.size for rises in own for rise in rises})
+            if fewest == 1 or (fewest == 2 and skips_a_size):
                 ceilings[quantity] = Ceiling(size, is_data=True)
-            elif len(highest) > 1 and not (quantity.is_length and size >= _ITEMS_MAX):
+            elif is_early and not (quantity.is_length and size >= _ITEMS_MAX):
                 copies = (self._is_copy(rise) for rises in highest for rise in rises)
                 ceilings[quantity] = Ceiling(size, not quantity.is_length and all(copies))
         return ceilings
@@ -87,21 +96,21 @@ class RunSizes:
     def _rises_in(self, run: Sequence[World]) -> dict[Quantity, list[_Rise]]:
         largest = self.largest(run[:1])
         rises = defaultdict(list)
-        for before, after in pairwise(run):
+        for depth, (before, after) in enumerate(pairwise(run)):
             for slot in self._slots:
                 if before.state_number(slot) == after.state_number(slot):
                     continue
                 for quantity, size in self._of(after, slot).items():
                     if size > largest.get(quantity, 0):
                         largest[quantity] = size
-                        rises[quantity].append(_Rise(size, before, slot))
+                        rises[quantity].append(_Rise(size, before, slot, depth))
                         if quantity.is_length and len(rises[quantity]) > 1 and size >= _ITEMS_MAX:
                             return rises
         return rises
 
     def _is_copy(self, rise: _Rise) -> bool:
         """Return whether the process had the new size already, in a field or in a message."""
-        size, world, slot = rise
+        size, world, slot, _ = rise
         if any(size == held and not key.is_length for key, held in self._of(world, slot).items()):
             return True
         inbox = world.in_flight_to(world.tables.names[slot])

@@ -21,6 +21,7 @@ from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import marks
 from happysim.search.strategies.bfs import Bfs, report_of
 from happysim.search.strategies.guided import Guided
+from happysim.search.vacuity.reached import Reached
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -75,10 +76,12 @@ class ShortBfs(Bfs):
 class ShortRuns(Guided):
     """Guided runs, or for programs the random runs of the portfolio, that stop after `work`.
 
-    Its report has only the verdicts that a run has decided, and no counts.
+    Its report has only the verdicts that a run has decided, and no counts. The guided runs are
+    recorded in `reached`.
     """
 
     work: int = field(default=0, kw_only=True)
+    reached: Reached | None = field(default=None, kw_only=True, compare=False, repr=False)
 
     def explore(
         self,
@@ -103,7 +106,8 @@ class ShortRuns(Guided):
 
     def report(self, search: CheckedSearch, progress: Progress | None) -> Report:
         """Make guided runs for the invariants or the monitor of `search`."""
-        runs = GuidedSearch(search, Options(self.seed, workers=1), search.checker)
+        options = Options(self.seed, workers=1, reached=self.reached)
+        runs = GuidedSearch(search, options, search.checker)
         try:
             with closing(runs):
                 for _ in runs.run():
@@ -114,9 +118,9 @@ class ShortRuns(Guided):
         return _report_on(runs.found, search, "runs")
 
 
-def short_runs(seed: int, work: int) -> ShortRuns:
+def short_runs(seed: int, work: int, reached: Reached) -> ShortRuns:
     """Return the strategy that makes runs with `seed` in this process, until it has done `work`."""
-    return ShortRuns(seed, runs=_ENDLESS, workers=1, work=work)
+    return ShortRuns(seed, runs=_ENDLESS, workers=1, work=work, reached=reached)
 
 
 def _report_on(found: Mapping[Property, Verdict], search: CheckedSearch, stopped: str) -> Report:

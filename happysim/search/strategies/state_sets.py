@@ -13,7 +13,8 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Announcements, Progress, TablePolicy
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
-from happysim.search.vacuity.probe import Probe
+from happysim.search.vacuity.reached import Reached
+from happysim.search.vacuity.sample import sample
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -99,8 +100,9 @@ def _is_missing(prover: Prover, witness: Property) -> bool:
     is_proved = any(prop.name == witness.name for prop in prover.proved)
     if not is_proved or witness.sort is not Sort.REACHABLE:
         return False
-    probe = Probe(prover.scenario, [witness], prover.bounds.within)
-    return not probe.run(lambda facts: bool(facts.witnesses)).witnesses
+    scenario = prover.scenario.with_new_tables()
+    reached = sample(Reached(), scenario, [witness], prover.bounds.within, until={witness})
+    return witness not in reached.facts
 
 
 @register_policy

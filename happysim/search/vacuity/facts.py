@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+from functools import lru_cache
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.spec.coverage.goals import home_of_handler
 from happysim.spec.evidence_rule import Facts, Handler
 from happysim.spec.property import Property
-from happysim.spec.witness import witness_of
+from happysim.spec.witness import is_companion, witness_of
 from happysim.step.local_step import Event
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE
@@ -20,6 +22,15 @@ class Lack(NamedTuple):
 
     fact: Handler | Property
     text: str
+
+
+def as_facts(reached: Collection[Handler | Property]) -> Facts:
+    """Return the handlers and the companions among `reached`."""
+    goals = (fact for fact in reached if isinstance(fact, Property))
+    return Facts(
+        handlers=frozenset(fact for fact in reached if isinstance(fact, Handler)),
+        witnesses=frozenset(filter(is_companion, goals)),
+    )
 
 
 def lacks_of(prop: Property, inside: Facts, outside: Facts) -> list[Lack]:
@@ -57,5 +68,11 @@ def handler_of(
     name = version.handler_for(event, value)
     if name is None:
         return None
-    title, _, _ = home_of_handler(version.kind, name)
-    return Handler(title, envelope != NOWHERE)
+    kind: type = version.kind
+    return _handler(kind, name, envelope != NOWHERE)
+
+
+@lru_cache(maxsize=256)
+def _handler(kind: type, name: str, is_of_message: bool) -> Handler:
+    title, _, _ = home_of_handler(kind, name)
+    return Handler(title, is_of_message)

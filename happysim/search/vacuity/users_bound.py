@@ -13,9 +13,10 @@ from dataclasses import replace
 from happysim.model.note import Note, NoteKind, as_notes
 from happysim.search.property_checker import bound
 from happysim.search.runs.lazy_walk import delivery_moves
-from happysim.search.vacuity.facts import handler_of
+from happysim.search.vacuity.facts import as_facts, handler_of
 from happysim.search.vacuity.idle_handlers import Idle
-from happysim.search.vacuity.probe import Probe
+from happysim.search.vacuity.reached import Reached
+from happysim.search.vacuity.sample import sample
 from happysim.spec.constraint import Predicate
 from happysim.spec.evidence_rule import Facts, Handler, evidence_notes
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -41,8 +42,13 @@ def bounded_passes(report: Report, properties: Sequence[Property]) -> list[Holds
     return [] if tables.has_programs or tables.externals else passes
 
 
-def with_excluded_handlers(report: Report, passes: Sequence[Holds], bounds: Bounds) -> Report:
-    """Return `report` with a warning, or a note on `passes`, if `bounds` exclude some handlers."""
+def with_excluded_handlers(
+    report: Report, passes: Sequence[Holds], bounds: Bounds, beyond: Reached
+) -> Report:
+    """Return `report` with a warning, or a note on `passes`, if `bounds` exclude some handlers.
+
+    `beyond` has the runs that the check has already made without its bound.
+    """
     scenario = report.scenario
     first_inside = _first_messages(scenario, bounds.within, bounds.max_depth or math.inf)
     is_silent = first_inside == frozenset() and _has_receivers(scenario)
@@ -50,12 +56,12 @@ def with_excluded_handlers(report: Report, passes: Sequence[Holds], bounds: Boun
         return report
     if all(_takes_steps(passed.of, scenario) for passed in passes):
         return report
-    outside = Probe(scenario, [], bounds.assumption).run()
+    outside = _handlers_in(beyond, scenario, bounds.assumption)
     if is_silent and not outside.has_message:
         first_outside = _first_messages(scenario, bounds.assumption, math.inf) or frozenset()
         outside = Facts(handlers=outside.handlers | first_outside)
     if is_silent and outside.has_message and bounds.max_depth is None:
-        is_silent = not Probe(scenario, [], bounds.within).run().has_message
+        is_silent = not _handlers_in(Reached(), scenario, bounds.within).has_message
 
     # The search also calls handlers in steps that it does not take, so only its "never" is exact.
     inside = {handler for handler in outside.handlers if report.handlers.get(handler.title, True)}
@@ -68,7 +74,13 @@ def with_excluded_handlers(report: Report, passes: Sequence[Holds], bounds: Boun
     warnings = [note for note in earlier if not _is_explained(note, outside)]
     warnings += (note for note in notes if note.fails_strict)
     remarks = [note for note in notes if not note.fails_strict]
-    return with_notes(replace(report, warnings=tuple(warnings)), passes, remarks)
+    return with_notes(replace(report, warnings=tuple(warnings)), passes, remarks + beyond.notes)
+
+
+def _handlers_in(reached: Reached, scenario: Scenario, constraint: Predicate | None) -> Facts:
+    """Return the handlers of `reached`, after a sample inside `constraint` if it needs one."""
+    sample(reached, scenario.with_new_tables(), [], constraint)
+    return as_facts(reached.facts)
 
 
 def with_notes(report: Report, passes: Sequence[Holds], notes: Sequence[Note]) -> Report:

@@ -35,7 +35,7 @@ def report_after_bounds(prop, count):
         return len(finished) >= count or self.work > SECOND
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(prover, "_WORK_BEFORE_PROBE", 0)
+        patch.setattr(prover, "_WORK_BEFORE_EVIDENCE", 0)
         patch.setattr(prover.Prover, "_widen", counting)
         patch.setattr(prover.Prover, "is_full", property(is_full))
         return explore(prop.scenario, prop, by=state_sets())
