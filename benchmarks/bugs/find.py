@@ -62,8 +62,9 @@ from happysim import (
     uniform,
 )
 from happysim.search.timing.validation import CheckedRun
-from happysim.search.validation import forbidden_step, is_under_timing
+from happysim.search.validation import forbidden_step
 from happysim.spec.property import Sort
+from happysim.spec.run_rules import RunKind
 
 with suppress(ModuleNotFoundError):  # Windows has none, and its tests import this module.
     import resource
@@ -105,7 +106,7 @@ def has_timing(prop: Property) -> bool:
 
 def is_timed_counterexample(verdict: Broken) -> bool:
     """Return whether `verdict` has a run that its `Timing` allows, and that ends in a violation."""
-    if not is_under_timing(verdict) or forbidden_step(verdict):
+    if verdict.rules.kind is not RunKind.TIMED or forbidden_step(verdict):
         return False
     prop = verdict.of
     run = CheckedRun(prop.scenario.worlds[verdict.start], verdict.schedule, is_of_liveness=False)

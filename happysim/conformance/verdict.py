@@ -9,8 +9,9 @@ from typing import Any
 from happysim.conformance.values import ABSENT, Difference
 from happysim.content.json_form import json_form
 from happysim.content.plain_text import plain
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.spec.property import Property, no_handler_raises
+from happysim.spec.run_rules import UNTIMED, RunKind
 from happysim.spec.scenario import Scenario
 from happysim.trace.file.record import home_of, record
 from happysim.trace.file.storage import save
@@ -75,7 +76,7 @@ class LogVerdict:
     def run(self) -> Run:
         """The run of the model that explains the log, or the part that was matched."""
         schedule = [each.step.choice for each in self._path if each.step]
-        return follow(self._scenario.worlds[self._start], schedule, self.violated)
+        return follow_under(UNTIMED, self._scenario.worlds[self._start], schedule, self.violated)
 
     def save(self, folder: str | Path) -> Path:
         """Save `run` below `folder` as a trace for `happysim explore`, and return its path."""
@@ -115,7 +116,9 @@ class LogVerdict:
             steps, title = steps[: own[-1]], f"{title}, up to the last one of {self._node}"
         last = steps[-_STEPS_DRAWN:]
         run = Run(
-            tuple(e.step.choice for e in last), (last[0].step.world, *(e.world for e in last))
+            tuple(e.step.choice for e in last),
+            (last[0].step.world, *(e.world for e in last)),
+            kind=RunKind.UNTIMED,
         )
         places = (f"({plain(each.entry.place) if each.entry else 'not logged'})" for each in last)
         below = {number: [place] for number, place in enumerate(places, 1)}

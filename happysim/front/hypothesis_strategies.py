@@ -212,7 +212,7 @@ def _call_of(scenario: Any, arguments: dict[str, Any]) -> str:
 def _along(subject: Scenario, call: str, start: str, steps: Sequence[Choice | str]) -> DrawnRun:
     run = follow(initial_world(subject, start), steps, within=subject.bounds.assumption)
     given = dict(subject.arguments)
-    made = DrawnRun(run.schedule, run.worlds, arguments=given, start=start)
+    made = DrawnRun(run.schedule, run.worlds, arguments=given, start=start, kind=run.kind)
     return replace(made, _call=call, _scenario=subject)
 
 

@@ -233,10 +233,8 @@ class _Sample:
         from happysim.search.shrinking.shrink import shrink  # noqa: PLC0415 - it calls `explore`
 
         steps = _SHRINK_PROGRAM_STEPS if broken.of.scenario.tables.has_programs else _SHRINK_STEPS
-        # Without a constraint of its own, the shrinker would obey that of the scenario.
-        unbounded = replace(broken, within=self._constraint or _anywhere)
         try:
-            return self.guarded(partial(shrink, unbounded, prove_worlds=0, effort_max=steps))
+            return self.guarded(partial(shrink, broken, prove_worlds=0, effort_max=steps))
         except KeyboardInterrupt:
             raise
         except BaseException:
@@ -289,7 +287,3 @@ def _gap_note(error: BaseException) -> Note:
 
 def _first_line(text: str) -> str:
     return text.splitlines()[0].removesuffix(":")
-
-
-def _anywhere(world: object) -> bool:
-    return True

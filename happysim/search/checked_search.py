@@ -21,6 +21,7 @@ from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.spec.witness import is_companion
@@ -82,6 +83,8 @@ class CheckedSearch:
             if bounds.history is None
             else bounds.history
         )
+        # Those of its untimed runs. A replay that confirms one always keeps the history.
+        self.rules = RunRules(RunKind.UNTIMED, bounds.within)
         self.starts = scenario.worlds
         self.tables = scenario.tables
         # Programs that talk to nodes are always checked for deadlocks.
@@ -173,6 +176,7 @@ class CheckedSearch:
         schedule: tuple[Any, ...],
         start: str,
         shortest: bool = False,
+        kind: RunKind = RunKind.UNTIMED,
     ) -> Verdict:
         """Return the verdict on `prop`, which `schedule` violates or, if it is `reachable`, meets.
 
@@ -186,7 +190,7 @@ class CheckedSearch:
             noting = replace(prop.scenario, errors=self.scenario.errors)
             prop = replace(prop, scenario=noting)
         if prop.sort is Sort.REACHABLE and not finding.reason:
-            return Holds(prop, schedule=schedule, start=start)
+            return Holds(prop, schedule=schedule, start=start, run_kind=kind)
         return Broken(
             prop,
             reason=finding.reason,
@@ -194,6 +198,7 @@ class CheckedSearch:
             start=start,
             shortest=shortest,
             within=self.bounds.within,
+            run_kind=kind,
         )
 
     def _was_a_node_down(self) -> bool:

@@ -19,6 +19,7 @@ from happysim.errors import SearchRestart
 from happysim.spec.scenario import Bounds
 from happysim.step.crash_points import ANYTHING, MESSAGES, STATUS, TIMERS
 from happysim.step.process import NodeProcess
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # The parts other than fields, by the first item of their key in `World.read`.
@@ -39,6 +40,12 @@ def watching_constraint(bounds: Bounds | None) -> Iterator[None]:
         yield
     finally:
         _SEARCHED.reset(token)
+
+
+def list_crashes_for(constraint: Callable[[World], bool] | None, tables: Tables) -> None:
+    """Let `tables` list every crash that `constraint` may hide, for code that cannot start over."""
+    if constraint is not None:
+        tables.constrain(frozenset({ANYTHING}))
 
 
 def check_exclusion(constraint: Callable[[World], bool], world: World) -> None:

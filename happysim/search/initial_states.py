@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from happysim.spec.property import Property
 from happysim.spec.refinement import initial_violation, refinements_in
+from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Verdict
 
@@ -24,8 +25,16 @@ def initial_violations(
         for start, world in scenario.worlds.items():
             is_inside = bounds.within is None or bounds.within(world)
             if is_inside and (reason := initial_violation(prop, world)) is not None:
+                is_timed = world.tables.declared.timing is not None
                 broken[prop] = Broken(
-                    prop, reason=reason, schedule=(), start=start, shortest=True, minimal=True
+                    prop,
+                    reason=reason,
+                    schedule=(),
+                    start=start,
+                    shortest=True,
+                    minimal=True,
+                    within=bounds.within,
+                    run_kind=RunKind.TIMED if is_timed else RunKind.UNTIMED,
                 )
                 break
     return broken

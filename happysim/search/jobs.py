@@ -44,6 +44,7 @@ from happysim.spec.stop_reason import stop_in
 from happysim.spec.suite import is_of_suite, may_oversleep
 from happysim.spec.verdict import Broken, Unknown, Verdict, found_after, lacks_size
 from happysim.worlds.confirmation import confirm
+from happysim.worlds.step_lookup import searching
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 
@@ -145,7 +146,7 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
         _begin_budget(scenario, properties, bounds.budget)
         try:
             counted = counted_by(seen := RunsSeen(), bounds)
-            with _keeping_crashes(scenario, counted) as watched:
+            with searching(), _keeping_crashes(scenario, counted) as watched:
                 report = bounds.by.explore(scenario, properties, watched, progress)
             report = _with_evidence(_with_sizes(report, bounds.by), seen, bounds.budget)
             if not capabilities(bounds.by).confirms_schedules:

@@ -17,6 +17,7 @@ from happysim.search.run_checker import RunChecker, checker_of
 from happysim.spec.constraint import parts_of
 from happysim.spec.liveness.stall import Stall, Suspicion
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import RunKind, RunRules, fits, kind_of_given
 from happysim.spec.scenario import Scenario
 from happysim.worlds.step_data import Step
 from happysim.worlds.step_lookup import find, is_skipped, not_enabled
@@ -42,6 +43,7 @@ class Run:
         judged: The property that was checked along it, if any.
         stall: If the last state is dead, why nothing moves after it; see `Broken`.
         suspicion: If it may be dead, why that could not be decided.
+        kind: For the engine: whether it is untimed, timed or simulated.
     """
 
     schedule: tuple[Choice, ...]
@@ -52,6 +54,14 @@ class Run:
     judged: Property | None = field(default=None, compare=False)
     stall: Stall | None = field(default=None, kw_only=True)
     suspicion: Suspicion | None = field(default=None, kw_only=True, compare=False)
+    kind: RunKind | Any = field(default=None, kw_only=True, compare=False)
+
+    def __post_init__(self) -> None:
+        if self.kind is None or not fits(self.kind, self.schedule):  # The user has made it.
+            kind = RunKind.UNTIMED
+            if self.worlds:
+                kind = _kind_of_given(self.worlds[0], self.schedule, self.judged)
+            object.__setattr__(self, "kind", kind)
 
     @property
     def world(self) -> World:
@@ -85,21 +95,41 @@ def initial_world(scenario: Scenario, start: str) -> World:
     return worlds[start]
 
 
-def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and what becomes of it
+def follow(
+    world: World,
+    schedule: Iterable[Choice | str],
+    prop: Property | None = None,
+    *,
+    within: Callable[[World], bool] | None = None,
+    **options: Any,
+) -> Run:
+    """Replay a user's `schedule`, which comes without rules; see `follow_under` for `options`."""
+    schedule = list(schedule)
+    rules = RunRules(_kind_of_given(world, schedule, prop), within)
+    return follow_under(rules, world, schedule, prop, **options)
+
+
+def _kind_of_given(
+    world: World, schedule: Sequence[Choice | str], prop: Property | None
+) -> RunKind:
+    return kind_of_given(schedule, world, is_loose=prop is not None and prop.scenario.loose)
+
+
+def follow_under(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and what becomes of it
+    rules: RunRules,
     world: World,
     schedule: Iterable[Choice | str],
     prop: Property | None = None,
     *,
     skip_missing: bool = False,
     similar: bool = False,
-    within: Callable[[World], bool] | None = None,
     checker: RunChecker | None = None,
 ) -> Run:
     """Replay `schedule` from `world` until `prop` is violated or reached, and return the run.
 
     Steps that exist only in a simulation are skipped. So is an ignored delivery of a simulated run
     without its timestamp, if it need not consume its message; see `_left_in_flight`. Any
-    other choice that is not enabled, or that leads to a state where `within` is False, raises
+    other choice that is not enabled, or that leaves the constraint of `rules`, raises
     `ScheduleError`. With `skip_missing` it is skipped instead. With `similar`, a choice that is not
     enabled is replaced by a similar one if possible; see `similar_choice`. Pass `checker` to
     continue with one that has already seen the start of the run.
@@ -109,9 +139,10 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
     """
     taken: list[Choice] = []
     schedule = list(schedule)
-    has_times = any(getattr(each, "at", None) is not None for each in schedule[:1])
-    if not schedule and prop is not None:
-        has_times = prop.scenario.loose or world.tables.declared.timing is not None
+    has_times = rules.kind.has_times
+    within = rules.constraint
+    if not rules.keeps_history:
+        world = World(world.tables, world.cells, world.ledger, -1)
     if has_times and not isinstance(world, TimedWorld):
         world = TimedWorld(world, 0)
     worlds = [world]
@@ -128,7 +159,7 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
             later = at_time(world, wait.at)
             said = checker.first(later) if within is None or within(later) else None
             if said is not None:
-                waited = Run((*taken, wait), (*worlds, later), said, judged=prop)
+                waited = Run((*taken, wait), (*worlds, later), said, judged=prop, kind=rules.kind)
                 # Older traces end with the step after the wait, and must repeat as recorded.
                 if number < len(schedule) or parsed is None or find(world, parsed) is None:
                     return waited
@@ -157,7 +188,7 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
             taken.append(choice)
             raises = prop is not None and prop.is_broken_by(move.raised)
             wrong = move.raised.reason if raises else None
-            return waited or Run(tuple(taken), tuple(worlds), wrong, judged=prop)
+            return waited or Run(tuple(taken), tuple(worlds), wrong, judged=prop, kind=rules.kind)
         after = world if stays else at_time(world.take(choice, slot, move), choice.at)
         if within is not None and not within(after):
             if not skip_missing:
@@ -174,7 +205,7 @@ def follow(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, and wh
         wrong = checker.last(world)
     if wrong is None and waited is not None:
         return waited
-    return Run(tuple(taken), tuple(worlds), wrong, judged=prop)
+    return Run(tuple(taken), tuple(worlds), wrong, judged=prop, kind=rules.kind)
 
 
 def _wait_before(choice: Choice | None, world: World, prop: Property | None) -> Choice | None:
@@ -232,8 +263,17 @@ def _breaks_consuming(world: World, schedule: Sequence[Choice | str], prop: Prop
     return wrong is not None
 
 
+def worlds_under(
+    rules: RunRules, world: World, schedule: Sequence[Choice], cycle: int = 0
+) -> tuple[World, ...]:
+    """Return the states along the possible run `schedule`, whose last `cycle` steps repeat."""
+    if rules.kind.has_times:
+        return follow_under(rules.unconstrained(), world, schedule).worlds
+    return worlds_along(world, schedule, cycle)
+
+
 def worlds_along(world: World, schedule: Sequence[Choice], cycle: int = 0) -> tuple[World, ...]:
-    """Return the states along `schedule`, whose last `cycle` steps repeat.
+    """Return the states along the untimed `schedule`, whose last `cycle` steps repeat.
 
     Saved traces show an ignored message as consumed, also on a duplicating network. It is left in
     flight there only if the run needs it: to arrive again, or to close the cycle.

@@ -15,22 +15,15 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.note import info
 from happysim.model.raised import AfterRaise
 from happysim.search.liveness.validation import lasso_flaw
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken, ForbiddenStep, Holds
+from happysim.spec.verdict import Broken, ForbiddenStep
 from happysim.worlds.step_lookup import find, is_skipped, why_not
 from happysim.worlds.tables.rows import is_ignored
 from happysim.worlds.world import World
-
-
-def is_under_timing(verdict: Broken | Holds) -> bool:
-    """Return whether the steps of `verdict` have the times that a search under a `Timing` gave."""
-    scenario = verdict.of.scenario
-    if not verdict.schedule or verdict.schedule[0].at is None or scenario.loose:
-        return False
-    return scenario.tables.declared.timing is not None
 
 
 def forbidden_step(verdict: Broken) -> ForbiddenStep | None:
@@ -57,14 +50,15 @@ def _flaw(verdict: Broken, scenario: Scenario, must_violate: bool) -> ForbiddenS
     if schedule is None:
         return None
     world = scenario.worlds[verdict.start]
-    if is_under_timing(verdict):
+    rules = verdict.rules
+    if rules.kind is RunKind.TIMED:
         step = forbidden_by_timing(world, schedule, prop.is_of_liveness)
     elif course is None or not schedule:
         step = _forbidden_in_search(world, schedule)
     else:
         from happysim.sim import validation  # noqa: PLC0415 - seldom needed
 
-        if schedule[0].at is not None:
+        if rules.kind is RunKind.SIMULATED:
             with no_collection(world.tables.has_programs):
                 return validation.flaw_in_time(world, verdict, course, must_violate)
         step = _forbidden_in_search(world, schedule)
@@ -72,11 +66,11 @@ def _flaw(verdict: Broken, scenario: Scenario, must_violate: bool) -> ForbiddenS
     if step or not must_violate:
         return step
     if verdict.cycle is not None:
-        return lasso_flaw(verdict, world, is_under_timing(verdict)) or _next_round_flaw(verdict)
+        return lasso_flaw(verdict, world) or _next_round_flaw(verdict)
     if course and not schedule and prop.sort in (Sort.EVENTUALLY, Sort.QUIESCENT):
         return None  # The simulation has checked it at a time that no step shows.
     with no_collection(world.tables.has_programs), world.tables.using_up(True):
-        is_violated = follow(world, schedule, prop).wrong is not None
+        is_violated = follow_under(rules.unconstrained(), world, schedule, prop).wrong is not None
     return None if is_violated else "it does not violate the property"
 
 
@@ -86,7 +80,7 @@ def _next_round_flaw(verdict: Broken) -> str | None:
     if not cycle or verdict.of.liveness.view is not None:
         return None
     again = schedule[-cycle:]
-    if is_under_timing(verdict):
+    if verdict.rules.kind is RunKind.TIMED:
         # A drifting clock rounds differently in each round, and a spare copy need not come again.
         is_duplicating = verdict.of.scenario.tables.network.kind == "duplicating"
         if is_duplicating or schedule[0].kind is Kind.CLOCK:
@@ -135,7 +129,7 @@ def run_with(verdict: Broken, after_raise: AfterRaise, prop: Property) -> Run | 
     world = scenario.worlds[verdict.start]
     try:
         with no_collection(world.tables.has_programs), world.tables.using_up(True):
-            return follow(world, verdict.schedule, prop)
+            return follow_under(verdict.rules.unconstrained(), world, verdict.schedule, prop)
     except InternalError:
         raise
     except HappysimError:

@@ -51,6 +51,7 @@ from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
+from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.seen_states import note_states
@@ -489,7 +490,9 @@ class RunSeries:
         course = course_of(simulation, prop, world, knobs, self.policy.faults)
         if prop.sort is Sort.EVENTUALLY and isinstance(knobs.calm, DefaultCalm):
             course = replace(course, has_overtime=True)
-        found = Broken(of, reason, schedule, start, notes=notes, course=course)
+        found = Broken(
+            of, reason, schedule, start, notes=notes, course=course, run_kind=RunKind.SIMULATED
+        )
         return found_after(found, number + 1, Unit.RUNS)
 
     def _causes(self, prop: Property, result: RunResult | None) -> list[Note]:
@@ -522,7 +525,7 @@ class RunSeries:
         checked = [not_yet if each is prop else each for each in beside]
         simulation, _ = run_once(world, checked, knobs, trace=True)
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
-        return Holds(of, schedule=simulation.schedule, start=start)
+        return Holds(of, schedule=simulation.schedule, start=start, run_kind=RunKind.SIMULATED)
 
     def warnings(self) -> tuple[str, ...]:
         """Return warnings about vacuous passes and about monitors that alias live state."""

@@ -35,6 +35,7 @@ from happysim.spec.constraint import constraint_text
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
+from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.worlds.world import World
@@ -138,7 +139,14 @@ class _InductionProver:
                 continue
             inside += 1
             if prop.sort is Sort.ALWAYS and (wrong := prop.judge(start)) is not None:
-                return Broken(prop, reason=wrong, schedule=(), start=name, shortest=True)
+                return Broken(
+                    prop,
+                    reason=wrong,
+                    schedule=(),
+                    start=name,
+                    shortest=True,
+                    run_kind=RunKind.UNTIMED,
+                )
             if name not in self.closures:
                 self.closures[name] = build_closure(
                     start, self.within, effects_max=self.policy.steps_max, deadline=self.deadline

@@ -29,7 +29,7 @@ from happysim.model.timer import name_of
 from happysim.model.timing import Timing, exact
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.property_checker import bound
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.closure import Closure, build_closure
 from happysim.smt.local.copy_bounds import are_copies_bounded, build_closure_with_copy_bounds
@@ -47,6 +47,7 @@ from happysim.smt.timed.timing_terms import Parameter, TimingTerms
 from happysim.smt.timed.zone_margin import ZoneMargin, extreme
 from happysim.spec.constraint import combined, constraint_text
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import UNTIMED, RunKind
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken
 from happysim.step.local_step import NEW
@@ -294,7 +295,9 @@ class _MarginFinder:
             if isinstance(found, Realised):
                 note = info(f"this run needs {timing}")
                 of = replace(self.prop, scenario=_with_timing(self.prop.scenario, timing))
-                return replace(broken, of=of, schedule=found.schedule, notes=(note,))
+                return replace(
+                    broken, of=of, schedule=found.schedule, notes=(note,), run_kind=RunKind.TIMED
+                )
         return None
 
     def _closure(self, start: World, steps_max: int) -> Closure:
@@ -351,7 +354,7 @@ class _MarginFinder:
                 raise _NoMarginError("a run needs more copies of a message than are sent")
             return
         try:
-            run = follow(start, choices, self.prop)
+            run = follow_under(UNTIMED, start, choices, self.prop)
         except ScheduleError:
             raise _NoMarginError("the solver's run could not be replayed") from None
         if run.wrong is None:
@@ -364,7 +367,14 @@ class _MarginFinder:
             if not sum([encoding.pair_copies(envelope) for envelope in sorted(received)]):
                 raise _NoMarginError("the formula and the schedule disagree about timing")
             return
-        broken = Broken(self.prop, reason=run.wrong, schedule=run.schedule, start=name)
+        broken = Broken(
+            self.prop,
+            reason=run.wrong,
+            schedule=run.schedule,
+            start=name,
+            within=self.bounds.within,
+            run_kind=run.kind,
+        )
         self.best = value, broken
 
     def _extreme_value(self, start: World, run: Run) -> Fraction | float | None:

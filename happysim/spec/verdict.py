@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from happysim.content.plain_text import count_of
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind, as_notes, kind_of
+from happysim.spec.run_rules import RunKind, RunRules, fits, kind_of_given, rules_of_scenario
 from happysim.spec.search_size import SearchSize, Unit
 
 if TYPE_CHECKING:
@@ -103,6 +104,7 @@ class Holds(Verdict):
         endless: For a `quiescent` property, a cycle of steps that never reaches quiescence, if one
             was found.
         assumed: Further assumptions, such as the fairness and the view of a liveness property.
+        run_kind: For the engine: whether `schedule` is untimed, timed or simulated.
     """
 
     bounds: str = ""
@@ -113,6 +115,12 @@ class Holds(Verdict):
     waiting: int = 0
     endless: tuple[Choice, ...] = ()
     assumed: str = ""
+    run_kind: RunKind | None = field(default=None, compare=False, kw_only=True)
+
+    @property
+    def rules(self) -> RunRules:
+        """For the engine: the rules of the run `schedule`."""
+        return RunRules(_kind_of_run(self))
 
     @property
     def exhaustive(self) -> bool:
@@ -191,6 +199,7 @@ class Broken(Verdict):
             and its explanation; see `happysim.spec.liveness.stall.Stall`. Otherwise None.
         search_size: How much the search had done when it found this, if that is known. A trace
             saves it.
+        run_kind: For the engine: whether `schedule` is untimed, timed or simulated.
     """
 
     reason: str = ""
@@ -204,6 +213,15 @@ class Broken(Verdict):
     hot: int = 0
     stall: Stall | None = field(default=None, kw_only=True)
     search_size: SearchSize | None = field(default=None, compare=False, kw_only=True)
+    run_kind: RunKind | None = field(default=None, compare=False, kw_only=True)
+
+    @property
+    def rules(self) -> RunRules:
+        """For the engine: the rules of the run `schedule`."""
+        kind = _kind_of_run(self)
+        if self.run_kind is None and self.within is None:  # A user's strategy states neither.
+            return rules_of_scenario(self.of.scenario, kind)
+        return RunRules(kind, self.within)
 
     def __str__(self) -> str:
         if self.schedule is None:
@@ -251,6 +269,17 @@ def lacks_size(verdict: Verdict) -> bool:
     """Return whether `verdict` has a counterexample, but not the size of its search."""
     is_counterexample = isinstance(verdict, Broken) and verdict.schedule is not None
     return is_counterexample and getattr(verdict, "search_size", None) is None
+
+
+def _kind_of_run(verdict: Broken | Holds) -> RunKind:
+    """Return the `run_kind` of `verdict`, or infer it if the user has given the schedule."""
+    if verdict.schedule is None:
+        return RunKind.UNTIMED
+    if verdict.run_kind is not None and fits(verdict.run_kind, verdict.schedule):
+        return verdict.run_kind
+    scenario = verdict.of.scenario
+    world = next(iter(scenario.worlds.values()))
+    return kind_of_given(verdict.schedule, world, scenario.loose)
 
 
 def _steps(schedule: tuple[Choice, ...]) -> str:

@@ -124,7 +124,7 @@ class BugSearch:
         if self.run.worlds[0].tables.declared.timing is not None and not (trace.loose or is_error):
             return self._under_timing()
         if prop.sort is not Sort.REACHABLE and not is_error:
-            if trace.is_timed:
+            if self.run.kind.has_times and trace.steps:
                 return self._timed()
             if trace.loose and is_simulated and self._has_fixed_runs:
                 return self._simulated_without_times()

@@ -84,7 +84,7 @@ def _sent(run: Run) -> tuple[tuple[int | None, ...], _Sent]:
     """
     kind = run.worlds[0].tables.network.kind
     keeps = kind == "duplicating"
-    is_timed = any(choice.at is not None for choice in run.schedule) and kind != "ordered"
+    is_timed = run.kind.has_times and kind != "ordered"
     sent: _Sent = {name: {} for name in run.worlds[0].tables.names}
     found: list[int | None] = []
     _match(sent, run.worlds[0], 0)

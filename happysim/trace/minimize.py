@@ -15,7 +15,7 @@ from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.shrink import shrink
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken
 
 # The most steps to replay for an untimed run. Only runs of many hundred steps need them all.
 _EFFORT = 400_000
@@ -37,7 +37,7 @@ def shrink_and_prove(
     if verdict.schedule is None:
         return verdict
     limits: dict[str, Any] = {"progress": progress, "seconds": seconds, "quick": quick}
-    if has_times(verdict):
+    if verdict.rules.kind.has_times and verdict.schedule:
         deadline = Deadline(seconds)
         found: list[Broken] = []
         from happysim.trace.timed.other_runs import SHORT_ENOUGH, failing_sooner  # noqa: PLC0415
@@ -57,8 +57,3 @@ def shrink_and_prove(
     if initial_world(verdict.of.scenario, verdict.start).tables.has_programs:
         return shrink(verdict, prove_worlds=_WORLDS_OF_PROGRAMS, **limits)
     return shrink(verdict, effort_max=_EFFORT, **limits)
-
-
-def has_times(verdict: Broken | Holds) -> bool:
-    """Return whether the steps of `verdict` have times, because a simulation took them."""
-    return any(choice.at is not None for choice in verdict.schedule or ())

@@ -30,10 +30,11 @@ from pathlib import Path
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.spec.failure_kinds import skipping_with_parts
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.run_rules import RunRules
 from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.comparison import compare
 from happysim.trace.file.format import Trace
@@ -144,7 +145,9 @@ def _past_other_failure(other: Replayed, prop: Property, effort: Effort, root: P
         return replace(other, is_hidden=True)
     if not own.broken or own.finds_other_failure:
         return replace(other, is_hidden=own.is_hidden)
-    first = follow(own.run.worlds[0], own.run.schedule, own.prop).wrong
+    first = follow_under(
+        RunRules(own.run.kind), own.run.worlds[0], own.run.schedule, own.prop
+    ).wrong
     if first is None or is_other(prop, first):
         return replace(other, is_hidden=True)
     return replace(own, other_failure=other.run.wrong)

@@ -7,10 +7,10 @@ from typing import Any
 
 from happysim.errors import HappysimError
 from happysim.search.liveness.lassos import follow_stall, lasso_of
-from happysim.search.schedule import Run, follow, initial_world
+from happysim.search.schedule import Run, follow_under, initial_world
 from happysim.search.timing.liveness import stuck_run
-from happysim.search.validation import is_under_timing
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import RunKind
 from happysim.spec.suite import idle_in
 from happysim.spec.verdict import Broken
 from happysim.trace.file.record import trace_of
@@ -46,15 +46,16 @@ def violation_on(shown: Broken, prop: Property) -> Broken | None:
 def _run_with(shown: Broken, prop: Property) -> Run | None:
     """Return the run of `shown` as checked against `prop`, or None if it says nothing about it."""
     world, schedule = initial_world(prop.scenario, shown.start), shown.schedule
+    rules = shown.rules
     if not prop.is_of_liveness:
-        return follow(world, schedule, prop)
+        return follow_under(rules.unconstrained(), world, schedule, prop)
     if shown.cycle is not None:
-        if is_under_timing(shown):
-            run = stuck_run(world, prop, schedule, 0)
+        if rules.kind is RunKind.TIMED:
+            run = stuck_run(rules, world, prop, schedule, 0)
         elif shown.stall is not None and prop.liveness.is_synchronous:
-            run = follow_stall(world, schedule, prop)
+            run = follow_stall(rules, world, schedule, prop)
         else:
-            run = lasso_of(Run(schedule, (world,)), prop)
+            run = lasso_of(Run(schedule, (world,), kind=rules.kind), prop)
         return run if run is not None and run.schedule == schedule else None
     if shown.course is None or not prop.sort is shown.of.sort is Sort.EVENTUALLY:
         return None
@@ -63,4 +64,4 @@ def _run_with(shown: Broken, prop: Property) -> Run | None:
 
     made = guided_replay(world, prop, guide_of(trace_of(shown), world), shown.course)
     is_same = made.schedule[: len(schedule)] == schedule[: len(made.schedule)]
-    return Run(schedule, (world,), made.wrong) if is_same else None
+    return Run(schedule, (world,), made.wrong, kind=rules.kind) if is_same else None

@@ -12,11 +12,13 @@ from happysim.content.garbage_collection import no_collection
 from happysim.model.choice import Choice
 from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.search.timing.liveness import stuck_run
 from happysim.spec.property import Property
-from happysim.trace.divergence.comparison import REMEDY, assumption_of, cycle_header
+from happysim.spec.run_rules import RunKind, RunRules, kind_of_given
+from happysim.trace.divergence.comparison import REMEDY, cycle_header
 from happysim.trace.file.format import Trace, TraceError
+from happysim.trace.file.rules import rules_of
 from happysim.worlds.world import World
 
 
@@ -26,11 +28,11 @@ def take_saved_steps(trace: Trace, prop: Property, world: World) -> Run:
     Raises `TraceError` if the trace claims a cycle, but its recorded states do not form one.
     """
     with no_collection(world.tables.has_programs):
+        rules = rules_of(trace, prop, world)
         if trace.cycle is not None:
-            return _follow_liveness(trace, prop, world, trace.cycle)
-        within = assumption_of(trace, prop)
-        run = follow(world, _choices_of(trace), prop, skip_missing=True, within=within)
-        return _with_times(run, trace)
+            return _follow_liveness(trace, rules, prop, world, trace.cycle)
+        run = _follow_steps(trace, rules.beyond_bound(), world, prop)
+        return _with_times(run, trace, rules.kind)
 
 
 def stuttering_step_of(trace: Trace, prop: Property, world: World, run: Run) -> Choice | None:
@@ -40,30 +42,33 @@ def stuttering_step_of(trace: Trace, prop: Property, world: World, run: Run) -> 
     return None
 
 
-def _follow_liveness(trace: Trace, prop: Property, world: World, cycle: int) -> Run:
+def _follow_liveness(
+    trace: Trace, rules: RunRules, prop: Property, world: World, cycle: int
+) -> Run:
     """Follow a run that is stuck, or whose last `cycle` steps repeat."""
     if not prop.is_of_liveness:
         raise TraceError(
             f"{cycle_header(trace)}: {prop.name} is not a liveness property; remove this line"
         )
     if world.tables.declared.timing is not None and not trace.loose:
-        return _follow_timed(trace, prop, world, cycle)
+        return _follow_timed(trace, rules, prop, world, cycle)
+    rules = rules.without_times()  # The scenario may have had a timing when the trace was saved.
     if trace.is_stuck:
-        return follow_stall(world, trace.schedule, prop)
+        return follow_stall(rules, world, trace.schedule, prop)
     # The ends of a cycle need not be equal if a view hides a part, or if messages can pile up.
     if prop.liveness.view is None and not can_pile_up(world.tables):
         _check_cycle_closes(trace, cycle)
-    return follow_lasso(world, trace.schedule, prop, cycle, trace.hot)
+    return follow_lasso(rules, world, trace.schedule, prop, cycle, trace.hot)
 
 
-def _follow_timed(trace: Trace, prop: Property, world: World, cycle: int) -> Run:
+def _follow_timed(trace: Trace, rules: RunRules, prop: Property, world: World, cycle: int) -> Run:
     """Follow a liveness violation under a `Timing`. It counts only if all its steps are taken."""
     parsed = (Choice.parse(step.choice, step.at) for step in trace.steps)
     choices = [choice for choice in parsed if choice is not None]
-    violation = stuck_run(world, prop, choices, cycle)
+    violation = stuck_run(replace(rules, kind=RunKind.TIMED), world, prop, choices, cycle)
     if violation and list(violation.schedule) == choices:
         return violation
-    return follow(world, choices, skip_missing=True)
+    return follow_under(rules.beyond_bound(), world, choices, skip_missing=True)
 
 
 def _check_cycle_closes(trace: Trace, cycle: int) -> None:
@@ -81,21 +86,26 @@ def _check_cycle_closes(trace: Trace, cycle: int) -> None:
 
 def followed_run(trace: Trace, world: World) -> Run:
     """Take those steps of `trace` from `world` that are enabled, and check no property."""
-    return follow(world, _choices_of(trace), skip_missing=True)
+    kind = kind_of_given(trace.steps, world, trace.loose)
+    return _follow_steps(trace, RunRules(kind), world, None)
 
 
-def _choices_of(trace: Trace) -> Sequence[Choice | str]:
-    """Return the choices of `trace`, with their times if it records every delivery."""
-    if trace.course is None:
-        return trace.schedule
-    return [Choice.parse(step.choice, step.at) or step.choice for step in trace.steps]
+def _follow_steps(trace: Trace, rules: RunRules, world: World, prop: Property | None) -> Run:
+    """Take the enabled steps of `trace`, with their times if it records every delivery."""
+    choices: Sequence[Choice | str]
+    if trace.course is None and trace.steps:
+        choices = trace.schedule
+        rules = rules.without_times()
+    else:
+        choices = [Choice.parse(step.choice, step.at) or step.choice for step in trace.steps]
+    return follow_under(rules, world, choices, prop, skip_missing=True)
 
 
-def _with_times(run: Run, trace: Trace) -> Run:
+def _with_times(run: Run, trace: Trace, kind: RunKind) -> Run:
     """Return `run` with the times that `trace` recorded for its choices."""
     steps = iter(trace.steps)
     timed = []
     for choice in run.schedule:
         saved = next((step for step in steps if step.choice == str(choice)), None)
         timed.append(choice if saved is None else replace(choice, at=saved.at))
-    return replace(run, schedule=tuple(timed))
+    return replace(run, schedule=tuple(timed), kind=kind)

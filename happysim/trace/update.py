@@ -7,7 +7,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.file.format import Trace, TraceError, dumps, one_line
 from happysim.trace.file.hosted import TEST
@@ -70,7 +71,7 @@ def update_passing(path: Path, replayed: Replayed) -> Updated:
     """
     trace, closest = replayed.trace, replayed.searched.closest
     world = replayed.run.worlds[0]
-    run = follow(world, closest, skip_missing=True)
+    run = follow_under(UNTIMED, world, closest, skip_missing=True)
     steps = len(trace.steps)
     is_followed = replayed.followed == steps
     is_one_run = trace.cycle is None and len(run.schedule) == len(closest) >= steps

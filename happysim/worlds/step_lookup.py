@@ -7,10 +7,13 @@ from a simulation can be replayed in a search, which has no clock.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import replace
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from happysim.content.overriding import overriding
 from happysim.errors import NoClock, ScheduleError
 from happysim.model.choice import OF_MESSAGES, OF_NETWORK, Choice, Kind
 from happysim.model.fault_steps import Reset
@@ -27,12 +30,14 @@ if TYPE_CHECKING:
     from happysim.worlds.world import World
 
 _RUN_PROGRAMS = (Kind.FIRE, Kind.DELIVER, Kind.RESTART)
+IS_SEARCHING = ContextVar("is searching", default=False)
 
 
 def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] | None:
     """For the engine: return `choice` as `World.enabled` lists it, or None if it is not enabled.
 
-    Only the steps of the node that `choice` names are computed.
+    Only the steps of the node that `choice` names are computed. A crash inside a handler is found
+    if it is possible, whether or not a search would list it.
     """
     wanted = choice if isinstance(choice, Choice) else Choice.parse(choice)
     if wanted is None:
@@ -40,7 +45,7 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
     tables = world.tables
     if wanted.choosing and wanted.kind is Kind.FIRE and tables.programs and not tables.names[1:]:
         return find_uncached(world, wanted)  # To list its steps would run every one of them.
-    found = _find_listed(world, wanted)
+    found = _find_cached(world, wanted)
     if found is None and wanted.choosing and world.tables.programs is not None:
         # It may hold a sampled value, or the first picks of several programs.
         return find_uncached(world, wanted)
@@ -67,7 +72,7 @@ def find_uncached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int
     slot = tables.slot_of.get(wanted.node, -1)
     kind = tables.fixed_kinds[slot] if slot >= 0 else None
     if not is_searched_program(kind) or wanted.kind not in _RUN_PROGRAMS:
-        return _find_listed(world, wanted)
+        return _find_cached(world, wanted)
     state, inbox = tables.cells[slot].values[world.cells[slot]]
     with tables.programs.following(wanted.choosing):
         if slot in tables.joint and wanted.kind is not Kind.DELIVER:
@@ -95,11 +100,33 @@ def run_again(world: World, slot: int, choice: Choice) -> None:
     list(_effects(world.tables, slot, state, inbox, replace(choice, crashing=""), True))
 
 
-def effects_of_crash(world: World, slot: int, choice: Choice) -> list[Effect]:
-    """Compute the effects of the crash `choice` inside a handler, which the tables may not list."""
-    state, inbox = world.tables.cells[slot].values[world.cells[slot]]
-    found = _effects(world.tables, slot, state, inbox, choice)
-    return [effect for effects, _, _ in found for effect in effects]
+def is_listed_by_default(world: World, choice: Choice) -> bool:
+    """Return whether the enabled `choice` is listed even if no search asks for more crashes."""
+    tables = world.tables
+    if not (choice.crashing and (tables.has_all_crashes or tables.constrained)):
+        return True
+    slot = tables.slot_of[choice.node]
+    state, inbox = tables.cells[slot].values[world.cells[slot]]
+    handler = replace(choice, crashing="")
+    with (
+        overriding(tables, "has_all_crashes", False),
+        overriding(tables, "constrained", frozenset()),
+    ):
+        found = list(_effects(tables, slot, state, inbox, handler, uncached=True))
+    return any(effect.choice == choice for effects, _, _ in found for effect in effects)
+
+
+@contextmanager
+def searching() -> Iterator[None]:
+    """Return a context in which `World.choices` has all steps that the search has asked for.
+
+    A user's strategy has no other way to get them.
+    """
+    token = IS_SEARCHING.set(True)
+    try:
+        yield
+    finally:
+        IS_SEARCHING.reset(token)
 
 
 def take_again(world: World, choice: Choice) -> None:
@@ -111,7 +138,7 @@ def take_again(world: World, choice: Choice) -> None:
         run_again(world, slot, choice)
 
 
-def _find_listed(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
+def _find_cached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int] | None:
     text, tables = str(wanted), world.tables
     for slot in tables.joint:
         if wanted.node in (tables.names[slot], ""):
@@ -143,14 +170,12 @@ def find_by_prefix(world: World, prefix: str) -> Choice:
     """
     if not isinstance(prefix, str):
         raise TypeError(f"follow takes each step as a separate string, not {prefix!r:.80}")
+    if found := find(world, prefix):
+        return found[0]
     choices = world.choices()
-    matches = [each for each in choices if str(each).startswith(prefix)]
-    exact = [each for each in matches if str(each) == prefix]
-    matches = exact or [each for each in matches if not each.crashing]
+    matches = [each for each in choices if str(each).startswith(prefix) and not each.crashing]
     if len(matches) == 1:
         return matches[0]
-    if not matches and (found := find(world, prefix)):  # `choices` leaves out redundant steps.
-        return found[0]
     listed = "".join(f"\n    {each}" for each in matches or choices) or "\n    (nothing)"
     if matches:
         raise ScheduleError(f"{len(matches)} steps start with {prefix!r}; give more of:{listed}")

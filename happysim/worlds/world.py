@@ -54,9 +54,11 @@ from happysim.model.topology import Network
 from happysim.worlds.assembly import tables_of
 from happysim.worlds.start import initial_world, record_if_setting_up
 from happysim.worlds.step_lookup import (
+    IS_SEARCHING,
     find,
     find_by_prefix,
     is_ignored_delivery,
+    is_listed_by_default,
     not_enabled,
     repeated_steps,
 )
@@ -194,8 +196,16 @@ class World(WorldQueries, WorldValue):
     def choices(self) -> tuple[Choice, ...]:
         """Return the enabled transitions: those of each node in turn, then the faults.
 
-        A delivery that would have no effect is not listed, but `step` accepts it.
+        A delivery that would have no effect is not listed, but `step` accepts it. The same goes for
+        a crash inside a handler that leaves the same fields as a crash before or after it.
         """
+        return tuple(filter(self._is_offered, self.listed_choices()))
+
+    def _is_offered(self, choice: Choice) -> bool:
+        return IS_SEARCHING.get() or is_listed_by_default(self, choice)
+
+    def listed_choices(self) -> tuple[Choice, ...]:
+        """For the engine: return `choices`, and the further crashes that a search has asked for."""
         self._log_read_of_all_but_history()
         return tuple(choice for choice, _, move in self.enabled() if not is_ignored(move))
 
@@ -259,7 +269,7 @@ class World(WorldQueries, WorldValue):
         self._log_read_of_all()
         for choice, slot, move in self.enabled():
             raises = isinstance(move, Move) and move.raised is not None
-            if not (raises or is_ignored(move)):
+            if not (raises or is_ignored(move)) and self._is_offered(choice):
                 yield choice, self.take(choice, slot, move)
 
     # -- for the engine --------------------------------------------------------------------------

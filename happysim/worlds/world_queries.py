@@ -197,14 +197,9 @@ class WorldQueries(WorldParts, NodesByName):
         A run that the horizon of its daemons has cut is not quiescent.
         """
         self._log_read_of_all_but_history()
-        try:
-            for slot, cell in enumerate(self.cells):
-                ordinary, _ = self.tables.moves(slot, cell)
-                if ordinary:
-                    return False
-        except NoClock:
-            # A state from a simulation, in which a handler that reads its clock is enabled.
-            return False
+        for slot, cell in enumerate(self.cells):
+            if self.tables.can_move(slot, cell):
+                return False
         if self.happysim_phase() is RunPhase.CUT:
             return False
         states = map(self._local_state, range(len(self.cells)))

@@ -13,6 +13,7 @@ from happysim.search.timing.by_hand import next_steps
 from happysim.search.timing.plans import Follower
 from happysim.search.timing.steps import EXACT
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.run_rules import TIMED
 from properties.support.sizes import sized
 from tests.oracles.test_zones_agree import FAULTS, Enumeration, Moment, drawn_world
 from tests.support.kernels import one_kernel
@@ -41,7 +42,7 @@ def possible_steps(plain: Enumeration, moments: set[Moment]) -> dict[tuple[str, 
 def test_steps_are_offered_and_accepted_at_the_times_of_the_enumeration(seed: int) -> None:
     never = reachable(drawn_world, seed=seed, attempt=0)(lambda world: False)
     [first] = never.scenario.worlds.values()
-    plain, follower, draw = Enumeration(first), Follower(first, never), Random(seed)
+    plain, follower, draw = Enumeration(first), Follower(first, never, TIMED), Random(seed)
     moment = follower.steps.first((EXACT,) * len(first.cells))
     moments = {plain.start()}
     schedule: list[Choice] = []

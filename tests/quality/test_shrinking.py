@@ -28,7 +28,7 @@ from happysim import (
     uniform,
 )
 from happysim.content.prng import Random
-from happysim.search.schedule import follow, initial_world
+from happysim.search.schedule import follow, follow_under, initial_world
 from happysim.search.shrinking.shortest import measure
 from properties.crdt.bugs import safety as crdt
 from properties.lock.bugs import single_server as lock
@@ -170,11 +170,13 @@ def followed(monkeypatch: pytest.MonkeyPatch) -> list[tuple[Choice, ...]]:
     found = []
 
     def counted(*asked: Any, **options: Any) -> Any:
-        run = follow(*asked, **options)
+        run = follow_under(*asked, **options)
         found.append(run.schedule)
         return run
 
-    monkeypatch.setattr(sys.modules["happysim.search.shrinking.delta_debugger"], "follow", counted)
+    monkeypatch.setattr(
+        sys.modules["happysim.search.shrinking.delta_debugger"], "follow_under", counted
+    )
     return found
 
 

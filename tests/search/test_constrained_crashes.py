@@ -28,6 +28,7 @@ from happysim import (
     message,
     on,
     portfolio,
+    quiescent,
     show,
     shrink,
     smt,
@@ -38,7 +39,11 @@ from happysim.kernel.switch import kernel
 from happysim.networks import duplicating, ordered, tcp
 from happysim.proofs import state_sets
 from happysim.search.liveness.lassos import follow_lasso
+from happysim.search.runs.picked_runs import PickedRuns
 from happysim.smt.prove import prove
+from happysim.spec.run_rules import UNTIMED
+from happysim.spec.scenario import scenario_of
+from happysim.trace.export.state_graph import state_graph
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 from tests.support.tables import combinations
@@ -191,7 +196,7 @@ class Reminding(Till):
 def test_a_replay_delivers_what_a_node_sent_to_itself_before_the_crash() -> None:
     world = World.of(Reminding("till"), faults=Faults(crashes=1), network=duplicating())
     prop = eventually(world)(lambda world: world["till"].receipts == 1)
-    run = follow_lasso(world, [*CRASH, "restart till"], prop, cycle=0)
+    run = follow_lasso(UNTIMED, world, [*CRASH, "restart till"], prop, cycle=0)
     assert len(run.schedule) == 2
     assert run.wrong is None
 
@@ -235,3 +240,51 @@ def test_the_prover_s_own_bound_does_not_hide_the_crash() -> None:
     prop = always(shop, kind=Tally)(lambda world: world["till"].stage != "more")
     # Its first bound allows one cent, and only this run stays inside it.
     assert steps(check(prop, by=state_sets())) == ["act till sell", *CRASH]
+
+
+def test_a_check_under_a_constraint_does_not_change_the_steps_of_a_world():
+    world = shop()
+    before = world.choices(), list(world.steps())
+    unsold = always(world)(lambda now: not now["till"].sales)
+    assert check(unsold, by=bfs(), assuming=lambda now: not now["till"].is_open).broken
+    assert (world.choices(), list(world.steps())) == before
+
+
+@message
+class Sold: ...
+
+
+class Announcing(Till):
+    @action(when=lambda self: not self.sales)
+    def sell(self, host: Host) -> None:
+        self.sales += 1
+        host.sync()
+        host.send(self.name, Sold())
+
+    @on(Sold)
+    def note(self, host: Host, sender: str, sold: Sold) -> None:
+        self.is_open = True
+
+
+def test_a_check_of_quiescent_states_does_not_change_the_steps_of_a_world():
+    world = shop(Announcing)
+    before = world.choices()
+    assert check(quiescent(world)(lambda now: not now["till"].sales), by=bfs()).broken
+    assert world.choices() == before
+
+
+@bounded(assuming=lambda world: not world["till"].is_open)
+def shop_that_stays_closed(**options: Any) -> World:
+    return shop(**options)
+
+
+@pytest.mark.parametrize("timing", [None, Timing()])
+def test_drawn_runs_have_the_crash_that_the_assumption_makes_new(timing):
+    scenario = scenario_of(shop_that_stays_closed, {"timing": timing})
+    schedule = PickedRuns(scenario.worlds[""], scenario).schedule(CRASH)
+    assert [*map(str, schedule)] == [*CRASH]
+
+
+def test_the_state_graph_has_the_crash_that_the_assumption_makes_new():
+    graph = state_graph(scenario_of(shop_that_stays_closed), None, 100)
+    assert any(state.world["till"].sales for state in graph.states)

@@ -37,6 +37,7 @@ from happysim.search.timing.by_hand import next_steps
 from happysim.search.timing.plans import Follower
 from happysim.search.timing.steps import EXACT
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.run_rules import TIMED
 from properties.support.sizes import sized
 from tests.models.broken import mirrors
 from tests.search.guided.test_runs import STYLES, episode, schedules
@@ -125,7 +126,7 @@ def test_zones_reach_the_untimed_states_if_all_can_happen_at_once():
 def test_timed_runs_pass_their_validation_and_match_their_worlds():
     for seed in range(sized(12, 100)):
         world = random_world(seed, timing=Timing(latency=(1, 2)))
-        follower = Follower(world, reachable(world)(lambda now: False))
+        follower = Follower(world, reachable(world)(lambda now: False), TIMED)
         moment = follower.steps.first((EXACT,) * len(world.cells))
         random = Random(seed)
         schedule = []

@@ -31,11 +31,12 @@ from happysim import (
 )
 from happysim.model.timing import Timing
 from happysim.search.schedule import follow
-from happysim.search.validation import forbidden_step, is_under_timing
+from happysim.search.validation import forbidden_step
 from happysim.sim.scripted import replay_in_time
 from happysim.smt.margin import Margin, NoMargin, _MarginFinder, margin
 from happysim.smt.realise import Realised, Unrealisable, realise, realise_schedule
 from happysim.smt.solver import SolverMissingError
+from happysim.spec.run_rules import RunKind
 from properties.lock.bugs.leases import (
     one_believes_counting_from_the_grant,
     one_client_believes_to_have_the_lock,
@@ -366,7 +367,7 @@ def test_zones_find_the_margins_that_cannot_be_encoded(
         assert follow(world, found.broken.schedule, prop).wrong is not None
         if world.tables.declared.timing:
             needs: Any = found.broken.of.scenario.tables.declared.timing
-            assert is_under_timing(found.broken)
+            assert found.broken.rules.kind is RunKind.TIMED
             assert forbidden_step(found.broken) is None
             given = {"drift": needs.drift, "latency": needs.latency[1]}
             used = given.get(parameter, needs.timer(parameter[6:], (0, 0))[0])

@@ -28,6 +28,7 @@ from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.smt.realise import Realisation, Realised, Undecided, Unrealisable, realise_schedule
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.run_rules import rules_of_scenario, timed_kind
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
@@ -55,9 +56,18 @@ class RealisedTrace:
         if not isinstance(self.found, Realised):
             return None
         schedule, start = self.found.schedule, self.trace.start
+        kind = timed_kind(start_of(self.trace, self.prop), self.trace.loose)
+        rules = rules_of_scenario(self.prop.scenario, kind)
         if self.prop.sort is Sort.REACHABLE:
-            return Holds(self.prop, schedule=schedule, start=start)
-        return Broken(self.prop, reason=self.trace.reason, schedule=schedule, start=start)
+            return Holds(self.prop, schedule=schedule, start=start, run_kind=kind)
+        return Broken(
+            self.prop,
+            reason=self.trace.reason,
+            schedule=schedule,
+            start=start,
+            within=rules.assumption,
+            run_kind=kind,
+        )
 
 
 def realise_trace(

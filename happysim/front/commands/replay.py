@@ -47,16 +47,16 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind
 from happysim.search.liveness.lassos import run_of
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import SIMULATED, timed_kind
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.format import Trace, TraceError, TraceSkipped
 from happysim.trace.file.hosted import DRAWN, TRIAL
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
-from happysim.trace.minimize import has_times
 from happysim.trace.render.diagram import diagram
 from happysim.trace.replay import followed_run, replay
 from happysim.trace.replayed import Replayed
@@ -305,7 +305,7 @@ def _replay_untimed(trace: Trace, shared: SharedSearch, is_verbose: bool) -> _Re
     verdict = verdict_of(replayed) if replayed.broken else None
     prop, lines = replayed.prop, details_of(replayed, is_verbose)
     is_simulated = capabilities(prop.scenario.bounds.by).is_simulated
-    if verdict is not None and is_simulated and not has_times(verdict):
+    if verdict is not None and is_simulated and not verdict.rules.kind.has_times:
         lines.append(_NO_TIMES)
     run = replayed.run if verdict is None else run_of(verdict)
     return _Result(prop, run, replayed.start, verdict, summary_of(replayed), lines, replayed)
@@ -316,7 +316,9 @@ def _replay_drawn(trace: Trace) -> _Result:
     prop = resolve(trace, Path.cwd())
     run = followed_run(trace, start_of(trace, prop))
     lost = trace.schedule[len(run.schedule) :]
-    failure = Broken(prop, trace.reason, run.schedule, trace.start) if trace.reason else None
+    failure = None
+    if trace.reason:
+        failure = Broken(prop, trace.reason, run.schedule, trace.start, run_kind=run.kind)
     summary = f"{prop.name} {'fails' if trace.reason else 'passes'} on the saved run"
     doubt = Replayed(trace, prop, run, missing=lost) if lost and not trace.reason else None
     return _Result(prop, run, trace.start, failure, summary, trace.reason.splitlines(), doubt)
@@ -342,7 +344,7 @@ def _replay_timed(
     if timed.broken:
         verdict = _timed_verdict(timed)
         return _Result(prop, run_of(verdict), trace.start, verdict, summary, [])
-    run = follow(start_of(trace, prop), timed.run.schedule, skip_missing=True)
+    run = follow_under(SIMULATED, start_of(trace, prop), timed.run.schedule, skip_missing=True)
     return _Result(prop, run, trace.start, None, summary, [_ONLY_FOLLOWED])
 
 
@@ -356,9 +358,17 @@ def _timed_summary(replayed: StrictReplay) -> str:
 
 def _timed_verdict(replayed: StrictReplay) -> Broken | Holds:
     prop, start, schedule = replayed.prop, replayed.trace.start, replayed.run.schedule
+    kind = timed_kind(start_of(replayed.trace, prop), replayed.trace.loose)
     if prop.sort is Sort.REACHABLE:
-        return Holds(prop, schedule=schedule, start=start)
-    return Broken(prop, replayed.reason, schedule, start, search_size=replayed.trace.search_size)
+        return Holds(prop, schedule=schedule, start=start, run_kind=kind)
+    return Broken(
+        prop,
+        replayed.reason,
+        schedule,
+        start,
+        search_size=replayed.trace.search_size,
+        run_kind=kind,
+    )
 
 
 def _add_to_document(

@@ -63,9 +63,9 @@ def _saved(item: Any, name: str, run: Any) -> str:
     if not can_store("arguments", drawn):
         return "not saved: a drawn argument is not a literal; use @example instead"
     header = [("test", id_of(item)), ("run", (name, run._scenario.name)), ("arguments", drawn)]
-    end = run.schedule[-1].at if run.schedule else None
-    prop, course = property_name(item.path.stem, item.originalname), end is not None and Course(end)
-    trace = record(run, prop=prop, scenario=DRAWN, arguments=header, course=course or None)
+    prop = property_name(item.path.stem, item.originalname)
+    course = Course(run.schedule[-1].at) if run.kind.has_times and run.schedule else None
+    trace = record(run, prop=prop, scenario=DRAWN, arguments=header, course=course)
     return Traces(item, None, {}).save(replace(trace, start=run.start))
 
 

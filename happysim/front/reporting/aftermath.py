@@ -7,9 +7,10 @@ from dataclasses import replace
 from itertools import pairwise
 
 from happysim.errors import ScheduleError
-from happysim.search.schedule import Run, follow, worlds_along
+from happysim.search.schedule import Run, follow_under, worlds_under
 from happysim.spec.liveness.stall import AFTERMATH_MAX
 from happysim.spec.property import Sort
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.verdict import Broken, Verdict
 from happysim.trace.changes import changes
 from happysim.trace.render.folding import summary_of
@@ -29,10 +30,7 @@ def with_aftermath(run: Run, verdict: Verdict) -> Run:
     if run.stall is None or not run.stall.aftermath:
         return run
     schedule = (*run.schedule, *run.stall.aftermath)
-    if schedule[-1].at is None:
-        worlds = worlds_along(run.worlds[0], schedule)
-    else:
-        worlds = follow(run.worlds[0], schedule).worlds
+    worlds = worlds_under(RunRules(run.kind), run.worlds[0], schedule)
     unseen = run.stall.settled if len(run.stall.aftermath) >= AFTERMATH_MAX else ()
     stall = replace(run.stall, aftermath=(), settled=unseen)
     return replace(run, schedule=schedule, worlds=worlds, stall=stall)
@@ -46,7 +44,7 @@ def _simulated_further(run: Run, verdict: Broken) -> Run:
     world, course, size = run.worlds[0], verdict.course, len(run.schedule)
     if course is None or world.tables.has_programs or not 0 < size <= AFTERMATH_MAX:
         return run
-    if not verdict.of.liveness.can_simulate:
+    if run.kind is not RunKind.SIMULATED:
         return run
     from happysim.sim.replay.guide import Guide  # noqa: PLC0415
     from happysim.trace.timed.guided import guided_replay, steps_after, trips_of, with_arrivals  # noqa: PLC0415
@@ -60,7 +58,7 @@ def _simulated_further(run: Run, verdict: Broken) -> Run:
         return run
     later = steps_after(run.schedule, run.schedule[-1].at or 0, made)
     try:
-        whole = follow(world, (*run.schedule, *later))
+        whole = follow_under(verdict.rules, world, (*run.schedule, *later))
     except ScheduleError:  # The replay has ordered simultaneous steps in another way.
         return run
     pairs = zip(whole.schedule[size:], pairwise(whole.worlds[size:]), strict=False)

@@ -33,7 +33,6 @@ from happysim.spec.property import Property
 from happysim.spec.suite import Suite
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.trace.message_origins import never_taken
-from happysim.trace.minimize import has_times
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.dependencies import fields_read, last_inputs, last_unmet
 from happysim.trace.render.diagram import diagram
@@ -140,10 +139,12 @@ class _Picture:
 
         self.has_programs = run.world.tables.has_programs
         is_stuck = (verdict.broken and verdict.of.is_of_liveness) or run.stall is not None
-        is_long = has_times(verdict) or self.length > _STEPS_MAX
+        is_long = verdict.rules.kind.has_times or self.length > _STEPS_MAX
         # Nodes that stop short of their goal, without a cycle of steps that would show why.
         stops_short = (
-            is_stuck and not self.has_programs and (run.stall is not None or has_times(verdict))
+            is_stuck
+            and not self.has_programs
+            and (run.stall is not None or verdict.rules.kind.has_times)
         )
         misses_goal = is_stuck or bool(recoveries_in(verdict.of))
         lacks_reason = run.wrong == "" and (is_long or self.has_programs)
@@ -230,7 +231,7 @@ def _with_goal_values(run: Run, prop: Property) -> Run:
     number = last_unmet(run, prop)
     if number is None:
         return run
-    prefix = Run(run.schedule[:number], run.worlds[: number + 1], judged=prop)
+    prefix = Run(run.schedule[:number], run.worlds[: number + 1], judged=prop, kind=run.kind)
     text = _values_read(prefix, prop)
     when = "" if number == len(run.schedule) else f", after step {number},"
     return replace(run, wrong=f"{run.wrong}\nThe goal reads{when} {text}") if text else run
@@ -252,7 +253,7 @@ def _fitted(picture: _Picture, lines: int, spare: int) -> str:
     verdict = picture.verdict
     steps = len(picture.run.schedule)
     # The routine steps of an untimed run were not shrunk away, so they are needed.
-    needed = _last_first(0 if has_times(verdict) else picture.length)
+    needed = _last_first(0 if verdict.rules.kind.has_times else picture.length)
     is_minimal = bool(needed) and (isinstance(verdict, Holds) or _is_shrunk(verdict))
     steps_max = lines if is_minimal or picture.has_programs else _STEPS_MAX
     is_mostly_needed = steps <= min(len(needed) + _ROUTINE_MAX, steps_max)

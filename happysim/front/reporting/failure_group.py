@@ -26,7 +26,6 @@ from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.property import Property, Sort
 from happysim.spec.suite import invariant_of, is_of_suite
 from happysim.spec.verdict import Broken, Verdict
-from happysim.trace.minimize import has_times
 from happysim.trace.same_run import violation_on
 
 if TYPE_CHECKING:
@@ -136,7 +135,7 @@ class FailureGroup:
                     return found  # Programs take too long to shrink more than one run.
                 waiting = [key for key in waiting if not _is_beside(failures[key].verdict, best)]
                 # An untimed run needs no steps that only pass the time.
-                waiting.sort(key=lambda key: has_times(failures[key].verdict))
+                waiting.sort(key=lambda key: failures[key].verdict.rules.kind.has_times)
             if not waiting:
                 break
             found[waiting[0]] = self._shrunk(failures[waiting[0]])

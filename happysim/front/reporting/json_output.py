@@ -20,8 +20,8 @@ from happysim.front.reporting.results import ResultStatus
 from happysim.model.raised import is_deadlock
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
-from happysim.search.validation import is_under_timing
 from happysim.spec.liveness.stall import Stall
+from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.trace.export.json_text import json_text
 from happysim.trace.export.steps import loop_start, step_records
@@ -136,7 +136,7 @@ def verdict_record(
 def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
     """Convert `verdict` to the JSON object `verdict` of a result, adding `notes`."""
     notes = (*verdict.notes, *notes)
-    if isinstance(verdict, Broken | Holds) and is_under_timing(verdict):
+    if isinstance(verdict, Broken | Holds) and verdict.rules.kind is RunKind.TIMED:
         facts = facts_of(run_of(verdict))
         notes += (facts.assumptions,) if facts and facts.assumptions else ()
     if isinstance(verdict, Holds):

@@ -8,6 +8,7 @@ from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.divergence.set_order import HASH_SEED_HINT, has_advice
 from happysim.trace.file.format import accept_text, one_line
+from happysim.trace.file.rules import constraint_of
 from happysim.trace.replayed import Replayed
 
 
@@ -159,7 +160,7 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
     if replayed.searched.scenario.found is not None:
         return replayed.searched.scenario.found
     if prop.sort is Sort.REACHABLE:
-        return Holds(prop, schedule=run.schedule, start=trace.start)
+        return Holds(prop, schedule=run.schedule, start=trace.start, run_kind=run.kind)
     return Broken(
         prop,
         reason=run.wrong or (trace.reason if prop.sort is Sort.EVENTUALLY else ""),
@@ -167,6 +168,8 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         start=trace.start,
         shortest=replayed.as_recorded and trace.found == "shortest",
         minimal=replayed.as_recorded and trace.found != "",
+        within=constraint_of(run, prop),
+        run_kind=run.kind,
         course=replayed.searched.course or trace.course,
         cycle=run.cycle,
         hot=run.hot,

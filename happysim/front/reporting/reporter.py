@@ -26,8 +26,8 @@ from happysim.sandbox.signals import deferred_interrupt
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
 from happysim.search.shrinking.deadline import heartbeat
 from happysim.search.timing.early_timers import without_timer_note
-from happysim.search.validation import is_under_timing
 from happysim.spec.failure_kinds import kind_of_verdict
+from happysim.spec.run_rules import RunKind
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.file.storage import NOT_SHRUNK
@@ -236,7 +236,7 @@ class Reporter:
             self.interrupt()
         # Shrinking moves faults, so the original run's continuation does not fit a shorter one.
         course = None if best[1:] else verdict.course
-        if best[1:] and is_under_timing(verdict):
+        if best[1:] and best[-1] and verdict.rules.kind is RunKind.TIMED:
             course = Course(best[-1][-1].at or 0)
         notes = without_timer_note(verdict.notes) if best[1:] else verdict.notes
         return replace(verdict, schedule=best[-1], course=course, notes=(*notes, _INTERRUPTED))

@@ -227,7 +227,11 @@ def headline_of(verdict: Verdict) -> str:
     if not isinstance(verdict, Holds):
         return "Unknown"
     bounds = verdict.bounds if len(verdict.bounds) <= _BOUNDS_MAX else "bounds"
-    return str(Holds(verdict.of, bounds, verdict.schedule, proved=verdict.proved))
+    return str(
+        Holds(
+            verdict.of, bounds, verdict.schedule, proved=verdict.proved, run_kind=verdict.run_kind
+        )
+    )
 
 
 def _headline(result: PropertyResult, report: Report) -> str:

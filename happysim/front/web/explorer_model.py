@@ -27,10 +27,11 @@ from happysim.front.web.simulated_steps import steps_after
 from happysim.model.choice import Choice, Kind
 from happysim.model.latency import NS_PER_S
 from happysim.model.timing import seconds_text
+from happysim.search.constrained_crashes import list_crashes_for
 from happysim.search.explore import explore
 from happysim.search.liveness.lassos import follow_stall, lasso_of, run_of
 from happysim.search.run_checker import checker_of
-from happysim.search.schedule import Run, follow, initial_world
+from happysim.search.schedule import Run, follow, follow_under, initial_world
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.timing.by_hand import next_steps, point_after, violation_from
@@ -40,6 +41,7 @@ from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.refinement import from_any_state
+from happysim.spec.run_rules import SIMULATED, TIMED, UNTIMED, RunKind, rules_of_scenario
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.changes import raised
@@ -132,8 +134,14 @@ class ExplorerModel:
             return None
         prop = replace(prop, scenario=self.scenario, case_of=prop)
         if prop.sort is Sort.REACHABLE:
-            return Holds(prop, schedule=found.schedule, start=start)
-        broken = Broken(prop, reason=found.wrong or "", schedule=found.schedule, start=start)
+            return Holds(prop, schedule=found.schedule, start=start, run_kind=found.kind)
+        broken = Broken(
+            prop,
+            reason=found.wrong or "",
+            schedule=found.schedule,
+            start=start,
+            run_kind=found.kind,
+        )
         stall = found.stall and replace(found.stall, aftermath=())
         return replace(broken, cycle=found.cycle, hot=found.hot, stall=stall)
 
@@ -190,7 +198,7 @@ class ExplorerModel:
     def _find_in_time(self, start: str, run: Run, prop: Property) -> dict[str, Any]:
         if prop.is_of_liveness:
             raise ExploreError("under a timing, a search for liveness starts in the initial state")
-        follower = Follower(run.worlds[0], prop, self.scenario.bounds.constraint)
+        follower = Follower(run.worlds[0], prop, rules_of_scenario(self.scenario, RunKind.TIMED))
         found, runs = violation_from(follower, point_after(follower, run.schedule), self.seconds)
         if found is None:
             return {
@@ -213,7 +221,8 @@ class ExplorerModel:
             arguments=prop.scenario.arguments,
             start=start,
             loose=prop.scenario.loose,
-            course=course or (course_of(run.schedule) if _has_times(run.schedule) else None),
+            course=course
+            or (course_of(run.schedule) if run.kind.has_times and run.schedule else None),
         )
         if self._hosted is not None:
             trace = replace(trace, test=self._hosted.test, options=self._hosted.options)
@@ -237,16 +246,19 @@ class ExplorerModel:
     def _follow(self, start: str, path: Sequence[Choice | str], is_exact: bool = True) -> Run:
         """Follow `path`. Unless it `is_exact`, a timing may move, add and skip steps."""
         world = initial_world(self.scenario, start)
+        list_crashes_for(self.scenario.bounds.constraint, world.tables)
         schedule = [*map(_timed_choice, map(_text, path))]
         if not self._is_timed:  # A search from a simulated run adds steps without times.
-            return follow(world, schedule if _has_times(schedule) else map(str, schedule))
-        follower = Follower(world, no_handler_raises(self.scenario))
+            if _has_times(schedule):
+                return follow_under(SIMULATED, world, schedule)
+            return follow_under(UNTIMED, world, map(str, schedule))
+        follower = Follower(world, no_handler_raises(self.scenario), TIMED)
         timed = follower.steps.schedule_of(point_after(follower, schedule).moment)
         clocks = [each for each in timed if each.kind is Kind.CLOCK]
         wanted = [*clocks, *(each for each in schedule if each.kind is not Kind.CLOCK)]
         if (forbidden := forbidden_by_timing(world, wanted)) and is_exact:
             raise ExploreError(f"the timing forbids this path: {forbidden}")
-        return follow(world, timed if forbidden else wanted)
+        return follow_under(TIMED, world, timed if forbidden else wanted)
 
     def _next(self, run: Run, at: int) -> tuple[list[dict[str, Any]], str]:
         """Return the choices after step `at` of `run`, or the reason why they are unavailable."""
@@ -260,7 +272,8 @@ class ExplorerModel:
 
     def _timed_steps(self, run: Run, at: int) -> Iterator[_Step]:
         """Yield each step that the timing allows after step `at`; a pause or clock has no move."""
-        world, follower = run.worlds[at], Follower(run.worlds[0], no_handler_raises(self.scenario))
+        world = run.worlds[at]
+        follower = Follower(run.worlds[0], no_handler_raises(self.scenario), TIMED)
         moment = point_after(follower, run.schedule[:at]).moment
         for (bare, time), after in next_steps(follower, moment).items():
             reading = replace(bare, reading=str(after.path and after.path.reading))
@@ -284,7 +297,7 @@ class ExplorerModel:
                 yield {**shown, "raises": plain(str(move.raised))}
                 continue
             after = world if move is None else at_time(world.take(choice, slot, move), choice.at)
-            run = Run((replace(choice, at=None),), (world, after))
+            run = Run((replace(choice, at=None),), (world, after), kind=RunKind.UNTIMED)
             (caption,) = captions(run, world.tables.names, Look(detail=Detail.STATES))
             yield {
                 **shown,
@@ -313,7 +326,7 @@ def _steps(run: Run, at: int) -> Iterable[_Step]:
     """Return the steps after step `at` of `run`, with times if a simulation can follow it."""
     world = run.worlds[at]
     with suppress(ScheduleError):
-        if _has_times(run.schedule):
+        if run.kind.has_times and run.schedule:
             steps = {_text(each): each for each in steps_after(run, at)}.values()
             moves = [(e, (e, -1, None) if is_skipped(e, world) else find(world, e)) for e in steps]
             return [(step, found[1], found[2]) for step, found in moves if found]
@@ -365,11 +378,12 @@ def _violation(prop: Property, run: Run) -> Run | None:
 def _stall(prop: Property, run: Run) -> Run | None:
     """Return `run` with the evidence that its last state is dead, or None."""
     first, found = run.worlds[0], None
+    rules = rules_of_scenario(prop.scenario, run.kind)
     with suppress(NoClock):
         if first.tables.declared.timing is not None:
-            found = stuck_run(first, prop, run.schedule, 0)
+            found = stuck_run(rules, first, prop, run.schedule, 0)
         elif prop.liveness.is_synchronous:
-            found = follow_stall(first, run.schedule, prop)
+            found = follow_stall(rules, first, run.schedule, prop)
     return found if found and found.stall and found.schedule == run.schedule else None
 
 

@@ -121,7 +121,7 @@ class GuidedChecker:
     def check_end(self, state: State) -> int:
         """Check the properties of quiescent states, if only faults are enabled in `state`."""
         numbers, property_checker = self._with_messages(state), self.property_checker
-        if any(self.tables.moves(slot, cell)[0] for slot, cell in enumerate(numbers[:-2])):
+        if any(self.tables.can_move(slot, cell) for slot, cell in enumerate(numbers[:-2])):
             return 0
         with overriding(property_checker, "world_class", World):
             return property_checker.quiescent(0, numbers) | self._note_reads()

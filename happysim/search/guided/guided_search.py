@@ -38,11 +38,12 @@ from happysim.search.guided.episode import Episode, Hit, Limits, Plan, Run, Tall
 from happysim.search.guided.model import FLOODING, REDELIVERIES
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.runs.work import BUDGET_GUIDED_SHARE, BUDGET_GUIDED_STEP, GUIDED_STEP, SECOND
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.search.vacuity.reached import Reached
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.search_size import Unit
 from happysim.spec.verdict import Verdict, found_after
 
@@ -392,9 +393,9 @@ class GuidedSearch:
         """
         search = self.search
         start, world = list(search.starts.items())[hit.start]
-        within = search.bounds.within if hit.is_guess else None
+        rules = search.rules if hit.is_guess else UNTIMED
         with search.tables.using_up(True):
-            run = follow(world, hit.schedule, prop, skip_missing=hit.is_guess, within=within)
+            run = follow_under(rules, world, hit.schedule, prop, skip_missing=hit.is_guess)
         if run.wrong is None:
             if hit.is_guess:
                 return None

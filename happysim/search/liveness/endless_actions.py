@@ -36,6 +36,7 @@ from happysim.spec.liveness.continuation import Continuation, Demand, Ending, St
 from happysim.spec.liveness.dead_states import DeadStates, Trial
 from happysim.spec.liveness.fairness import Duty, unfair
 from happysim.spec.property import Property
+from happysim.spec.run_rules import TIMED
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.step.process import NodeProcess
 from happysim.worlds.world import World
@@ -98,7 +99,7 @@ class EndlessActions:
     def _start_at(self, world: World) -> Start:
         if not self._is_timed:
             return Prefix(self._space, self._space.first(world)).start
-        stalls = TimedStalls(self._space, world, None)
+        stalls = TimedStalls(self._space, world, TIMED)
         self._duty = stalls.dead.steps.duty
         clocks, plan = stalls.follower.plan_for(())
         prefix = stalls.at(stalls.follower.run(clocks, plan, Manner())[0].moment)
@@ -192,7 +193,7 @@ class EndlessActions:
                 if ended := prefix.repaired():
                     with suppress(CutShort):
                         self._examine(stalls, ended, Trial(), len(seen))
-                choices = prefix.state.world.choices()
+                choices = prefix.state.world.listed_choices()
                 queue.extend(filter(None, map(prefix.then, choices)))
             work += _STEP_WORK * len(choices) + STUCK_CALL + limit.spent // BUDGET_STUCK
             yield work

@@ -23,6 +23,7 @@ from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.local_search import EFFORT_MAX, WholeRunSearch, suits_local_search
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.liveness.dead_states import RUNS
+from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
 from happysim.worlds.world import World
 
@@ -125,7 +126,7 @@ class _Shrinker(ABC):
             pass  # `evaluate` has kept it.
 
     def _run_of(self, lasso: Lasso) -> Run:
-        return Run(lasso.schedule, worlds_along(self.world, lasso.schedule))
+        return Run(lasso.schedule, worlds_along(self.world, lasso.schedule), kind=RunKind.UNTIMED)
 
 
 class CycleShrinker(_Shrinker):

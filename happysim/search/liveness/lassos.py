@@ -15,11 +15,18 @@ from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
-from happysim.search.schedule import Run, follow, initial_world, worlds_along
+from happysim.search.schedule import (
+    Run,
+    follow_under,
+    initial_world,
+    worlds_along,
+    worlds_under,
+)
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
+from happysim.spec.run_rules import UNTIMED, RunRules
 from happysim.spec.verdict import Broken, Holds
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept
@@ -32,15 +39,20 @@ def run_of(verdict: Broken | Holds) -> Run:
     world, schedule = initial_world(verdict.of.scenario, verdict.start), verdict.schedule or ()
     if isinstance(verdict, Broken) and verdict.cycle is not None:
         lasso = Lasso(schedule, verdict.reason, verdict.cycle, verdict.hot, verdict.stall)
-        return lasso_run(world, lasso)
+        return lasso_run(verdict.rules, world, lasso)
     with no_collection(world.tables.has_programs):
-        run = follow(world, schedule, verdict.of)
+        run = follow_under(verdict.rules.unconstrained(), world, schedule, verdict.of)
     stalls = (each.stall_at(run.world) for each in recoveries_in(verdict.of) if run.wrong)
     return replace(run, stall=next(filter(None, stalls), None))
 
 
 def follow_lasso(
-    world: World, schedule: Sequence[Choice | str], prop: Property, cycle: int, hot: int = 0
+    rules: RunRules,
+    world: World,
+    schedule: Sequence[Choice | str],
+    prop: Property,
+    cycle: int,
+    hot: int = 0,
 ) -> Run:
     """Replay `schedule`, whose last `cycle` steps repeat, and skip choices that are not enabled.
 
@@ -57,16 +69,20 @@ def follow_lasso(
         found = walk.lasso(cycle) or walk.along([*schedule[len(schedule) - cycle :]] * 2)
         found = found or walk.continue_fairly(hot or HOT_STEPS)
         if found is None or found.hot > hot:
-            return Run(taken, worlds_along(world, taken))
+            return Run(taken, worlds_along(world, taken), kind=rules.kind)
         if suspicion := only_suspected(walk, found):
-            return Run(taken, worlds_along(world, taken), suspicion=suspicion)
-        return lasso_run(world, found)
+            return Run(taken, worlds_along(world, taken), kind=rules.kind, suspicion=suspicion)
+        return lasso_run(rules, world, found)
 
-    return in_space(prop, world, prop.scenario.bounds.assumption, again)
+    return in_space(prop, world, rules.beyond_bound(), again)
 
 
 def follow_stall(
-    world: World, schedule: Sequence[Choice | str], prop: Property, is_thorough: bool = True
+    rules: RunRules,
+    world: World,
+    schedule: Sequence[Choice | str],
+    prop: Property,
+    is_thorough: bool = True,
 ) -> Run:
     """Replay as much of `schedule` as possible, and check whether its last state is dead.
 
@@ -81,12 +97,15 @@ def follow_stall(
             prefix = prefix.then(choice) or prefix
         stalls = Stalls(space)
         if found := stalls.replayed(prefix, is_thorough):
-            return lasso_run(world, found[0])
+            return lasso_run(rules, world, found[0])
         return Run(
-            prefix.schedule, worlds_along(world, prefix.schedule), suspicion=stalls.suspicion
+            prefix.schedule,
+            worlds_along(world, prefix.schedule),
+            kind=rules.kind,
+            suspicion=stalls.suspicion,
         )
 
-    return in_space(prop, world, prop.scenario.bounds.constraint, again)
+    return in_space(prop, world, rules, again)
 
 
 def stuttering_step(
@@ -102,7 +121,7 @@ def stuttering_step(
         walk = Walk(space, space.first(world))
         return walk.stuttering_step(cycle) if all(map(walk.choose, schedule)) else None
 
-    return in_space(prop, world, None, look)
+    return in_space(prop, world, UNTIMED, look)
 
 
 def lasso_of(run: Run, prop: Property) -> Run | None:
@@ -112,12 +131,14 @@ def lasso_of(run: Run, prop: Property) -> Run | None:
     def look(space: ProductSpace) -> Run | None:
         walk = Walk(space, space.first(world))
         cycles = range(len(run.schedule) + 1) if all(map(walk.choose, run.schedule)) else ()
-        return next((lasso_run(world, found) for found in map(walk.lasso, cycles) if found), None)
+        return next(
+            (lasso_run(UNTIMED, world, found) for found in map(walk.lasso, cycles) if found), None
+        )
 
     if not prop.is_of_liveness or prop.scenario.loose:
         return None
     try:
-        return in_space(prop, world, None, look)
+        return in_space(prop, world, UNTIMED, look)
     except NoClock:
         return None  # Listing the other enabled steps would need a clock.
 
@@ -137,13 +158,13 @@ def shrink_lasso(
         is_minimal = shrinker.run(effort_max, deadline, searches_locally)
         return replace(broken, **shrinker.best._asdict(), minimal=is_minimal)
 
-    return in_space(broken.of, world, broken.within or broken.of.scenario.bounds.constraint, shrunk)
+    return in_space(broken.of, world, broken.rules, shrunk)
 
 
 def in_space(
     prop: Property,
     world: World,
-    within: Callable[[World], bool] | None,
+    rules: RunRules,
     work: Callable[[ProductSpace], _T],
 ) -> _T:
     """Call `work` with the state space of `prop`, and return its result.
@@ -152,14 +173,13 @@ def in_space(
     """
     with world.tables.using_up(True):
         try:
-            return work(ProductSpace(prop, world.tables, within, history=False))
+            return work(ProductSpace(prop, world.tables, rules.constraint, history=False))
         except HistoryNotKept:
-            return work(ProductSpace(prop, world.tables, within, history=True))
+            return work(ProductSpace(prop, world.tables, rules.constraint, history=True))
 
 
-def lasso_run(world: World, lasso: Lasso) -> Run:
+def lasso_run(rules: RunRules, world: World, lasso: Lasso) -> Run:
     """Return the run of `lasso` from `world`."""
     schedule, reason, cycle, hot, stall = lasso
-    has_times = any(each.at is not None for each in schedule[:1])
-    worlds = follow(world, schedule).worlds if has_times else worlds_along(world, schedule, cycle)
-    return Run(schedule, worlds, reason, cycle, hot, stall=stall)
+    worlds = worlds_under(rules, world, schedule, cycle)
+    return Run(schedule, worlds, reason, cycle, hot, stall=stall, kind=rules.kind)

@@ -94,7 +94,7 @@ def _interrupted(prefix: Prefix, random: Random) -> Prefix:
     """Return `prefix` with a crash inside the handler of one of its last steps, if there is one."""
     at, left = prefix, _STEPS_BACK
     while at.parent is not None and left:
-        steps = at.parent.state.world.choices()
+        steps = at.parent.state.world.listed_choices()
         crashes = [e for e in steps if e.crashing and replace(e, crashing="") == at.choice]
         if crashes and (after := at.parent.then(random.choice(crashes))):
             return after

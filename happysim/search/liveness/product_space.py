@@ -14,7 +14,7 @@ such states forever, and any fair run is a counterexample.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Hashable
 from copy import copy
 from functools import partial
 from typing import NamedTuple
@@ -34,7 +34,7 @@ from happysim.spec.constraint import combined, parts_of
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.suite import advice
-from happysim.worlds.step_lookup import effects_of_crash, find
+from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -167,41 +167,42 @@ class ProductSpace:
 
     def offers(self, state: State) -> list[Offer]:
         """Return the enabled steps of `state`, in the order of `World.enabled`."""
-        return self._labelled(state, state.world.enabled())
+        offers = [self._labelled(state, *step) for step in state.world.enabled()]
+        for at, offer in enumerate(offers):
+            if self._must_wait(state, offer, offers):
+                offers[at] = offer._replace(is_held=True)
+        return offers if self.view is None else self._least_first(offers)
 
-    def unlisted_crash(self, state: State, choice: Choice) -> Offer | None:
-        """Return `choice` if it is a possible crash inside a handler, though `offers` may lack it.
-
-        Tables list some such crashes only after a search under a state constraint has needed them.
-        """
-        found = find(state.world, choice) if choice.crashing else None
+    def offer_of(self, state: State, choice: Choice | str, offers: list[Offer]) -> Offer | None:
+        """Return the step `choice` if it is possible in `state`. Its `offers` set its fairness."""
+        found = find(state.world, choice)
         if found is None:
             return None
-        # The other steps decide whether the handler's timer must wait.
-        return self._labelled(state, [*state.world.enabled(), found])[-1]
+        offer = self._labelled(state, *found)
+        offer = offer._replace(is_held=self._must_wait(state, offer, offers))
+        return offer if self.view is None else self._least_first([*offers, offer])[-1]
 
-    def _labelled(
-        self, state: State, steps: Iterable[tuple[Choice, int, Move | int]]
-    ) -> list[Offer]:
-        labels, cells, offers = self.labels, state.world.cells, []
-        for choice, slot, move in steps:
-            is_copy = (
-                self.tracks_fresh
-                and choice.kind is Kind.DELIVER
-                and self._message(choice) not in state.fresh
-            )
-            reset_timers: tuple[Choice, ...] = ()
-            if isinstance(move, Move) and not (is_copy and move.is_ignored):
-                reset_timers = labels.reset_timers(slot, cells[slot], move)
-            label = labels.of(choice, move, is_copy or labels.stutters(slot, cells[slot], move))
-            offers.append(Offer(choice, slot, move, label, reset_timers))
-        for at, offer in enumerate(offers):
-            if labels.flags[offer.label] & PATIENT:
-                waits = any(labels.waits_for(offer.label, other.label) for other in offers)
-                if self.looks_into_queues and not waits:
-                    waits = self._answer_is_queued(state.world, offer, offers)
-                offers[at] = offer._replace(is_held=waits)
-        return offers if self.view is None else self._least_first(offers)
+    def _labelled(self, state: State, choice: Choice, slot: int, move: Move | int) -> Offer:
+        labels = self.labels
+        cell = state.world.cells[slot]
+        is_copy = (
+            self.tracks_fresh
+            and choice.kind is Kind.DELIVER
+            and self._message(choice) not in state.fresh
+        )
+        reset_timers: tuple[Choice, ...] = ()
+        if isinstance(move, Move) and not (is_copy and move.is_ignored):
+            reset_timers = labels.reset_timers(slot, cell, move)
+        label = labels.of(choice, move, is_copy or labels.stutters(slot, cell, move))
+        return Offer(choice, slot, move, label, reset_timers)
+
+    def _must_wait(self, state: State, offer: Offer, offers: list[Offer]) -> bool:
+        """Return whether `offer` is a `patient` timer that waits for a message among `offers`."""
+        if not self.labels.flags[offer.label] & PATIENT:
+            return False
+        if any(self.labels.waits_for(offer.label, other.label) for other in offers):
+            return True
+        return self.looks_into_queues and self._answer_is_queued(state.world, offer, offers)
 
     def variant(self, offer: Offer) -> int:
         """Return the fairness label of the step `offer`, extended by the timers that it resets."""
@@ -223,7 +224,7 @@ class ProductSpace:
         if self.tracks_fresh:
             if choice.kind in (Kind.DELIVER, Kind.DROP):
                 fresh = fresh - {self._message(choice)}
-            fresh = fresh.union(self._sent(before, offer))
+            fresh = fresh.union(self._sent(offer.move))
         return State(world, memory, fresh)
 
     def is_inside(self, world: World) -> bool:
@@ -339,20 +340,12 @@ class ProductSpace:
             slots[choice.source], slots[choice.node], choice.what
         )
 
-    def _sent(self, world: World, offer: Offer) -> list[int]:
-        """Return the messages that `offer` sends, including those that are already in flight."""
-        tables, (choice, slot, move, *_) = self.tables, offer
+    def _sent(self, move: Move | int) -> list[int]:
+        """Return the messages that `move` sends, including those that are already in flight."""
         if not isinstance(move, Move):
             return []
-        state = world.state_number(slot)
-        if choice.kind is Kind.DELIVER:
-            effects = tables.delivery_effects(slot, state, self._message(choice))
-        else:
-            effects = [each for some in tables.own_effects(slot, state) for each in some]
-        if choice.crashing and all(effect.choice != choice for effect in effects):
-            effects = effects_of_crash(world, slot, choice)
-        own = next((each.own for each in effects if each.choice == choice), ())
-        return [*own, *(each for _, batch in move.sends for each in tables.batches.values[batch])]
+        batches = self.tables.batches.values
+        return [*move.own, *(message for _, batch in move.sends for message in batches[batch])]
 
 
 def _by_size(text: str) -> tuple[int, str]:

@@ -13,11 +13,12 @@ from happysim.search.liveness.stuck_search import StuckSearch
 from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
 from happysim.search.runs.work import BUDGET_STUCK
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.spec.liveness.fairness import Liveness, eventual_synchrony
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.search_size import Unit
 from happysim.spec.verdict import Holds, Unknown, Verdict, found_after
 
@@ -64,7 +65,9 @@ class RecoveryRuns:
             for start, found in stuck.run():
                 prop = self.prop if isinstance(found, Lasso) else search.properties[-1]
                 with search.tables.using_up(True):
-                    run = follow(search.starts[start], found.schedule, prop, skip_missing=True)
+                    run = follow_under(
+                        UNTIMED, search.starts[start], found.schedule, prop, skip_missing=True
+                    )
                 if run.wrong is not None:
                     finding = Finding(0, run.wrong)
                     verdict = search.verdict(prop, finding, run.schedule, start)

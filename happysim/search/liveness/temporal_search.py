@@ -31,6 +31,7 @@ from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.report import Report
+from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.suite import advice, is_of_suite
@@ -100,7 +101,12 @@ class TemporalSearch(CheckedSearch):
         text = _TOO_EARLY + advice(self.prop.scenario, _SYNCHRONY)
         notes = (hint(text),) if self._is_due_to_early_timers(start, lasso) else ()
         self.found[self.prop] = Broken(
-            self.prop, start=start, within=self.bounds.within, notes=notes, **lasso._asdict()
+            self.prop,
+            start=start,
+            within=self.bounds.within,
+            run_kind=RunKind.UNTIMED,
+            notes=notes,
+            **lasso._asdict(),
         )
 
     def _is_due_to_early_timers(self, start: str, lasso: Lasso) -> bool:

@@ -17,31 +17,33 @@ from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls
 from happysim.search.liveness.walk import Walk
-from happysim.search.schedule import follow, worlds_along
+from happysim.search.schedule import worlds_under
 from happysim.search.timing.liveness import TimedStalls, examined
 from happysim.search.timing.plans import Manner
 from happysim.spec.liveness.continuation import Ending
+from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
 from happysim.worlds.world import World
 
 _RECOVERS = "the goal is reached after its last step"
 
 
-def lasso_flaw(verdict: Broken, world: World, is_timed: bool) -> str | None:
+def lasso_flaw(verdict: Broken, world: World) -> str | None:
     """Return why the possible run `verdict` from `world` need not miss its goal, or None."""
     prop, schedule, cycle = verdict.of, verdict.schedule, verdict.cycle or 0
+    rules = verdict.rules.unconstrained()
     if cycle > len(schedule):
         return f"its cycle of {count_of(cycle, 'step')} is longer than the run"
     if cycle and prop.liveness.view is None:
-        worlds = follow(world, schedule).worlds if is_timed else worlds_along(world, schedule)
+        worlds = worlds_under(rules, world, schedule)
         if _local_states(worlds[-1]) != _local_states(worlds[-1 - cycle]):
             if cycle == 1:
                 return "its last step does not return to the state before it"
             return f"its last {cycle} steps do not return to the state before them"
-    if is_timed and not cycle:
-        return examined(world, prop, None, lambda stalls: _flaw_of_timed_stall(verdict, stalls))
+    if rules.kind is RunKind.TIMED and not cycle:
+        return examined(world, prop, rules, lambda stalls: _flaw_of_timed_stall(verdict, stalls))
     check = _flaw_of_walk if verdict.stall is None else _flaw_of_stall
-    return in_space(prop, world, None, lambda space: check(verdict, space, world))
+    return in_space(prop, world, rules, lambda space: check(verdict, space, world))
 
 
 def _local_states(world: World) -> list[int]:

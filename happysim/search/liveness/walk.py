@@ -86,15 +86,8 @@ class Walk:
 
     def choose(self, choice: Choice | str) -> bool:
         """Take `choice` if possible, and return whether it was taken."""
-        text = str(choice)
-        listed = [offer for offer in self.offers[-1] if str(offer.choice) == text]
-        if listed:
-            return any(map(self.take, listed))
-        parsed = choice if isinstance(choice, Choice) else Choice.parse(choice)
-        if parsed is None:
-            return False
-        crash = self.space.unlisted_crash(self.states[-1], parsed)
-        return crash is not None and self.take(crash)
+        offer = self.space.offer_of(self.states[-1], choice, self.offers[-1])
+        return offer is not None and self.take(offer)
 
     def take_like(self, other: Offer, key: Hashable) -> bool:
         """Take a step with the fairness label of `other` to a state whose `cycle_key` is `key`.

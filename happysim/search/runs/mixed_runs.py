@@ -21,12 +21,13 @@ from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns
 from happysim.search.runs.walk import Schedules
 from happysim.search.runs.work import BUDGET_RANDOM, RANDOM_CALL, budget_of_call
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.search.strategies.delays import delays
 from happysim.search.strategies.pct import pct
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.search_size import Unit
 from happysim.spec.verdict import Verdict, found_after
 
@@ -183,7 +184,7 @@ class MixedRuns:
         self._simulated_steps += events
         for prop in [each for each in suspects if each not in self.found]:
             with search.tables.using_up(True):
-                run = follow(world, schedule, prop, skip_missing=True)
+                run = follow_under(UNTIMED, world, schedule, prop, skip_missing=True)
             if run.wrong is not None:
                 verdict = search.verdict(prop, Finding(0, run.wrong), run.schedule, start)
                 self._note(prop, verdict, _SIMULATED)

@@ -18,9 +18,11 @@ from typing import Any, NamedTuple
 
 from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.message_class import message_class
+from happysim.search.constrained_crashes import list_crashes_for
 from happysim.search.timing.by_hand import next_steps, point_after
 from happysim.search.timing.plans import Follower, Point
 from happysim.spec.property import no_handler_raises
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.rows import is_ignored
 from happysim.worlds.world import World
@@ -59,7 +61,9 @@ class PickedRuns:
         is_timed = world.tables.declared.timing is not None
         self.world, self._assuming = world, scenario.bounds.assuming
         no_raise = no_handler_raises(scenario)
-        self._follower = Follower(world, no_raise, self._assuming) if is_timed else None
+        list_crashes_for(scenario.bounds.assumption, world.tables)
+        rules = RunRules(RunKind.TIMED, scenario.bounds.assumption)
+        self._follower = Follower(world, no_raise, rules) if is_timed else None
         self._first: Any = point_after(self._follower, ()).moment if self._follower else world
 
     def names(self, seed: int, picks: Iterable[tuple[int, str]]) -> list[str]:

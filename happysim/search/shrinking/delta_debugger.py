@@ -27,7 +27,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.raised import raised_in
 from happysim.search.run_checker import ResumableMonitor
 from happysim.search.runs.work import NO_RECOVERY_COST, RECOVERY_COST
-from happysim.search.schedule import Run, follow, initial_world
+from happysim.search.schedule import Run, follow_under, initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delayed import count_delayed, less_delayed
 from happysim.search.shrinking.local_search import LocalSearch, WholeRunSearch
@@ -118,12 +118,8 @@ class DeltaDebugger:
         self.errors = broken.of.scenario.errors or {}
         self.is_error = broken.reason in self.errors
         assert broken.schedule is not None
-        # A simulation is bounded only by its duration.
-        is_simulated = broken.of.scenario.loose
-        self.within = broken.within or (
-            None if is_simulated else broken.of.scenario.bounds.constraint
-        )
         # Deleting a choice invalidates the timestamps of a simulation.
+        self.rules = broken.rules.without_times() if broken.schedule else broken.rules
         untimed = [replace(e, at=None) for e in broken.schedule if not is_skipped(e, self.world)]
         # Snapshots of the monitor along the best run, by the number of steps.
         self.snapshots: dict[int, Any] = {}
@@ -142,13 +138,13 @@ class DeltaDebugger:
         self, world: World, schedule: Sequence[Choice], monitor: ResumableMonitor | None
     ) -> Run:
         """Replay `schedule` from `world`, within the bound of the original search."""
-        run = follow(
+        run = follow_under(
+            self.rules,
             world,
             schedule,
             self.prop,
             skip_missing=True,
             similar=self.similar,
-            within=self.within,
             checker=monitor,
         )
         self.effort += len(run.schedule)
@@ -174,7 +170,9 @@ class DeltaDebugger:
     def breaks(self, run: Run) -> bool:
         if run.wrong is None or self.is_error != (run.wrong in self.errors):
             return False
-        verdict = partial(replace, self.broken, schedule=run.schedule, reason=run.wrong)
+        verdict = partial(
+            replace, self.broken, schedule=run.schedule, reason=run.wrong, run_kind=run.kind
+        )
         return self.failure.accepts(run.wrong, len(run.schedule), verdict)
 
     def shrunk(self, reorders: bool = True) -> Broken:
@@ -189,7 +187,13 @@ class DeltaDebugger:
         except _OutOfEffortError:
             is_minimal = False
         schedule, reason = self.best.schedule, self.best.wrong or ""
-        return replace(self.broken, schedule=schedule, reason=reason, minimal=is_minimal)
+        return replace(
+            self.broken,
+            schedule=schedule,
+            reason=reason,
+            minimal=is_minimal,
+            run_kind=self.rules.kind,
+        )
 
     def search_locally(self, effort_max: int) -> None:
         """Look for a shorter counterexample by random edits, with about `effort_max` work."""
@@ -204,9 +208,11 @@ class DeltaDebugger:
             return run, NO_RECOVERY_COST if is_new else 0
 
         if recoveries_in(self.prop):
-            search: LocalSearch = WholeRunSearch(self.best, self.prop, at_its_end, self.within)
+            search: LocalSearch = WholeRunSearch(
+                self.best, self.prop, at_its_end, self.rules.constraint
+            )
         else:
-            search = LocalSearch(self.best, self.prop, self.breaks, self.within)
+            search = LocalSearch(self.best, self.prop, self.breaks, self.rules.constraint)
         with suppress(_OutOfEffortError):
             for schedule in search.improvements(effort_max, self.deadline):
                 self.attempt(0, schedule)
@@ -399,6 +405,7 @@ class DeltaDebugger:
             (*self.best.worlds[:same], *tail.worlds),
             tail.wrong,
             judged=tail.judged,
+            kind=tail.kind,
         )
         if not self.breaks(run) or not _is_better(run, self.best):
             return False

@@ -16,6 +16,7 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.message_class import message_class
 from happysim.search.schedule import Run, similar_choice
 from happysim.search.shrinking.actions import Actions
+from happysim.spec.run_rules import RunKind
 from happysim.step.local_step import Event
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import NOWHERE, Cell, Effect, Move
@@ -86,7 +87,12 @@ class PlanRun:
 
     def as_run(self) -> Run:
         """Return the same run with an ordinary schedule."""
-        return Run(tuple(each.choice for each in self.matches), tuple(self.worlds), self.wrong)
+        return Run(
+            tuple(each.choice for each in self.matches),
+            tuple(self.worlds),
+            self.wrong,
+            kind=RunKind.UNTIMED,
+        )
 
 
 class PlanMatcher:

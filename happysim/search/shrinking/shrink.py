@@ -11,6 +11,7 @@ a counterexample, an earlier one is returned.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from enum import Enum, auto
 
 from happysim.model.choice import Choice, Kind
@@ -22,16 +23,17 @@ from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.untimed import EFFORT_MAX, UntimedShrinker
 from happysim.search.timing.early_timers import with_timer_note
-from happysim.search.validation import first_valid, is_under_timing
+from happysim.search.validation import first_valid
 from happysim.spec.policy import Policy
 from happysim.spec.property import Sort
+from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.timed_world import TimedWorld
 
 _Progress = Callable[[tuple[Choice, ...]], None]
 
 
-class _RunKind(Enum):
+class _Method(Enum):
     """The kinds of run that the docstring of `shrink` lists, and the one that it rejects."""
 
     UNTIMED = auto()
@@ -107,45 +109,41 @@ def shrink(
             "schedule to shrink"
         )
     deadline = Deadline(seconds, quick)
-    match _kind_of(broken):
-        case _RunKind.UNTIMED:
+    match _method_for(broken):
+        case _Method.UNTIMED:
             return shrink_untimed(broken, deadline, prove_worlds, effort_max, progress, prove_by)
-        case _RunKind.LASSO:
+        case _Method.LASSO:
             searches_locally = prove_worlds > 0
             failure = SameFailure(broken)
             shrunk = shrink_lasso(broken, effort_max, deadline, searches_locally, failure)
             return deadline.noted(with_other_failures(first_valid(shrunk, broken), failure))
-        case _RunKind.UNDER_TIMING:
+        case _Method.UNDER_TIMING:
             shrunk = _shrink_timed(broken, progress, effort_max, deadline)
             return deadline.noted(first_valid(shrunk, broken))
-        case _RunKind.NEEDS_ITS_TIMES:
+        case _Method.NEEDS_ITS_TIMES:
             from happysim.trace.timed.shrink import shrink_in_time  # noqa: PLC0415 - it imports us
 
             return shrink_in_time(broken, progress=progress, seconds=seconds, quick=quick)
-        case _RunKind.LATE_GOAL:
+        case _Method.LATE_GOAL:
             raise ValueError(
                 f"{broken.of.name} is a liveness property that missed its deadline; a shorter "
                 "untimed run would not show that, so there is nothing to shrink; use shrink_in_time"
             )
 
 
-def _kind_of(broken: Broken) -> _RunKind:
-    """Return the kind of the run of `broken`."""
-    if _is_simulated(broken) and _needs_its_times(broken):
-        return _RunKind.NEEDS_ITS_TIMES
-    if is_under_timing(broken):
-        return _RunKind.UNDER_TIMING
+def _method_for(broken: Broken) -> _Method:
+    """Return how to shrink the run of `broken`."""
+    kind = broken.rules.kind
+    is_of_simulation = kind is RunKind.SIMULATED and broken.of.scenario.loose
+    if is_of_simulation and broken.schedule and _needs_its_times(broken):
+        return _Method.NEEDS_ITS_TIMES
+    if kind is RunKind.TIMED:
+        return _Method.UNDER_TIMING
     if broken.cycle is not None:
-        return _RunKind.LASSO
+        return _Method.LASSO
     if broken.of.sort is Sort.EVENTUALLY:  # Without a cycle, only a late goal violates it.
-        return _RunKind.LATE_GOAL
-    return _RunKind.UNTIMED
-
-
-def _is_simulated(broken: Broken) -> bool:
-    """Return whether a simulation made the run: its scenario is `loose`, and it has times."""
-    schedule = broken.schedule
-    return broken.of.scenario.loose and bool(schedule) and schedule[0].at is not None
+        return _Method.LATE_GOAL
+    return _Method.UNTIMED
 
 
 def _needs_its_times(broken: Broken) -> bool:
@@ -172,6 +170,8 @@ def _shrink_timed(
     from happysim.search.timing.shrink import shrink_under_timing  # noqa: PLC0415 - seldom used
     from happysim.search.timing.stuck_runs import shrink_stuck  # noqa: PLC0415 - seldom used
 
+    if not broken.schedule:
+        return replace(broken, minimal=True, shortest=True)
     if broken.cycle is None:
         return shrink_under_timing(broken, progress, effort_max, deadline)
     return shrink_stuck(broken, progress, effort_max, deadline)

@@ -69,7 +69,7 @@ class UntimedShrinker:
             return
         states_max = ceil(prove_worlds / state_weight(best.of, debugger.best.world))
         self._best = shortest(
-            best, debugger.within, states_max, prove_by, self._deadline, self.failure
+            best, debugger.rules.constraint, states_max, prove_by, self._deadline, self.failure
         )
         if self._best.schedule != debugger.best.schedule:
             if self._progress is not None:

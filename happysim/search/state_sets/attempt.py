@@ -26,7 +26,7 @@ from happysim.search import outside_bound
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
 from happysim.search.runs import work as prices
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.search.state_sets.checks import Check, ConstraintCheck, PropertyCheck, RaiseCheck
 from happysim.search.state_sets.convergence import settled_checks
 from happysim.search.state_sets.counterexample import RunBuilder, schedule_of
@@ -36,6 +36,7 @@ from happysim.search.state_sets.obstacles import no_replay
 from happysim.search.state_sets.region import Declined, Region
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.search_size import Unit
 from happysim.spec.verdict import Verdict, found_after
 from happysim.spec.witness import is_companion
@@ -247,7 +248,7 @@ class Attempt:
         search = self._search
         start, schedule = self._run_to(failure, prop)
         try:
-            run = follow(search.starts[start], schedule, prop, within=search.bounds.within)
+            run = follow_under(search.rules, search.starts[start], schedule, prop)
         except ScheduleError:
             return False  # It needs more copies of a message than there are.
         if run.wrong is None:
@@ -262,13 +263,15 @@ class Attempt:
 
     def _note_cut_off(self, prop: Property, start: str, schedule: list[Choice]) -> None:
         """Keep a warning if `schedule`, whose last step leaves `within`, violates `prop`."""
-        first, bounds = self._search.starts[start], self._search.bounds
+        first = self._search.starts[start]
+        rules = self._search.rules
         try:
-            if follow(first, schedule[:-1], prop, within=bounds.within).wrong is not None:
+            if follow_under(rules, first, schedule[:-1], prop).wrong is not None:
                 return
-            if bounds.within is None or bounds.within(follow(first, schedule).world):
+            last = follow_under(UNTIMED, first, schedule).world
+            if rules.constraint is None or rules.constraint(last):
                 return  # The order of the links has changed the run.
-            reason = follow(first, schedule, prop, within=bounds.assumption).wrong
+            reason = follow_under(rules.beyond_bound(), first, schedule, prop).wrong
         except ScheduleError:
             return
         except PropertyError as error:  # The bound may be there to keep it from raising.

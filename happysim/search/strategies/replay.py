@@ -63,17 +63,25 @@ class Replay:
             run = follow(world, schedule, prop, within=bounds.assumption)
             longest = max(longest, len(run.worlds))
             if prop.is_of_liveness and prop.liveness.is_synchronous:
-                run = follow_stall(world, schedule, prop)
+                run = follow_stall(search.rules, world, schedule, prop)
                 warnings += [run.suspicion.warning(prop.name)] if run.suspicion else []
             if run.wrong is None:
                 verdicts[prop] = Unknown(prop, reason="not violated on this schedule")
             elif run.cycle is not None:
                 verdicts[prop] = Broken(
-                    prop, run.wrong, run.schedule, start, cycle=0, hot=run.hot, stall=run.stall
+                    prop,
+                    run.wrong,
+                    run.schedule,
+                    start,
+                    cycle=0,
+                    hot=run.hot,
+                    stall=run.stall,
+                    within=bounds.within,
+                    run_kind=run.kind,
                 )
             else:
                 finding = Finding(0, run.wrong)
-                verdicts[prop] = search.verdict(prop, finding, run.schedule, start)
+                verdicts[prop] = search.verdict(prop, finding, run.schedule, start, kind=run.kind)
         exploration = Exploration(
             worlds=longest, steps=longest - 1, depth=longest, stopped="schedule"
         )

@@ -21,9 +21,10 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.note import Note, hint
 from happysim.model.timer import DefaultDelay
 from happysim.model.timing import seconds_text
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.search.timing.differences import Differences
 from happysim.search.timing.precedence import precedence
+from happysim.spec.run_rules import UNTIMED, RunKind
 from happysim.spec.suite import advice
 from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.schedule_steps import (
@@ -73,7 +74,8 @@ def with_timer_note(verdict: _V, worlds: dict[str, World] | None = None) -> _V:
         return verdict
     notes, scenario = without_timer_note(verdict.notes), verdict.of.scenario
     schedule = verdict.schedule or ()
-    is_plain = not any(each.at is not None or each.reading or each.is_timed for each in schedule)
+    needs_clocks = any(each.reading or each.is_timed for each in schedule)
+    is_plain = verdict.rules.kind is RunKind.UNTIMED and not needs_clocks
     is_safety = verdict.cycle is None and verdict.of.liveness.can_simulate and not scenario.errors
     if is_plain and is_safety and any(each.kind is Kind.FIRE for each in schedule):
         world = (worlds or scenario.worlds)[verdict.start]
@@ -148,7 +150,8 @@ class _Finder:
                 if self.effort > _EFFORT:
                     return True
                 try:
-                    run = follow(self.world, [*schedule[:at], *more, *schedule[at:]], self.prop)
+                    longer = [*schedule[:at], *more, *schedule[at:]]
+                    run = follow_under(UNTIMED, self.world, longer, self.prop)
                 except ScheduleError:
                     continue
                 if run.wrong is not None:

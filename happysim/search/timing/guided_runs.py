@@ -40,6 +40,7 @@ from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps
 from happysim.search.vacuity.observed_runs import ObservedRuns, faults_of, is_observed
 from happysim.spec.evidence import STRIDE, Seen
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.step.local_step import NodeState
 from happysim.worlds.tables.rows import NOWHERE
 
@@ -220,7 +221,8 @@ class _Episode:
         """Go to the state that the steps to the current one lead to with other `clocks`."""
         at: Any = self._stepper.at
         if clocks != at.flight.clocks:
-            follower = Follower(adversary.steps.world, self.asked[-1])
+            rules = RunRules(RunKind.TIMED, keeps_history=adversary.steps.keeps_history)
+            follower = Follower(adversary.steps.world, self.asked[-1], rules)
             follower.steps = adversary.steps
             first = follower.first(clocks)
             again = follower.follow(first, plan_of(at.flight), Manner(True, True))

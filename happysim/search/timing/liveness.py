@@ -25,7 +25,7 @@ from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import QUICK_RUNS, Stalls, Violation
 from happysim.search.liveness.walk import Lasso, Walk
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.search.timing.plans import Follower, Manner, Point, Step
 from happysim.search.timing.steps import FAIL, RESUME, Moment, Taken
 from happysim.spec.liveness.continuation import Continuation, Ending, Start
@@ -33,6 +33,7 @@ from happysim.spec.liveness.dead_states import Trial
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.timed_continuation import TimedContinuation, Times
 from happysim.spec.property import Property
+from happysim.spec.run_rules import RunRules
 from happysim.worlds.tables.rows import COSTS, RESTART
 from happysim.worlds.world import World
 
@@ -99,8 +100,10 @@ class TimedPrefix(Prefix):
 class TimedStalls(Stalls):
     """Examines the timed runs from `world`. `speeds` has the values of `is_slow` that are fair."""
 
-    def __init__(self, space: ProductSpace, world: World, within: Any) -> None:
-        self.follower, self._cycles = Follower(world, space.prop, within), copy(space)
+    def __init__(self, space: ProductSpace, world: World, rules: RunRules) -> None:
+        self.rules = replace(rules, keeps_history=space.history)
+        self.follower = Follower(world, space.prop, self.rules)
+        self._cycles = copy(space)
         # Timed steps know which messages are still to arrive, and which timers wait for them.
         space.tracks_fresh = space.holds_timers = False
         super().__init__(space)
@@ -192,10 +195,6 @@ class TimedStalls(Stalls):
         faults = self.space.tables.faults
         return unlimited in (faults.crashes, faults.partitions, faults.cuts)
 
-    def confirmed(self, prefix: Any, trial: Trial) -> Lasso | None:
-        """See `Stalls`. A run without steps has no times, so it would be replayed without."""
-        return super().confirmed(prefix, trial) if prefix.moment.path else None
-
     def _stopped(self, prefix: Any, run: Continuation) -> Lasso | None:
         last = prefix.along(run.schedule)
         rest = last and self.dead.run(last.start, Trial(), 0)
@@ -219,15 +218,19 @@ def _after(plain: Prefix, taken: Taken) -> Prefix | None:
     return plain.then(replace(choice, reading=str(taken.reading)))
 
 
-def examined(world: World, prop: Property, within: Any, work: Callable[[TimedStalls], _T]) -> _T:
+def examined(
+    world: World, prop: Property, rules: RunRules, work: Callable[[TimedStalls], _T]
+) -> _T:
     """Return the result of `work` for the timed runs of `prop` from `world`."""
-    return in_space(prop, world, within, lambda space: work(TimedStalls(space, world, within)))
+    return in_space(prop, world, rules, lambda space: work(TimedStalls(space, world, rules)))
 
 
-def stuck_run(world: World, prop: Property, schedule: Sequence[Choice], cycle: int) -> Run | None:
+def stuck_run(
+    rules: RunRules, world: World, prop: Property, schedule: Sequence[Choice], cycle: int
+) -> Run | None:
     """Return the timed run near `schedule` that violates `prop`, or None; see `violation`."""
-    within = prop.scenario.bounds.constraint
-    found = examined(world, prop, within, lambda stalls: stalls.violation(schedule, cycle))
+    found = examined(world, prop, rules, lambda stalls: stalls.violation(schedule, cycle))
     if isinstance(found, Violation):
-        return run if (run := follow(world, found.schedule, prop)).wrong is not None else None
-    return found and lasso_run(world, found)
+        run = follow_under(rules.unconstrained(), world, found.schedule, prop)
+        return None if run.wrong is None else run
+    return found and lasso_run(rules, world, found)

@@ -40,6 +40,7 @@ from happysim.search.timing.steps import (
 )
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.run_rules import RunRules
 from happysim.worlds.local_world import EmptyCells, LocalWorld, MessagesRead
 from happysim.worlds.tables.rows import DROP, DUPLICATE, Effect
 from happysim.worlds.timed_world import TimedWorld, just_before
@@ -87,15 +88,14 @@ def plan_of(moment: Moment) -> list[Step]:
 class Follower:
     """Follows plans from the initial state `world`, and checks `prop` along the runs.
 
-    A run ends at a violation, if a handler raises, or if it would leave the constraint `within`.
+    A run ends at a violation, if a handler raises, or if it would leave the constraint of `rules`.
     """
 
-    def __init__(
-        self, world: World, prop: Property, within: Callable[[World], bool] | None = None
-    ) -> None:
-        self.steps = Steps(world, must_arrive=prop.is_of_liveness)
+    def __init__(self, world: World, prop: Property, rules: RunRules) -> None:
+        self.steps = Steps(world, prop.is_of_liveness, rules.keeps_history)
         self.steps.fairness = Labels(world.tables, prop) if prop.is_of_liveness else None
-        self.prop, self._within = prop, within and bound(within)
+        self.prop = prop
+        self._within = rules.constraint and bound(rules.constraint)
         self._checker, self._memoized = checker_of(prop), MemoizedProperty.of(prop)
         self._empty = [EmptyCells(each.number) for each in world.tables.cells]
         # Whether states are built with their messages and their time, which is much slower.
@@ -246,11 +246,10 @@ class Follower:
         slot, cause = self.steps.awaited(moment, slot, cause, at)
         if type(cause) is Flight and cause not in self.steps.coming(moment):
             return None
-        effects, reading = self.steps.outcomes(moment, slot, cause, at)
         wanted = like or Choice(Kind.FIRE)
-        if wanted.crashing and all(effect.choice.crashing != wanted.crashing for effect in effects):
-            crashes = self.steps.unlisted_crashes(moment, slot, cause, reading, wanted.crashing)
-            effects = [*effects, *crashes]
+        effects, reading = self.steps.outcomes(moment, slot, cause, at, wanted.crashing)
+        if wanted.crashing and not effects:  # That crash is impossible, so the handler returns.
+            effects, reading = self.steps.outcomes(moment, slot, cause, at)
 
         def unlike(effect: Effect) -> tuple[bool, ...]:
             made = effect.choice
@@ -385,7 +384,9 @@ class Follower:
 
     def _local(self, moment: Moment) -> World:
         cells = tuple(map(dict.__getitem__, self._empty, moment.states))
-        return LocalWorld(self.steps.tables, cells, moment.fault_state, moment.history)
+        return LocalWorld(
+            self.steps.tables, cells, moment.fault_state, self.steps.history_of(moment)
+        )
 
     def _whole(self, moment: Moment) -> TimedWorld:
         return TimedWorld(self.steps.world_of(moment), moment.now)

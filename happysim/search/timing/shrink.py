@@ -49,7 +49,7 @@ def shrink_under_timing(
 ) -> Broken:
     """Return `broken` with fewer faults and steps; see `shrink`."""
     world = initial_world(broken.of.scenario, broken.start)
-    follower = follower or Follower(world, broken.of, broken.within)
+    follower = follower or Follower(world, broken.of, broken.rules)
     shrinker = _Shrinker(follower, broken, progress, min(effort_max, _EFFORT_MAX), deadline)
     clocks, plan = follower.plan_for(broken.schedule)
     if not shrinker.attempt(plan, _PATIENT, clocks):

@@ -152,7 +152,7 @@ class Steps:
         self.fairness: Labels | None = None
         self._start = schedule_start(world)
         self._starts_unwell = not self._start.is_fresh or bool(self.declared.faults.fills)
-        self._effects: dict[tuple[int, int, Any], list[Effect]] = {}
+        self._effects: dict[tuple[int, int, Any, str], list[Effect]] = {}
         # Each process with a class of message or a name for which its handler has read the clock.
         self.readers: set[tuple[int, Any]] = set()
         # Each delay that a timer was set to, in nanoseconds.
@@ -178,7 +178,11 @@ class Steps:
     def world_of(self, moment: Moment) -> World:
         """Return the untimed state of `moment`, with its messages."""
         cells = self.tables.cells_of(moment.states, moment)
-        return World(self.tables, cells, moment.fault_state, moment.history)
+        return World(self.tables, cells, moment.fault_state, self.history_of(moment))
+
+    def history_of(self, moment: Moment) -> int:
+        """Return the `World.history_number` of `moment`, which is -1 if no history is kept."""
+        return moment.history if self.keeps_history else -1
 
     def schedule_of(self, moment: Moment) -> tuple[Choice, ...]:
         """Return the timed steps to `moment`. Only those that read the clock have a reading."""
@@ -296,10 +300,11 @@ class Steps:
         return declared_class(self.tables.envelopes.values[message].text)
 
     def outcomes(
-        self, moment: Moment, slot: int, cause: Cause, at: int
+        self, moment: Moment, slot: int, cause: Cause, at: int, crashing: str = ""
     ) -> tuple[list[Effect], int | None]:
         """Return the effects of `cause` at the time `at` that the budgets allow.
 
+        If `crashing` names a crash inside the handler, they are those with that crash.
         The second result is the clock reading that the handler got, if it may need one.
         """
         key: Any
@@ -310,36 +315,25 @@ class Steps:
             sort = name_of(cause)
         reading = None
         if (slot, sort) not in self.readers:
-            effects = self._effects.get((slot, state, key))
+            effects = self._effects.get((slot, state, key, crashing))
             try:
                 if effects is None:
-                    effects = self._effects[slot, state, key] = self._run(slot, state, cause, ())
+                    effects = self._run(slot, state, cause, (), crashing)
+                    self._effects[slot, state, key, crashing] = effects
             except NoClock:
                 self.readers.add((slot, sort))
         if (slot, sort) in self.readers:
             clock = moment.clocks[slot]
             reading = at if clock is EXACT else self._clock(*clock).read(at)
-            effects = self._run(slot, state, cause, (reading,))
+            effects = self._run(slot, state, cause, (reading,), crashing)
         assert effects is not None
         if len(effects) == 1 and not effects[0].cost:
             return effects, reading
         pay = self.tables.pay
         return [e for e in effects if not e.cost or pay(moment.fault_state, e.cost) >= 0], reading
 
-    def unlisted_crashes(
-        self, moment: Moment, slot: int, cause: Cause, reading: int | None, crashing: str
-    ) -> list[Effect]:
-        """Return the effects of `cause` with the crash `crashing` that the budgets allow.
-
-        `outcomes` lists some of them only after a search under a state constraint has needed them.
-        """
-        readings = () if reading is None else (reading,)
-        effects = self._run(slot, moment.states[slot], cause, readings, crashing)
-        pay = self.tables.pay
-        return [effect for effect in effects if pay(moment.fault_state, effect.cost) >= 0]
-
     def _run(
-        self, slot: int, state: int, cause: Cause, readings: tuple[int, ...], crashing: str = ""
+        self, slot: int, state: int, cause: Cause, readings: tuple[int, ...], crashing: str
     ) -> list[Effect]:
         tables = self.tables
         self.calls += 1

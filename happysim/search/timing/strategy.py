@@ -33,7 +33,7 @@ from happysim.search.liveness.temporal_search import unwaited_warnings
 from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
 from happysim.search.runs.work import SECOND
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.search.strategies.replay import Replay
 from happysim.search.timing.liveness import TimedStalls, examined
 from happysim.search.timing.plans import Follower, Manner
@@ -48,6 +48,7 @@ from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, after_runs
@@ -274,24 +275,25 @@ class TimedCheck(TurnLoop):
     def _confirm(self, prop: Property, start: str, schedule: tuple[Choice, ...], by: str) -> bool:
         """Decide `prop` if `schedule`, or the timed run closest to it, violates or reaches it."""
         search, world = self.search, self.search.starts[start]
+        rules = RunRules(RunKind.TIMED, search.bounds.within)
         if prop.is_of_liveness:
-            found = examined(world, prop, search.bounds.within, partial(self._stuck, schedule, by))
+            found = examined(world, prop, rules, partial(self._stuck, schedule, by))
             if isinstance(found, Lasso):
-                broken = Broken(prop, start=start, within=search.bounds.within)
+                broken = Broken(prop, start=start, within=rules.constraint, run_kind=rules.kind)
                 return self._decide(prop, with_lasso(broken, found), by)
             if found is None:
                 return False
             schedule, no_raise = found.schedule, search.properties[-1]
             if no_raise not in self.verdicts:
                 self._confirm(no_raise, start, schedule, by)
-        has_times = all(each.at is not None for each in schedule)
-        if not has_times or forbidden_by_timing(world, schedule, prop.is_of_liveness):
-            schedule = timed_like(Follower(world, prop, search.bounds.within), schedule)
-        run = follow(world, schedule, prop)
+        is_untimed = by == self.untimed.name and not prop.is_of_liveness
+        if is_untimed or forbidden_by_timing(world, schedule, prop.is_of_liveness):
+            schedule = timed_like(Follower(world, prop, rules), schedule)
+        run = follow_under(rules.unconstrained(), world, schedule, prop)
         if run.wrong is None or prop.sort is Sort.EVENTUALLY:
             return False
         schedule = schedule[: len(run.schedule)]
-        verdict = search.verdict(prop, Finding(0, run.wrong), schedule, start)
+        verdict = search.verdict(prop, Finding(0, run.wrong), schedule, start, kind=rules.kind)
         return self._decide(prop, verdict, by)
 
     def _stuck(

@@ -28,6 +28,7 @@ from happysim.search.timing.shrink import shrink_under_timing
 from happysim.search.timing.steps import Moment, Steps
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.verdict import Broken, Course
 
 # The most states of a run that are probed, besides its last.
@@ -96,7 +97,7 @@ class Stuck(Search):
                 self._stalls, self._visits = {}, Counter()
             within = self.search.bounds.within
             space = ProductSpace(self._prop, steps.tables, within, self.search.history)
-            self._stalls[steps] = TimedStalls(space, steps.world, within)
+            self._stalls[steps] = TimedStalls(space, steps.world, RunRules(RunKind.TIMED, within))
         return self._stalls[steps]
 
     def _probe(self, start: str, stalls: TimedStalls, moment: Moment) -> None:
@@ -149,14 +150,14 @@ def shrink_stuck(
                 )
         return with_other_failures(broken, failure)
 
-    return examined(world, broken.of, broken.within, shrunk)
+    return examined(world, broken.of, broken.rules, shrunk)
 
 
 class _StuckFollower(Follower):
     """Accepts the runs that fail as `broken` does. Unless it `is_quick`, with the full evidence."""
 
     def __init__(self, stalls: TimedStalls, broken: Broken, is_quick: bool) -> None:
-        super().__init__(stalls.follower.steps.world, broken.of, broken.within)
+        super().__init__(stalls.follower.steps.world, broken.of, stalls.rules)
         self._stalls, self._broken, self._is_quick = stalls, broken, is_quick
 
     def wrong_after(self, points: Sequence[Point]) -> str | None:

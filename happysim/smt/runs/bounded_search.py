@@ -14,10 +14,11 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.search.explore import explore
-from happysim.search.schedule import follow, initial_world
+from happysim.search.schedule import follow_under, initial_world
 from happysim.search.strategies.bfs import bfs
 from happysim.smt.runs.answer import Answer
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
@@ -77,7 +78,8 @@ class BoundedSearch:
         # The deepest level, and the steps that lead to it, may be incomplete.
         self.excluded = report.depth - 2
         if isinstance(found, (Broken, Holds)) and found.schedule is not None:
-            run = follow(initial_world(self.scenario, found.start), found.schedule, self.prop)
+            world = initial_world(self.scenario, found.start)
+            run = follow_under(UNTIMED, world, found.schedule, self.prop)
             note = f"found by a search of {count_of(report.worlds, 'state')}, breadth-first"
             self._found = Answer(run, shortest=True, note=note, start=found.start)
             self._is_over = True

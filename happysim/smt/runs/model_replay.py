@@ -14,11 +14,12 @@ from dataclasses import dataclass
 
 from happysim.errors import ScheduleError
 from happysim.model.choice import Choice, Kind
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.smt.local.closure import Closure
 from happysim.smt.local.reduction import ReducedClosure
 from happysim.smt.runs.encoding import ModelStep
 from happysim.spec.property import Property
+from happysim.spec.run_rules import UNTIMED
 
 
 @dataclass(frozen=True)
@@ -116,7 +117,7 @@ def replay_model(
     if isinstance(choices, SpuriousModel):
         return choices
     try:
-        run = follow(reduced.full.start, choices, prop)
+        run = follow_under(UNTIMED, reduced.full.start, choices, prop)
     except ScheduleError:
         return SpuriousModel()
     return run if run.wrong is not None else SpuriousModel()

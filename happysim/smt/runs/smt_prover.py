@@ -244,7 +244,7 @@ class SmtProver:
         notes = (info("; ".join(filter(None, (answer.note, answer.faults)))),)
         start = name if answer.start is None else answer.start
         if prop.sort is Sort.REACHABLE:
-            return Holds(prop, schedule=run.schedule, start=start, notes=notes)
+            return Holds(prop, schedule=run.schedule, start=start, notes=notes, run_kind=run.kind)
         of_all = answer.start is not None or len(self.scenario.worlds) == 1
         return Broken(
             prop,
@@ -252,6 +252,8 @@ class SmtProver:
             schedule=run.schedule,
             start=start,
             shortest=answer.shortest and of_all,
+            within=self.bounds.within,
+            run_kind=run.kind,
             notes=notes,
             search_size=SearchSize(len(run.schedule), Unit.LEVELS),
         )

@@ -33,6 +33,7 @@ from happysim.smt.solver import Effort
 from happysim.smt.timed.timed_encoding import NotTimedError
 from happysim.smt.timed.timing_terms import Parameter, TimingTerms, delay_of
 from happysim.spec.property import Property, no_handler_raises
+from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Bounds
 from happysim.spec.verdict import Broken
 from happysim.step.crash_points import ANYTHING
@@ -174,7 +175,14 @@ class ZoneMargin:
                     has_raised |= prop is raises
                     if prop is self.prop:
                         paths.append(constraints_of(visit.path()))
-                        self._try(paths[-1], Broken(prop, reason=reason, start=visit.start))
+                        broken = Broken(
+                            prop,
+                            reason=reason,
+                            start=visit.start,
+                            within=bounds.within,
+                            run_kind=RunKind.UNTIMED,
+                        )
+                        self._try(paths[-1], broken)
                 if self.best is not best:
                     return False
                 if len(paths) >= _PATHS:

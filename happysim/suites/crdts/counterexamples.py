@@ -9,10 +9,11 @@ from typing import NamedTuple
 from happysim.errors import HandlerRaised
 from happysim.model.adopted import Saved
 from happysim.model.choice import Choice, Kind
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.spec.property import Property
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.verdict import Broken
 from happysim.suites.crdts.execution_runs import ExactRun, Subject
 from happysim.suites.crdts.executions import Step
@@ -58,10 +59,10 @@ def counterexample(prop: Property, subject: Subject, steps: list[Step]) -> Broke
             return None
         choice, world = found
         schedule.append(choice)
-    run = follow(start, schedule, prop)
+    run = follow_under(UNTIMED, start, schedule, prop)
     if run.wrong is None:
         return None
-    broken = Broken(prop, run.wrong, run.schedule, within=few_operations)
+    broken = Broken(prop, run.wrong, run.schedule, within=few_operations, run_kind=run.kind)
     return DeltaDebugger(broken, None, _REPLAYED_MAX, Deadline(None)).shrunk(reorders=False)
 
 

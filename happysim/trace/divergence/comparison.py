@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from happysim.content.plain_text import excerpt
 from happysim.errors import NoClock
 from happysim.model.choice import Choice
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.spec.property import Property
 from happysim.trace.changes import changes, raised
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads
@@ -26,6 +26,7 @@ from happysim.trace.divergence.stale_names import missing_process, stale_name
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
 from happysim.trace.file.record import record
+from happysim.trace.file.rules import rules_of
 from happysim.worlds.world import World
 
 REMEDY = "Record the trace again, or correct the line."
@@ -123,16 +124,13 @@ def cycle_header(trace: Trace) -> str:
     return trace.where("hot" if trace.hot else "cycle")
 
 
-def assumption_of(trace: Trace, prop: Property) -> Callable[[World], bool] | None:
-    """Return the state constraint that the replay of `trace` obeys. A simulation has none."""
-    return None if trace.loose else prop.scenario.bounds.assumption
-
-
 def _ruled_out(trace: Trace, prop: Property, step: Step, world: World) -> str:
     """Describe `step` if it is enabled in `world`, but `assuming` rejects it. Else return ""."""
-    if (assumption := assumption_of(trace, prop)) is None:
+    rules = rules_of(trace, prop, world)
+    if (assumption := rules.assumption) is None:
         return ""
-    run = follow(world, [Choice.parse(step.choice, step.at) or step.choice], skip_missing=True)
+    choice = Choice.parse(step.choice, step.at) or step.choice
+    run = follow_under(rules.unconstrained(), world, [choice], skip_missing=True)
     if not run.schedule or assumption(run.world):
         return ""
     return f"{trace.source}, line {step.line}: ruled out by assuming=: {step.choice}"

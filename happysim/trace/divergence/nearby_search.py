@@ -22,13 +22,15 @@ from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.lassos import follow_lasso, follow_stall
 from happysim.search.run_checker import checker_of
-from happysim.search.schedule import Run, follow, initial_world, similar_choice
+from happysim.search.schedule import Run, follow_under, initial_world, similar_choice
 from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.run_rules import RunKind, rules_of_scenario
 from happysim.spec.verdict import Broken
 from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads, latest_readings
 from happysim.trace.divergence.legacy_programs import programs_of
 from happysim.trace.divergence.similarity import Action, Matcher, action_of, saved_steps
 from happysim.trace.file.format import Trace
+from happysim.trace.file.rules import constraint_of
 from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
@@ -94,6 +96,7 @@ class NearbySearch:
         self._seen: set[tuple[tuple[int, ...], int]] = set()
         # The numbers of the worlds visited so far.
         self.worlds: set[tuple[int, ...]] = set()
+        self._rules = rules_of_scenario(prop.scenario, RunKind.UNTIMED)
         self._whole_runs_left = ceil(
             share * (_WHOLE_RUNS_MAX if trace.cycle is None else _LASSOS_MAX)
         )
@@ -125,8 +128,8 @@ class NearbySearch:
             if isinstance(move, Move) and move.raised is not None:
                 return self._confirm(self._no_raise, state)
             state.world = world = before.take(*state.step)
-            within = self._prop.scenario.bounds.constraint
-            if within is not None and not self._trace.loose and not within(world):
+            within = self._rules.constraint
+            if within is not None and not within(world):
                 return None
             is_of_steps = self._prop.sort is Sort.STEP_ALWAYS
             if is_of_steps and self._checker.step(before, choice, world) is not None:
@@ -233,12 +236,13 @@ def confirmed(
     `is_thorough` is as for `follow_stall`.
     Returns `prop` and the run if that confirms the violation, and otherwise None.
     """
+    rules = rules_of_scenario(prop.scenario, RunKind.UNTIMED)
     if cycle is None:
-        run = follow(world, schedule, prop, skip_missing=True)
+        run = follow_under(rules.beyond_bound(), world, schedule, prop, skip_missing=True)
     elif trace.is_stuck or (not cycle and prop.liveness.is_synchronous):
-        run = follow_stall(world, schedule, prop, is_thorough)
+        run = follow_stall(rules, world, schedule, prop, is_thorough)
     else:
-        run = follow_lasso(world, schedule, prop, min(cycle, len(schedule)), trace.hot)
+        run = follow_lasso(rules, world, schedule, prop, min(cycle, len(schedule)), trace.hot)
     return None if run.wrong is None else (prop, run)
 
 
@@ -248,11 +252,21 @@ def violation_along(trace: Trace, prop: Property) -> Broken | None:
     This costs no more than a few runs.
     """
     world = initial_world(prop.scenario, trace.start)
-    violated, run = prop, follow(world, trace.schedule, prop, skip_missing=True)
+    rules = rules_of_scenario(prop.scenario, RunKind.UNTIMED)
+    violated = prop
+    run = follow_under(rules.beyond_bound(), world, trace.schedule, prop, skip_missing=True)
     if run.wrong is None:
         found = NearbySearch(trace, prop, world, any_failure=True).run(4 * len(trace.steps))
         if found is None:
             return None
         violated, run = found
     reason = run.wrong or ""
-    return Broken(violated, reason, run.schedule, trace.start, search_size=trace.search_size)
+    return Broken(
+        violated,
+        reason,
+        run.schedule,
+        trace.start,
+        within=constraint_of(run, prop),
+        search_size=trace.search_size,
+        run_kind=run.kind,
+    )

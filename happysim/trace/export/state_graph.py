@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from happysim.model.choice import Choice
+from happysim.search.constrained_crashes import list_crashes_for
 from happysim.search.run_checker import checker_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
@@ -70,6 +71,9 @@ class StateGraph:
 
 def state_graph(scenario: Scenario, prop: Property | None, max_states: int) -> StateGraph:
     """Return the state graph of `scenario` within its bounds, with at most `max_states` states."""
+    list_crashes_for(scenario.bounds.constraint, scenario.tables)
+    if prop is not None and prop.sort is Sort.QUIESCENT:
+        scenario.tables.include_all_crashes()
     try:
         return _Builder(StateGraph(scenario, prop, max_states), keeps_history=False).build()
     except HistoryNotKept:

@@ -14,6 +14,7 @@ from happysim.search.schedule import Run
 from happysim.spec.declarations.discovery import unnamed_in
 from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.property import NO_RAISE, Property, Sort
+from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
@@ -73,7 +74,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
     first = Step("world", run.worlds[0].digest()[:DIGITS], named)
     defaults = checksum(each for each in fields if each.is_default)
     steps = []
-    if run.schedule and run.schedule[0].at is None:  # A simulated run was shrunk without its times.
+    if run.kind is RunKind.UNTIMED:  # A simulated run was shrunk without its times.
         course = None
     left_at = [None] * len(run.schedule) if course is None else times_of_sending(run)
     for at, (choice, sent) in enumerate(zip(run.schedule, left_at, strict=True)):

@@ -284,7 +284,7 @@ class _Programs:
         run, look = self._run, self._look
         is_shown = look.shown is None or number in look.shown
         is_first_of_cycle = bool(run.cycle) and number == len(run.schedule) - (run.cycle or 0) + 1
-        is_plain = run.schedule[number - 1].at is None
+        is_plain = not run.kind.has_times
         return look.detail is Detail.FOLDED and is_shown and is_plain and not is_first_of_cycle
 
     def _joins(self, number: int) -> bool:

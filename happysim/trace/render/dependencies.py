@@ -84,7 +84,7 @@ def dependencies_of(
     fields.update(_named(prop, [path for some in graph.writers.values() for path in some]))
     goal = [n for e in graph.writers.values() for path in fields for n in e.get(path, ())]
     last = run.schedule[-1]
-    is_timed = last.at is not None
+    is_timed = run.kind.has_times
     # A run whose last step only lets time pass has missed a deadline.
     is_late = is_timed and last.kind is Kind.FIRE and not graph.changed[len(run.schedule)]
     is_stuck = graph.is_stuck = is_stuck or (is_late and not graph.facts)

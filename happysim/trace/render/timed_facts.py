@@ -19,6 +19,7 @@ from happysim.sandbox.virtual_system import UPTIME_NS, WALL_START
 from happysim.search.schedule import Run
 from happysim.search.timing.plans import Follower, Manner
 from happysim.search.timing.validation import CheckedRun, Trip
+from happysim.spec.run_rules import TIMED
 from happysim.trace.message_origins import sent_at
 
 _FLOAT = re.compile(r"(?<![\w.])\d+\.\d+(?![\w.])")
@@ -31,10 +32,10 @@ _LINKS_MAX, _TIES_MAX = 2, 6
 def facts_of(run: Run) -> TimedFacts | None:
     """Return the facts of `run`, or None unless it has times that its world's timing allows."""
     if "facts" not in vars(run):  # A run may be drawn many times, and has no hash of its times.
-        has_times = any(each.at is not None for each in run.schedule[:1])
-        is_timed = has_times and run.worlds[0].tables.declared.timing is not None
+        has_timing = run.worlds[0].tables.declared.timing is not None
+        has_facts = has_timing and run.kind.has_times and bool(run.schedule)
         try:
-            vars(run)["facts"] = TimedFacts(run) if is_timed else None
+            vars(run)["facts"] = TimedFacts(run) if has_facts else None
         except HappysimError:
             vars(run)["facts"] = None
     return vars(run)["facts"]  # type: ignore[no-any-return]
@@ -215,7 +216,7 @@ class TimedFacts:
         run, prop = self._run, self._run.judged
         if prop is None or prop.is_of_liveness or run.wrong is None or not self._ties:
             return
-        follower = Follower(run.worlds[0], prop)
+        follower = Follower(run.worlds[0], prop, TIMED)
         for number, due in islice(reversed(self._ties), _TIES_MAX):
             rest = run.schedule[number - 1 :]
             later = [e for e in rest if (replace(e, reading=""), e.at) != (due, due.at)]

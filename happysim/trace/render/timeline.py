@@ -69,13 +69,13 @@ class Timeline:
 
 def axis_of(run: Run) -> TimeAxis:
     """Return the time axis for a plot of `run`."""
-    times = _times(run.schedule)
-    return TimeAxis([*times, max(times[-1], _END_MIN)], is_timed=_is_timed(run.schedule))
+    times = _times(run)
+    return TimeAxis([*times, max(times[-1], _END_MIN)], is_timed=run.kind.has_times)
 
 
 def timeline(run: Run, place: Callable[[float], float] = float) -> Timeline:
     """Return the timeline of `run`. `place` maps each time to a position in the plot."""
-    unplaced = _times(run.schedule)
+    unplaced = _times(run)
     times, end = [*map(place, unplaced)], place(max(unplaced[-1], _END_MIN))
     lanes = [Lane(name) for name in run.worlds[0].tables.names]
     places = {lane.name: at for at, lane in enumerate(lanes)}
@@ -117,13 +117,10 @@ def _together(network: Sequence[tuple[float, Choice]]) -> list[tuple[float, str]
     ]
 
 
-def _is_timed(schedule: Sequence[Choice]) -> bool:
-    return any(choice.at is not None for choice in schedule)
-
-
-def _times(schedule: Sequence[Choice]) -> list[float]:
-    """Return the time of the initial state, and that of each step of `schedule`."""
-    if not _is_timed(schedule):
+def _times(run: Run) -> list[float]:
+    """Return the time of the initial state, and that of each step of `run`."""
+    schedule = run.schedule
+    if not run.kind.has_times:
         return [*range(len(schedule) + 1)]
     times = [0.0]
     for choice in schedule:

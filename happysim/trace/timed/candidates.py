@@ -13,7 +13,7 @@ from typing import Any
 from happysim.errors import HandlerRaised, ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.raised import is_deadlock
-from happysim.search.schedule import follow, initial_world
+from happysim.search.schedule import follow_under, initial_world
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.sim.error_counterexample import noted_errors, record_last_step
 from happysim.sim.liveness import unmet_after
@@ -23,6 +23,7 @@ from happysim.sim.replay.guide import Guide, Trip
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.run_rules import SIMULATED
 from happysim.spec.suite import idle_in, with_idle
 from happysim.spec.verdict import Broken, Course
 from happysim.trace.timed.guided import guided_replay, steps_after, steps_allowed
@@ -125,7 +126,7 @@ class Candidates:
         schedule = run.schedule
         if is_error:
             # A simulation detects some errors only periodically, and a search at once.
-            followed = follow(world, schedule, prop)
+            followed = follow_under(SIMULATED, world, schedule, prop)
             schedule, reason = followed.schedule, followed.wrong
             if reason not in self._errors:
                 return None

@@ -8,10 +8,11 @@ from happysim.model import fault_steps as steps
 from happysim.model.choice import Kind
 from happysim.model.latency import Latency
 from happysim.model.link import Link
-from happysim.search.schedule import follow
+from happysim.search.schedule import follow_under
 from happysim.sim.faults.network import Degrade
 from happysim.sim.replay.guide import without_stalls
 from happysim.sim.replay.windows import LinkLimits
+from happysim.spec.run_rules import SIMULATED
 from happysim.spec.verdict import Broken, Course
 from happysim.trace.timed.guided import trips_of, with_arrivals
 from happysim.worlds.world import World
@@ -105,7 +106,7 @@ class Links:
             return self._class(source, target, name, now)
 
         delays: dict[_Class, list[int | None]] = {}
-        run = follow(self._world, schedule, self._broken.of)
+        run = follow_under(SIMULATED, self._world, schedule, self._broken.of)
         trips = with_arrivals(trips_of(run, self._course.ends), self._course)
         if self._world.tables.network.has_connections:
             trips = list(without_stalls(trips, schedule))

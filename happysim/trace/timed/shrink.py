@@ -32,16 +32,17 @@ from happysim.model.note import info
 from happysim.model.program_node import is_program
 from happysim.model.timing import Timing
 from happysim.sandbox.intercept import patched
-from happysim.search.schedule import follow, initial_world
+from happysim.search.schedule import follow_under, initial_world
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.shrink import shrink, shrink_untimed
-from happysim.search.validation import first_valid, is_under_timing
+from happysim.search.validation import first_valid
 from happysim.sim.lost_messages import losses
 from happysim.sim.overtime import has_overtime
 from happysim.sim.replay.fault_events import crashes_apart
 from happysim.sim.runtime.event_queue import seconds_text
 from happysim.spec.property import Sort
+from happysim.spec.run_rules import SIMULATED, RunKind
 from happysim.spec.suite import idle_in, is_of_suite, optional_clients
 from happysim.spec.verdict import Broken, Verdict
 from happysim.trace.timed import draw_edits
@@ -119,15 +120,14 @@ def shrink_in_time(
     """
     if not isinstance(broken, Broken):
         raise ValueError(f"{broken!r} is not broken, so there is nothing to shrink")
-    if is_under_timing(broken):
+    if broken.rules.kind is RunKind.TIMED:
         return shrink(broken, progress=progress, seconds=seconds, quick=quick)
     deadline = Deadline(seconds, quick)
     errors = broken.of.scenario.errors or {}
     if broken.reason in errors:
         # The live run may have noticed it some steps later.
-        run = follow(
-            initial_world(broken.of.scenario, broken.start), broken.schedule or (), broken.of
-        )
+        world = initial_world(broken.of.scenario, broken.start)
+        run = follow_under(broken.rules, world, broken.schedule or (), broken.of)
         if run.wrong is not None and run.wrong in errors:
             broken = replace(broken, schedule=run.schedule, reason=run.wrong)
     if not broken.schedule:
@@ -591,8 +591,14 @@ class _Shrinker:
                 f"unmet at the deadline of {deadline} s, {count_of(best.later_steps, 'step')} later"
             )
             notes = (*notes, info(stays))
-        arrivals = arrivals_of(follow(world, schedule, prop), best.trips)
+        arrivals = arrivals_of(follow_under(SIMULATED, world, schedule, prop), best.trips)
         course = replace(self.course, ends=best.ends, arrivals=arrivals)
         return replace(
-            self.broken, of=prop, schedule=schedule, reason=best.reason, course=course, notes=notes
+            self.broken,
+            of=prop,
+            schedule=schedule,
+            reason=best.reason,
+            course=course,
+            notes=notes,
+            run_kind=RunKind.SIMULATED,
         )

@@ -16,7 +16,7 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.connected import Connected
 from happysim.model.host import OF_OBJECT
 from happysim.model.message_class import message_class
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.sim.first_clocks import clocks_within
 from happysim.sim.nemesis import At
 from happysim.sim.replay.fault_events import ends_of, in_force
@@ -26,6 +26,7 @@ from happysim.sim.scripted import replay_in_time
 from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.run_rules import SIMULATED
 from happysim.spec.verdict import Course
 from happysim.trace.file.format import Trace
 from happysim.trace.timed.guided import GuidedReplay, course_of, guide_of, guided_replay, trips_of
@@ -168,14 +169,14 @@ class TimedSearch:
         self.runs += 1
         self.steps += len(made.schedule) + made.later_steps + len(self._trace.steps) + _SETUP_STEPS
         if made.wrong is not None:
-            run = follow(self._world, made.schedule, self._prop, skip_missing=True)
+            run = follow_under(SIMULATED, self._world, made.schedule, self._prop, skip_missing=True)
             # Some properties give their reason only in a simulation.
             reason = reason_at_deadline(self._prop, run.wrong, made.wrong)
             return self._prop, replace(run, wrong=reason)
         if made.has_raised:
             no_raise = no_handler_raises(self._prop.scenario)
             for prop in (self._prop, no_raise) if self._any_failure else (self._prop,):
-                run = follow(self._world, made.schedule, prop, skip_missing=True)
+                run = follow_under(SIMULATED, self._world, made.schedule, prop, skip_missing=True)
                 if run.wrong is not None and prop.sort is not Sort.EVENTUALLY:
                     return prop, run
         return None

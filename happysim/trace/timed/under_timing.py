@@ -10,13 +10,14 @@ from __future__ import annotations
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.work import SECOND
-from happysim.search.schedule import Run, follow
+from happysim.search.schedule import Run, follow_under
 from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.timing.liveness import stuck_run
 from happysim.search.timing.plans import Follower, Manner
 from happysim.search.timing.steps import Moment
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.property import Property
+from happysim.spec.run_rules import TIMED, RunKind, rules_of_scenario
 from happysim.spec.scenario import Bounds
 from happysim.trace.file.format import Trace
 from happysim.trace.timed.timed_search import steps_in_common
@@ -50,12 +51,13 @@ class SearchUnderTiming:
 
     def violation(self, share: float) -> tuple[Property, Run] | None:
         """Return a violated property and its run, or None. `share` scales the guided runs."""
-        prop, within = self._prop, self._prop.scenario.bounds.constraint
+        prop = self._prop
+        rules = rules_of_scenario(prop.scenario, RunKind.TIMED)
         if prop.is_of_liveness:
             self.runs += 1
-            run = stuck_run(self._world, prop, self._schedule, self._trace.cycle or 0)
+            run = stuck_run(rules, self._world, prop, self._schedule, self._trace.cycle or 0)
             return None if run is None else (prop, run)
-        follower = Follower(self._world, prop, within)
+        follower = Follower(self._world, prop, rules)
         clocks, plan = follower.plan_for(self._schedule, self._sent)
         paths = []
         for manner in _MANNERS:
@@ -64,11 +66,11 @@ class SearchUnderTiming:
             self.runs += 1
             self.followed = max(self.followed, steps_in_common(self._schedule, schedule))
             if points[-1].wrong is not None:
-                return prop, follow(self._world, schedule, prop)
+                return prop, follow_under(TIMED, self._world, schedule, prop)
             paths.append([each.moment for each in points])
         if not share or follower.reads_time:
             return None
-        bounds = Bounds(within=within, history=True)
+        bounds = Bounds(within=rules.constraint, history=True)
         try:
             return self._guided(bounds, paths, share)
         except IgnoredNotUsedUp:
@@ -86,5 +88,5 @@ class SearchUnderTiming:
         for prop in [each for each in wanted if each in guided.hits]:
             start, schedule = guided.hits[prop]
             if start == self._trace.start:
-                return prop, follow(self._world, schedule, prop)
+                return prop, follow_under(TIMED, self._world, schedule, prop)
         return None

@@ -49,7 +49,7 @@ class CausalTables(Tables):
         super().__init__(processes, network, faults, topology, symmetric)
         size = len(processes)
         self._zero = CausalClock((0,) * size * size, (0,) * size)
-        self._without_clocks: dict[tuple[int, int, Event, Choice, int], list[Effect]] = {}
+        self._without_clocks: dict[tuple[object, ...], list[Effect]] = {}
 
     def effects_of(
         self, slot: int, state: int, event: Event, choice: Choice, cost: int
@@ -63,15 +63,12 @@ class CausalTables(Tables):
                 return []
             clock = _received(clock, event.stamp, source)
         plain = self.states[slot].number(value._replace(network=None))
-        key = slot, plain, event._replace(stamp=None), choice, cost
+        step = slot, plain, event._replace(stamp=None), choice, cost
+        key = *step, self.has_all_crashes, self.constrained
         effects = self._without_clocks.get(key)
         if effects is None:
-            effects = self._without_clocks[key] = super().effects_of(*key)
+            effects = self._without_clocks[key] = super().effects_of(*step)
         return [each if each.raised else self._stamped(slot, each, clock) for each in effects]
-
-    def _forget_steps(self, slot: int) -> None:
-        super()._forget_steps(slot)
-        self._without_clocks.clear()
 
     def _stamped(self, slot: int, effect: Effect, clock: CausalClock) -> Effect:
         """Return `effect` with the matrix `clock` added to its local state and to its messages.

@@ -110,7 +110,8 @@ class Move(NamedTuple):
     `cell` stands for its next local state and inbox (-1 if the handler raised). `sends` has a
     (process, list of messages) for each other inbox. `record` is a list of events for the client
     history and `cost` the fault budget used (both 0 if there is none). `source` is the sender for a
-    delivery, otherwise -1. `delays` has the timers that it sets. The others are for reports.
+    delivery, otherwise -1. `delays` has the timers that it sets, and `own` the messages that it
+    sends to itself. The others are for reports.
     """
 
     cell: int
@@ -121,6 +122,7 @@ class Move(NamedTuple):
     choice: Choice
     raised: Raised | None = None
     delays: Delays = ()
+    own: tuple[int, ...] = ()
 
     @property
     def is_ignored(self) -> bool:

@@ -16,6 +16,7 @@ from contextlib import AbstractContextManager, nullcontext
 from itertools import islice
 from typing import Any
 
+from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.model.declared import Declared
 from happysim.model.faults import Faults
@@ -23,6 +24,7 @@ from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
 from happysim.model.topology import Network
+from happysim.step.local_step import DOWN, UP
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.client_history.history_table import HistoryTable
 from happysim.worlds.state_texts import state_texts
@@ -185,6 +187,16 @@ class Tables(LocalSteps):
             known = moves[cell] = self._compute_moves(slot, cell)
         return known
 
+    def can_move(self, slot: int, cell: int) -> bool:
+        """Return whether process `slot` has an ordinary step, even one that needs a clock."""
+        try:
+            ordinary, _ = self.moves(slot, cell)
+        except NoClock:
+            # The only handler of a node that is down runs in a restart, which is not ordinary.
+            state = self.states[slot].values[self.state(slot, cell)]
+            return getattr(state, "status", UP) != DOWN
+        return bool(ordinary)
+
     @property
     def fault_gap(self) -> str:
         """The reason why the listed faults are only a sample, or "" if they are complete."""
@@ -247,8 +259,8 @@ class Tables(LocalSteps):
         for number in effect.own:
             inbox = self.network.put(inbox, number, slot, self.envelopes.rank)
         after = self.cells[slot].number(Cell(effect.state, inbox))
-        _, _, sends, record, cost, choice, _, _, delays = effect
-        return Move(after, sends, record, cost, source, choice, None, delays)
+        _, own, sends, record, cost, choice, _, _, delays = effect
+        return Move(after, sends, record, cost, source, choice, None, delays, own)
 
     def faults_of(
         self,

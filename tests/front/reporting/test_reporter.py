@@ -122,13 +122,13 @@ class Counter(Node):
 @pytest.mark.parametrize("steps", [100, slow_case(400)])
 def test_a_shortest_run_is_shrunk_in_linear_time(monkeypatch, steps):
     found = check(always(World.of(Counter("c")))(lambda world: world["c"].n < steps))
-    replayed, follow = [], delta_debugger.follow
+    replayed, follow = [], delta_debugger.follow_under
 
-    def counting(world, schedule, *rest, **how):
+    def counting(rules, world, schedule, *rest, **how):
         replayed.extend(schedule)
-        return follow(world, schedule, *rest, **how)
+        return follow(rules, world, schedule, *rest, **how)
 
-    monkeypatch.setattr(delta_debugger, "follow", counting)
+    monkeypatch.setattr(delta_debugger, "follow_under", counting)
     best = shrink(found)
     assert (best.shortest, best.minimal, len(best.schedule)) == (True, True, steps)
     assert len(replayed) <= 2 * steps

@@ -31,6 +31,7 @@ from happysim.spec.liveness.counters import counters_of, moved_on
 from happysim.spec.liveness.counting import Forecast, Outlook
 from happysim.spec.liveness.dead_states import Trial
 from happysim.spec.liveness.stall import TOO_LONG, Suspicion
+from happysim.spec.run_rules import UNTIMED
 from tests.models import stalls as models
 from tests.support.kernels import one_kernel
 from tests.support.liveness import (
@@ -176,11 +177,13 @@ def test_only_a_thorough_replay_tries_each_phase_between_the_timers():
 
 def test_a_replay_skips_disabled_steps_and_ends_the_faults_that_must_end():
     prop = granted(faults=Faults(drops=1, crashes=1))
-    run = follow_stall(world_of(prop), ["heal", ASK, "nonsense", LOSS, "crash server"], prop)
+    run = follow_stall(
+        UNTIMED, world_of(prop), ["heal", ASK, "nonsense", LOSS, "crash server"], prop
+    )
     assert texts(run.schedule) == [ASK, LOSS, "crash server", "restart server"]
     assert run.wrong == f"the client still waits; {run.stall.evidence}"
     fixed = granted(forgets=False)
-    run = follow_stall(world_of(fixed), [ASK, LOSS], fixed)
+    run = follow_stall(UNTIMED, world_of(fixed), [ASK, LOSS], fixed)
     assert (texts(run.schedule), run.wrong, run.suspicion) == ([ASK, LOSS], None, None)
 
 
@@ -212,7 +215,7 @@ def ring(*more, fair="weak"):
 )
 def test_a_replayed_lasso_may_close_elsewhere_or_not_at_all(more, states, cycle, replayed):
     prop = ring(*more)
-    run = follow_lasso(world_of(prop), moves(*states), prop, cycle)
+    run = follow_lasso(UNTIMED, world_of(prop), moves(*states), prop, cycle)
     assert (texts(run.schedule), run.cycle) == (moves(*replayed[0]), replayed[1])
     assert (run.wrong is None) == (replayed[1] is None)
 
@@ -220,7 +223,7 @@ def test_a_replayed_lasso_may_close_elsewhere_or_not_at_all(more, states, cycle,
 @pytest.mark.parametrize(("limit", "hot"), [(-1, 9), (5, 0)])
 def test_a_replayed_hot_run_must_stay_hot_as_long_again(limit, hot):
     prop = ticking(limit)
-    run = follow_lasso(world_of(prop), [TICK], prop, 0, hot=9)
+    run = follow_lasso(UNTIMED, world_of(prop), [TICK], prop, 0, hot=9)
     assert (texts(run.schedule), run.hot, run.wrong is not None) == ([TICK], hot, hot > 0)
 
 
@@ -229,7 +232,7 @@ def claimed(prop, steps, cycle=0, **others):
 
 
 def flaw_of(verdict):
-    return lasso_flaw(verdict, world_of(verdict.of), is_timed=False)
+    return lasso_flaw(verdict, world_of(verdict.of))
 
 
 @pytest.mark.parametrize(

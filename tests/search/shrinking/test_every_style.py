@@ -20,6 +20,7 @@ from happysim import (
 from happysim.search.liveness.lassos import follow_lasso, follow_stall
 from happysim.search.runs.work import call_cost, state_weight
 from happysim.search.schedule import follow, initial_world
+from happysim.spec.run_rules import UNTIMED
 from tests.search.shrinking.test_local_search import Ask, Grant, Voter, election, voters
 from tests.support.kernels import one_kernel
 
@@ -164,14 +165,14 @@ ONE_BY_ONE = ["act q add(1)"] * 4
 
 def test_a_lasso_gets_a_shorter_stem():
     prop = eventually(queue, fair=unfair("add"))(is_served)
-    run = follow_lasso(start_of(prop), [*ONE_BY_ONE, "fire q poll"], prop, 1)
+    run = follow_lasso(UNTIMED, start_of(prop), [*ONE_BY_ONE, "fire q poll"], prop, 1)
     assert lengths(prop, run) == [5, 3]
 
 
 @pytest.mark.slow
 def test_a_dead_state_is_reached_sooner():
     prop = eventually(queue, fair=unfair("add"))(is_served)
-    run = follow_stall(start_of(prop), ONE_BY_ONE, prop)
+    run = follow_stall(UNTIMED, start_of(prop), ONE_BY_ONE, prop)
     assert run.stall is not None
     assert lengths(prop, run) == [4, 2]
 

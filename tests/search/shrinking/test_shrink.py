@@ -51,7 +51,7 @@ from happysim import (
     uniform,
 )
 from happysim.content.prng import Random
-from happysim.search.schedule import Run, follow, initial_world
+from happysim.search.schedule import Run, follow, follow_under, initial_world
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.search.shrinking.shortest import measure
 from happysim.spec.property import no_handler_raises
@@ -658,11 +658,11 @@ def test_a_copyable_monitor_gives_the_same_result_with_less_effort(
     made: list[Run] = []
 
     def counted(*arguments: Any, **options: Any) -> Run:
-        made.append(follow(*arguments, **options))
+        made.append(follow_under(*arguments, **options))
         return made[-1]
 
     monkeypatch.setattr("happysim.search.run_checker.KEPT_EVERY", every)
-    monkeypatch.setattr("happysim.search.shrinking.delta_debugger.follow", counted)
+    monkeypatch.setattr("happysim.search.shrinking.delta_debugger.follow_under", counted)
     found = []
     for prop in (never_ten_turns_of_an_iterator, never_ten_turns):
         made.clear()

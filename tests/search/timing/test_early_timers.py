@@ -145,11 +145,11 @@ def test_an_overdue_timer_is_tried_before_each_step_of_its_node_and_before_the_l
 ) -> None:
     places = []
 
-    def note_place(world: World, schedule: list[Any], prop: Any) -> Any:
+    def note_place(rules: Any, world: World, schedule: list[Any], prop: Any) -> Any:
         places.append([*map(str, schedule)].index(TICK))
         return SimpleNamespace(wrong=None)
 
-    monkeypatch.setattr(early_timers, "follow", note_place)
+    monkeypatch.setattr(early_timers, "follow_under", note_place)
     assert named(with_timer_note(overlap()))
     assert places == [2, 6]
 

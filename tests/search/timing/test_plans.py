@@ -23,6 +23,7 @@ from happysim import (
 from happysim.search.timing import by_hand
 from happysim.search.timing.plans import Follower, Manner, Step, plan_of
 from happysim.spec.property import no_handler_raises
+from happysim.spec.run_rules import RunKind, RunRules
 
 NS = 10**9
 SEND, ARM = "act a send", "act a arm"
@@ -65,7 +66,7 @@ def peers(loses=True, drift=0, offset=(0, 0), **options):
 
 def follower_of(prop=None, within=None, **options):
     prop = prop or always(peers(**options))(lambda world: True)
-    return Follower(prop.scenario.worlds[""], prop, within)
+    return Follower(prop.scenario.worlds[""], prop, RunRules(RunKind.TIMED, within))
 
 
 def points_of(follower, lines, manner=Manner()):  # noqa: B008 - a tuple

@@ -25,6 +25,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.search.timing.adversary import Adversary
 from happysim.search.timing.plans import Follower, Manner, plan_of
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.run_rules import TIMED
 from properties.support.sizes import sized
 from tests.models.leases import clock_lease, lease, one_holder
 from tests.sim.adversary.test_runs import COMBINATIONS, chat
@@ -39,7 +40,7 @@ NS = 10**9
 def test_runs_and_edited_plans_obey_the_timing(network, timing, faults):
     never = reachable(chat, network=network, timing=timing, faults=faults)(lambda world: False)
     [world] = never.scenario.worlds.values()
-    follower, draw = Follower(world, never), floats(1, "runs")
+    follower, draw = Follower(world, never, TIMED), floats(1, "runs")
     steps = follower.steps
     adversary = Adversary(steps, draw)
     for _ in range(sized(1, 5)):
@@ -153,7 +154,7 @@ class Watched(Node):
 
 def test_a_plan_that_waits_for_a_timer_that_is_always_reset_ends():
     prop = always(lambda: World.of(Watched("a"), timing=Timing()))(lambda world: True)
-    follower = Follower(prop.scenario.worlds[""], prop)
+    follower = Follower(prop.scenario.worlds[""], prop, TIMED)
     clocks, plan = follower.plan_for([Choice(Kind.FIRE, "a", what="timeout")])
     points = follower.follow(follower.first(clocks), plan, Manner())
     assert len([*islice(points, 10_000)]) < 10_000

@@ -16,6 +16,7 @@ from happysim.search.timing.plans import Follower
 from happysim.search.timing.searches import Guided, Live
 from happysim.search.timing.side_runs import SideRuns, timed_runs
 from happysim.search.timing.stuck_runs import Stuck, _StuckFollower
+from happysim.spec.run_rules import TIMED
 from happysim.spec.scenario import Bounds
 from tests.search.timing.test_searches import below, is_true, search_of, ticker
 
@@ -69,7 +70,8 @@ def test_the_runs_of_jobs_add_up_and_new_properties_start_new_jobs():
 def test_a_shrunk_run_must_be_stuck_in_the_same_way(cycle, is_quick, evidence, is_accepted):
     lasso = Lasso((), "unmet", 0)
     stalls = SimpleNamespace(
-        follower=Follower(FINE.scenario.worlds[""], FINE),
+        follower=Follower(FINE.scenario.worlds[""], FINE, TIMED),
+        rules=TIMED,
         dead=SimpleNamespace(steps_taken=4, steps=SimpleNamespace(calls=4)),
         lasso=lambda points: lasso if "lasso" in evidence else None,
         seems_stuck=lambda moment: "seems stuck" in evidence,

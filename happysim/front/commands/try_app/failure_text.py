@@ -10,7 +10,7 @@ from happysim.model.raised import raised_in, stacks_of
 from happysim.model.stack_text import stack_lines
 from happysim.programs.http_clients import APP, Request
 from happysim.programs.packets import DATA, Packet
-from happysim.search.schedule import follow, initial_world
+from happysim.search.schedule import follow_under, initial_world
 from happysim.spec.verdict import Broken
 from happysim.trace.render.program_captions import ProgramCaption, program_caption
 
@@ -51,7 +51,7 @@ class FailureText(NamedTuple):
 def steps_of(verdict: Broken) -> list[Step]:
     """Return the events of the app in a counterexample, each with its notes."""
     world = initial_world(verdict.of.scenario, verdict.start)
-    run = follow(world, verdict.schedule or (), verdict.of)
+    run = follow_under(verdict.rules, world, verdict.schedule or (), verdict.of)
     steps = map(program_caption, run.schedule, run.worlds, [*run.worlds[1:], None])
     return [_step(each) for each in steps if each and each.drawn.node != "clients"]
 
