@@ -10,12 +10,15 @@ from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
+from happysim.spec.convergence.agreement import Agreement, Outcome
+from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.divergence import Divergence
+from happysim.spec.convergence.updates import Update, Updates
 from happysim.spec.judging.quiescence import DIVERGENCE
-from happysim.spec.liveness.divergence import Divergence
-from happysim.spec.liveness.updates import Update, Updates
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import Witness
+from happysim.step.local_step import DOWN
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
@@ -32,12 +35,14 @@ def converges(
     updates: Update | Collection[Update] | Any = None,
     **arguments: Any,
 ) -> Property:
-    """State convergence: once the values have settled, all nodes that are up have equal ones.
+    """State convergence: if the updates and faults stop, the replicas can agree for good.
 
-    They have settled in a quiescent state. If gossip goes on forever, they have settled once no
-    node is down, no link is cut, and no run without a new fault can change a value. With `updates`,
-    such a run makes no further update either, so it asks in every state whether the replicas agree
-    if the updates stop now. It is vacuous if the values never differ, or never settle.
+    A state passes if a run from it is seen to reach equal values that stay. In that run each fault
+    ends that can, and messages arrive promptly. A node that cannot restart is left out, and the
+    others must agree. A state fails if the run gets to where no agreement is possible. Any other is
+    undecided, which gives a warning and forbids a proof. It is vacuous if the values never differ.
+
+    Programs and external nodes are compared only in quiescent states.
     `suites.state_crdt` also checks that replicas with the same updates are equal at every moment.
 
     Args:
@@ -68,21 +73,52 @@ def converges(
         return ""
 
     def converges(world: World) -> bool | str:
-        """The replicas are equal once their values have settled."""
-        found = difference(world)
-        if found and stopping is not None:
-            return f"{found}; if the updates stop here, no later step changes a value"
-        if found and any(e.is_up and e.timers for e in read.nodes(world)):
-            return f"{found}; the timers go on, but no later step changes a value"
-        return found or True
+        """The replicas can agree for good, once the updates and faults stop."""
+        continuations = divergence.continuations(world)
+        if continuations is None:
+            return difference(world) or True
+        if isinstance(world, World):
+            difference(world)  # A diagram shows the fields that a property reads.
+            world._log_read_of_all_but_history()
+        outcome = continuations.outcome(world)
+        if outcome.answer is not Answer.FAILS:
+            return True
+        agreement = continuations.agreement
+        return _explanation(difference(agreement.replicas.world(outcome.end)), outcome, agreement)
 
     def value_of(node: Any) -> tuple[Any, ...]:
         is_replica = node.is_up and read.covers(node.__class__)
         return (read.read("value", node),) if is_replica else ()
 
-    DIVERGENCE.put(converges, Divergence(difference, value_of, stopping))
+    divergence = Divergence(value_of, stopping)
+    DIVERGENCE.put(converges, divergence)
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
     return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT)
+
+
+def _explanation(difference: str, failure: Outcome, agreement: Agreement) -> str:
+    """Return the message for `failure`, whose last state has this `difference`."""
+    replicas = agreement.replicas
+    states = list(enumerate(failure.end.states))
+    fate = "no later step changes a value"
+    if not failure.is_proved:
+        fate = "they stay different"
+    elif agreement.possible_after(failure.end).may_change:
+        fate = "no later step makes them equal"
+    if not failure.is_steady:
+        text = "the values keep changing, and never stay equal"
+    elif replicas.has_declared_updates:
+        text = f"{difference}; if the updates stop here, {fate}"
+    elif any(replicas.events(slot, state) for slot, state in states):
+        text = f"{difference}; the timers go on, but {fate}"
+    else:
+        text = difference
+    if not failure.is_proved:
+        text += " as long as messages arrive promptly"
+    for slot, state in states:
+        if replicas.status(slot, state) == DOWN:
+            text += f"; {replicas.tables.names[slot]} stays down"
+    return text
 
 
 def _updates_of(updates: object, scenario: ScenarioLike) -> Updates | None:

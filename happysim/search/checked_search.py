@@ -15,6 +15,7 @@ from happysim.model.note import Note, vacuous
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.assumptions import ignored_of_links
+from happysim.spec.convergence.answers import notes_on
 from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
 from happysim.spec.evidence_rule import Facts, evidence_notes
@@ -136,6 +137,7 @@ class CheckedSearch:
         check_hidden_state(self.scenario, self.tables)
         if exploration.stopped != "interrupt":
             self.checker.check_stateless()
+        warnings = (*warnings, *notes_on(self.checker.answers))
         return Report(
             self.scenario,
             verdicts,

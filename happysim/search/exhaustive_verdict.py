@@ -8,14 +8,13 @@ from dataclasses import replace
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
-from happysim.model.note import info, sampled, unexplored
+from happysim.model.note import info, sampled
 from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.partitions import untried_faults
-from happysim.search.property_checker import diverging_in
+from happysim.spec.convergence.answers import Answer, answers_on, why_undecided
 from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence_rule import nothing_to_check
-from happysim.spec.liveness.divergence import ONLY_QUIESCENT
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, Stop
@@ -63,18 +62,36 @@ def verdict_without_finding(
     if not exploration.worlds or gap:
         return Unknown(prop, reason=gap or "no initial state satisfies the constraint `within`")
     if prop.sort is Sort.REACHABLE:
-        if exploration.depth_limited or exploration.outside:
-            return Unknown(prop, reason=f"not reached within {_limits_text(search, exploration)}")
-        reason = f"none of the {exploration.worlds:,} states satisfies it"
-        if exploration.worlds == 1:
-            reason = "the only state does not satisfy it"
-        within = _limits_text(search, exploration)
-        return Broken(prop, reason=f"{reason}, within {within}" if within else reason)
+        return _unreached_verdict(search, prop, exploration)
     bounds, reduction = _limits_text(search, exploration), search.reduction_text(exploration)
     holds = Holds(prop, bounds=bounds, reduction=reduction)
     if prop.sort is not Sort.QUIESCENT:
         return holds
+    if prop in search.checker.converging:
+        return _convergence_verdict(search, holds, exploration)
     return _quiescent_verdict(search, holds, endless_cycle() if exploration.complete else ())
+
+
+def _unreached_verdict(search: CheckedSearch, prop: Property, exploration: Exploration) -> Verdict:
+    """Return the verdict on a `reachable` property that no state satisfies."""
+    within = _limits_text(search, exploration)
+    if exploration.depth_limited or exploration.outside:
+        return Unknown(prop, reason=f"not reached within {within}")
+    reason = f"none of the {exploration.worlds:,} states satisfies it"
+    if exploration.worlds == 1:
+        reason = "the only state does not satisfy it"
+    return Broken(prop, reason=f"{reason}, within {within}" if within else reason)
+
+
+def _convergence_verdict(search: CheckedSearch, holds: Holds, exploration: Exploration) -> Verdict:
+    """Return `holds` if the replicas were seen to agree from each state, or else `Unknown`."""
+    prop = holds.of
+    if why := why_undecided(answers_on(prop.name, search.checker.answers)):
+        return Unknown(prop, reason=why)
+    is_bounded = exploration.depth_limited or exploration.outside
+    if not (is_bounded or search.checker.converging[prop].are_agreements_final()):
+        return Unknown(prop, reason=sampled(f"from some states, {Answer.HELD.value}"))
+    return holds
 
 
 def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[Choice]) -> Verdict:
@@ -91,7 +108,6 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
             return replace(holds, notes=(nothing_to_check(holds.of.name, lack),))
         stops = str(holds.of.__doc__) if checked or waiting else "no run ever stops"
         return replace(holds, notes=(info(stops),))
-    is_partial = diverging_in([holds.of], search.tables) and not search.checker.seeks_divergence
     if checked:
         worlds = "1 quiescent state was" if checked == 1 else f"{checked:,} quiescent states were"
         notes = [info(f"{worlds} checked")]
@@ -101,21 +117,13 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
             notes.append(
                 info(f"some runs never become quiescent, because they can repeat: {steps}{more}")
             )
-        if is_partial:
-            notes.append(unexplored(ONLY_QUIESCENT))
         return replace(holds, waiting=waiting, endless=tuple(repeated), notes=tuple(notes))
     if search.checker.cut_worlds:
         note = info("no run ended, so it was checked only where the horizon cut a run")
         return replace(holds, waiting=waiting, notes=(note,))
-    if is_partial:
-        return Unknown(holds.of, reason=f"no state is quiescent, and {ONLY_QUIESCENT}")
     why = "no state is quiescent, so there was nothing to check"
-    if holds.of.divergence:
-        why = "no state is quiescent, and no lasting difference was found, which is not a proof"
     if waiting:
         why += f"; deadlock in {count_of(waiting, 'state')}: a client waits forever"
-    elif holds.of.divergence:
-        why = sampled(why)
     return Unknown(holds.of, reason=why)
 
 

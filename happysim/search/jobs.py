@@ -16,6 +16,7 @@ from happysim.model.program_control import WrongMerge
 from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.constrained_crashes import ConstraintReadsMore, parts_read, watching_constraint
+from happysim.search.convergence.endings import with_continuations
 from happysim.search.engines import ADVERSARY, Subject, engine_for, subject_of
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
@@ -270,6 +271,7 @@ def finish(planned: JobPlan, reports: list[Report]) -> Report:
     if planned.warnings:
         report = replace(report, warnings=(*report.warnings, *planned.warnings))
     report = with_undecided_recoveries(planned.witnesses.applied(report))
+    report = with_continuations(report)
     if is_of_suite(scenario) and scenario.bounds.unknown_passes:
         report = _without_warnings_on_faults(report)
     if decided:

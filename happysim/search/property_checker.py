@@ -6,6 +6,7 @@ kernel. A property that has been violated or reached is not evaluated again.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
@@ -18,11 +19,12 @@ from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.constrained_crashes import check_exclusion
+from happysim.search.convergence.check import ConvergenceCheck
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
 from happysim.spec.constraint import parts_of
+from happysim.spec.convergence.answers import Answer, Answers
 from happysim.spec.exception_rule import ends_at_exception, is_ignored_exception
-from happysim.spec.liveness.divergence import settled_check
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
 from happysim.spec.property import Property, PropertyError, Sort
@@ -108,16 +110,16 @@ class PropertyChecker:
         self.raised_property = next((p for p in properties if p.sort is Sort.NO_RAISE), None)
         self._state_checks = self._checks_of(properties, *STATE_SORTS)
         self._step_checks = self._checks_of(properties, Sort.STEP_ALWAYS)
-        ends = self._checks_of(properties, Sort.QUIESCENT)
+        # A checkpoint does not save the undecided states, so it allows only the quiescent ones.
+        continued = [] if journaled else diverging_in(properties, tables)
+        assuming = None if within is None else parts_of(within)[1]
+        self.converging = {prop: ConvergenceCheck(prop, tables, assuming) for prop in continued}
+        # Runs turn this off, and call `divergences` for some of their states.
+        self.continues_each_state = bool(continued)
+        self.answers: Answers = Counter()
+        ends = self._checks_of([p for p in properties if p not in continued], Sort.QUIESCENT)
         self._quiescent_checks = [each for each in ends if not each[0].is_of_deadlock]
         self._deadlock_checks = [each for each in ends if each[0].is_of_deadlock]
-        diverging = diverging_in(properties, tables)
-        # Whether states that are not quiescent are checked for it. A checkpoint lists its checks.
-        self.seeks_divergence = bool(diverging) and not journaled
-        if self.seeks_divergence:
-            for each in diverging:
-                finder = MemoizedProperty(each.name, settled_check(each, tables))
-                self._state_checks.append((each, self._register(finder)))
         self._within = (
             None if within is None else self._register(self._cache_class("within", bound(within)))
         )
@@ -246,6 +248,12 @@ class PropertyChecker:
                 return OUTSIDE | (self._local if local else 0)
             bits &= local
         result = self._evaluate(self._state_checks, index, world) & (bits | DONE | FOUND)
+        if self.continues_each_state and self.converging.keys() - self.findings:
+            # Its result is the same with and without a partition, so a search may leave those out.
+            self._check_reads("converges", ((0, "inbox", 0),))
+            self._read.append(((0, "all"),))
+            failures = self.divergences(world, self.answers, is_sample=False)
+            result = result & ~LOCAL | self.add_findings(index, failures)
         if self.may_stay_cut and self._deadlock_checks:
             self._check_reads(self._deadlock_checks[0][0].name, ())
             self._read.append(((0, "all"),))
@@ -253,6 +261,24 @@ class PropertyChecker:
                 self._check_deadlocks(index, world) if world.partition or world.cut_links else 0
             )
         return result
+
+    def divergences(self, world: World, answers: Answers, is_sample: bool) -> dict[Property, str]:
+        """Return the message of each open `converges` that `world` violates. Add to `answers`."""
+        failures = {}
+        for prop, check in self.converging.items():
+            if prop in self.findings:
+                continue
+            answer = check.answer(world, is_sample)
+            if answer is Answer.FAILS and (wrong := prop.judge(world)) is not None:
+                failures[prop] = wrong
+            answers[prop.name, answer] += 1
+        return failures
+
+    def add_findings(self, index: int, failures: Mapping[Property, str]) -> int:
+        """Record the result of `divergences` for the state `index`, and return the flags."""
+        for prop, wrong in failures.items():
+            self.findings[prop] = Finding(index, wrong)
+        return FOUND | self._done() if failures else 0
 
     def _check_deadlocks(self, index: int, world: World) -> int:
         if not self._deadlock_checks or not world.is_terminal:
@@ -470,7 +496,7 @@ class PropertyChecker:
 
 
 def diverging_in(properties: Sequence[Property], tables: Tables) -> list[Property]:
-    """Return the `quiescent` properties that replicas can also violate while their timers go on."""
+    """Return the `converges` properties that can be checked in any state of `tables`."""
     found = [each for each in properties if each.sort is Sort.QUIESCENT and each.divergence]
     return [each for each in found if each.divergence.covers(tables)]
 

@@ -43,6 +43,7 @@ class Run:
         judged: The property that was checked along it, if any.
         stall: If the last state is dead, why nothing moves after it; see `Broken`.
         suspicion: If it may be dead, why that could not be decided.
+        continuation: For `converges`, how many of the last steps follow the end of the updates.
         kind: For the engine: whether it is untimed, timed or simulated.
     """
 
@@ -54,6 +55,7 @@ class Run:
     judged: Property | None = field(default=None, compare=False)
     stall: Stall | None = field(default=None, kw_only=True)
     suspicion: Suspicion | None = field(default=None, kw_only=True, compare=False)
+    continuation: int = field(default=0, kw_only=True, compare=False)
     kind: RunKind | Any = field(default=None, kw_only=True, compare=False)
 
     def __post_init__(self) -> None:

@@ -27,6 +27,7 @@ from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.world import LiveWorld
 from happysim.sim.step_checker import StepChecker
+from happysim.spec.convergence.answers import Answers
 from happysim.spec.evidence import RunObserver
 from happysim.spec.property import Property, Sort
 from happysim.worlds.world import World
@@ -68,6 +69,10 @@ class RunChecks(Controls):
         if self._checker is not None:
             self._checker.check_initial()
         self._update_broken()
+
+    def _answers_on_convergence(self) -> Answers | None:
+        """Return how many states had each answer for `converges`, if any was checked."""
+        return self._checker.answers if self._checker and self._checker.answers else None
 
     def _install_step_callback(self) -> None:
         """Let the processes call `_after_step`, unless nobody watches: the run is faster then."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass, replace
@@ -30,6 +31,7 @@ from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
 from happysim.spec.budget import Decision, Outlook
+from happysim.spec.convergence.answers import Answers, notes_on
 from happysim.spec.determinism.hidden_state import (
     check_hidden_state,
     ownership_of,
@@ -100,6 +102,7 @@ class RunResult:
     # Which run it was, and when and why it was ended early, or "".
     cut: str = ""
     seen: Seen | None = None
+    answers: Answers | None = None
 
     def agrees_with(self, other: RunResult) -> bool:
         """Return whether this result and `other` can come from the same run."""
@@ -162,6 +165,7 @@ class RunSeries:
         # The indexes of the properties that `_seek_in_calm` has reached.
         self._reached_in_calm: set[int] = set()
         self.evaluations = [0] * len(self.properties)
+        self._answers: Answers = Counter()
         # By property index: the first run that violated it, and the message.
         self.broken: dict[int, tuple[int, str]] = {}
         # By property index: the handler calls of the first run that violated it.
@@ -237,6 +241,7 @@ class RunSeries:
             outlasted=tuple(timers_outlasted(simulation).items()),
             cut=simulation.cut_short and f"seed {knobs.seed} ended {simulation.cut_short}",
             seen=seen,
+            answers=simulation._answers_on_convergence(),
         )
         if isinstance(knobs.calm, DefaultCalm) and broken and simulation.broken is None:
             return self._after_overtime(result, simulation, knobs)
@@ -403,6 +408,7 @@ class RunSeries:
         }
         if result.covered is not None:
             self.covered.add(result.covered)
+        self._answers.update(result.answers)
         self.evaluations = [
             one + other for one, other in zip(self.evaluations, result.evaluations, strict=True)
         ]
@@ -542,6 +548,7 @@ class RunSeries:
             "state, keep copy.deepcopy(...) of it"
             for name in self.aliasing
         ]
+        found += notes_on(self._answers)
         found += [text for at, text in sorted(self._suspicions.items()) if at not in self.broken]
         if self._cuts:
             found.append(
@@ -582,8 +589,6 @@ class RunsSoFar:
 
 def _unevaluated(prop: Property) -> Note:
     """Return the warning that no run has evaluated `prop`."""
-    if prop.divergence:
-        return prop.divergence.never_settled(prop.name)  # type: ignore[no-any-return]
     return vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
 
 

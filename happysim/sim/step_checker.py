@@ -7,8 +7,9 @@ An invariant or a goal that reads the time is also evaluated just before each ev
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from itertools import islice
 from typing import Any
 
@@ -20,6 +21,8 @@ from happysim.sim.runtime.changed_fields import ChangedFields
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.live_pasts import LivePasts
 from happysim.sim.runtime.world import HISTORY, KIND, PAST, TIME, WIDE, LiveView, LiveWorld, Reads
+from happysim.spec.convergence.answers import Answer, Answers
+from happysim.spec.convergence.replicas import AccessorError
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.property_marks import IS_NEWS
 from happysim.spec.refinement import initial_violation
@@ -28,7 +31,8 @@ from happysim.worlds.past import pasts_of
 # The most values of a monitor's state to scan for references to live nodes.
 _PARTS_MAX = 200
 # `converges` with `updates=` costs many handler calls. So it is checked after this many steps, or
-# in a long run once that has grown by one part in the second number.
+# in a long run once that has grown by one part in the second number. It is checked less often
+# after a continuation in which no state has repeated, because such a one is long.
 _STOP_STEPS, _STOP_GROWTH = 5, 16
 
 
@@ -82,6 +86,7 @@ class StepChecker:
         ]
         self._at_end = [each for each in props if each.sort in _AT_END]
         self._with_updates = [each for each in props if each.divergence and each.divergence.updates]
+        self.answers: Answers = Counter()
         self._steps, self._next_stop = 0, _STOP_STEPS
         pasts = [*dict.fromkeys(past for each in props for past in pasts_of(each.function))]
         self._pasts = LivePasts(world, pasts, self._fields) if pasts else None
@@ -291,10 +296,18 @@ class StepChecker:
     def _check_if_settled(self, prop: Property) -> None:
         """Evaluate the end-of-run property `prop`, unless it needs a state that has settled."""
         if prop.sort is Sort.QUIESCENT and not prop.applies_to(self.world):
-            is_unchecked = prop.divergence and prop not in self._evaluations
-            if is_unchecked and prop.divergence.of_any_values.is_permanent(self.world):
-                self._evaluations[prop] = 1  # A difference would have counted here.
             return
+        if prop.divergence and (continuations := prop.divergence.continuations(self.world)):
+            with suppress(AccessorError):  # The property raises it again, with its own name.
+                answer = continuations.outcome(self.world).answer
+                self.answers[prop.name, answer] += 1
+                if answer.needs_more_rounds:
+                    self._next_stop += _STOP_STEPS * self._steps
+                elif answer is Answer.HELD:
+                    self._next_stop += self._steps // 2
+                if answer is not Answer.FAILS:
+                    self._evaluations[prop] = self._evaluations.get(prop, 0) + 1
+                    return
         said = prop.judge(self.world)  # type: ignore[arg-type]
         self._evaluations[prop] = self._evaluations.get(prop, 0) + 1
         if said is not None:

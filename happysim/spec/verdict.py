@@ -70,6 +70,8 @@ class Verdict:
         @property
         def cycle(self) -> int | Any: ...
         @property
+        def continuation(self) -> int: ...
+        @property
         def stall(self) -> Stall | Any: ...
         @property
         def bounds(self) -> str: ...
@@ -197,6 +199,8 @@ class Broken(Verdict):
             without reaching the goal.
         stall: If `schedule` ends in a state from which no timed run recovers, the evidence for that
             and its explanation; see `happysim.spec.liveness.stall.Stall`. Otherwise None.
+        continuation: For `converges`, the number of steps at the end of `schedule` that follow once
+            the updates and faults have stopped. `shortest` and `minimal` are about those before.
         search_size: How much the search had done when it found this, if that is known. A trace
             saves it.
         run_kind: For the engine: whether `schedule` is untimed, timed or simulated.
@@ -212,6 +216,7 @@ class Broken(Verdict):
     cycle: int | None = None
     hot: int = 0
     stall: Stall | None = field(default=None, kw_only=True)
+    continuation: int = field(default=0, compare=False, kw_only=True)
     search_size: SearchSize | None = field(default=None, compare=False, kw_only=True)
     run_kind: RunKind | None = field(default=None, compare=False, kw_only=True)
 
@@ -229,7 +234,10 @@ class Broken(Verdict):
         how = ", shortest" if self.shortest else ", 1-minimal" if self.minimal else ""
         reason = f": {self.reason}" if self.reason else ""
         cycle = f", with a cycle of {self.cycle}" if self.cycle else ""
-        where = f"{_steps(self.schedule)}{cycle}{how}" if self.schedule else "the initial state"
+        cause = self.schedule[: len(self.schedule) - self.continuation]
+        where = f"{_steps(cause)}{cycle}{how}" if cause else "the initial state"
+        if self.continuation:
+            where += f", and {self.continuation} more without updates"
         return f"Broken (in {where}){reason}"
 
 

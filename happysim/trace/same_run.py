@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.errors import HappysimError
+from happysim.search.convergence.endings import with_continuation
 from happysim.search.liveness.lassos import follow_stall, lasso_of
 from happysim.search.schedule import Run, follow_under, initial_world
 from happysim.search.timing.liveness import stuck_run
@@ -40,7 +41,8 @@ def violation_on(shown: Broken, prop: Property) -> Broken | None:
         course = replace(course, ends=(), calm=None)
     ending: dict[str, Any] = {"cycle": run.cycle, "hot": run.hot, "stall": run.stall}
     found = replace(shown, of=prop, reason=run.wrong, schedule=run.schedule, **ending)
-    return replace(found, shortest=False, minimal=False, course=course)
+    found = replace(found, shortest=False, minimal=False, course=course, continuation=0)
+    return with_continuation(found)
 
 
 def _run_with(shown: Broken, prop: Property) -> Run | None:

@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 
 from happysim.content.garbage_collection import no_collection
 from happysim.model.choice import Choice
+from happysim.search.convergence.endings import to_its_end
 from happysim.search.liveness.lassos import follow_lasso, follow_stall, stuttering_step
 from happysim.search.liveness.piled_messages import can_pile_up
 from happysim.search.schedule import Run, follow_under
@@ -98,7 +100,8 @@ def _follow_steps(trace: Trace, rules: RunRules, world: World, prop: Property | 
         rules = rules.without_times()
     else:
         choices = [Choice.parse(step.choice, step.at) or step.choice for step in trace.steps]
-    return follow_under(rules, world, choices, prop, skip_missing=True)
+    take = partial(follow_under, rules, world, choices, skip_missing=True)
+    return to_its_end(take(prop), take)
 
 
 def _with_times(run: Run, trace: Trace, kind: RunKind) -> Run:

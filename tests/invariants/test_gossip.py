@@ -2,6 +2,7 @@
 
 import random
 import time
+from dataclasses import replace
 
 import pytest
 
@@ -169,11 +170,24 @@ STYLES = [Replica, RandomPeer, Digests, Beating, Ring, connected]
 SUFFIX = "the timers go on, but no later step changes a value"
 
 
+def suffix_for(kind, proved=SUFFIX):
+    """Return the end of the message. There is only evidence if no local state repeats."""
+    if kind not in (Beating, connected, "connected"):
+        return proved
+    evident = "they stay different as long as messages arrive promptly"
+    return proved.replace("no later step changes a value", evident)
+
+
+def cause_of(verdict):
+    """Return the steps of `verdict` before the updates stop."""
+    return verdict.schedule[: len(verdict.schedule) - verdict.continuation]
+
+
 @pytest.mark.parametrize("kind", sized([Replica, RandomPeer, Digests, Ring], STYLES))
 def test_the_default_strategy_finds_a_tie_that_is_never_broken(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), max_worlds=20_000)
-    assert verdict.reason == f"a ends with (1, 'a'), but b with (1, 'b'); {SUFFIX}"
-    assert [str(each) for each in verdict.schedule] == ["act a write", "act b write"]
+    assert verdict.reason == f"a ends with (1, 'a'), but b with (1, 'b'); {suffix_for(kind)}"
+    assert sorted(map(str, cause_of(verdict))) == ["act a write", "act b write"]
 
 
 @pytest.mark.slow
@@ -194,7 +208,7 @@ def test_so_do_other_strategies_on_each_network(by, network):
 @pytest.mark.parametrize("kind", [Replica, connected, Beating])
 def test_a_simulation_finds_it_and_its_run_shrinks(kind):
     verdict = check(agree(kind=kind, breaks_ties=False), by=simulated(runs=50, until=10))
-    assert verdict.reason.endswith(SUFFIX)
+    assert verdict.reason.endswith(suffix_for(kind))
     assert len(shrink_and_prove(verdict).schedule) < len(verdict.schedule) / 2
 
 
@@ -224,11 +238,17 @@ FAULTS = [
 ]
 
 
+def without_a_broken_ring(kind, faults):
+    """Let the nodes of a ring restart, because its survivors could not agree."""
+    return replace(faults, restarts=faults.crashes) if kind in (Ring, Busy) else faults
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "kind"), combinations(FAULTS, sized([RandomPeer, Ring, Busy], [*STYLES, Busy]))
 )
 def test_correct_gossip_is_not_accused(kind, faults):
+    faults = without_a_broken_ring(kind, faults)
     prop = agree(kind=kind, names="abc", faults=faults)
     assert not check(prop, max_worlds=sized(300, 1500)).broken
     assert not check(prop, by=uniform(runs=sized(2, 8))).broken

@@ -49,6 +49,9 @@ from tests.invariants.test_gossip import (
     Replica,
     Ring,
     State,
+    cause_of,
+    suffix_for,
+    without_a_broken_ring,
 )
 from tests.support.tables import combinations, slow_case, with_all_pairs
 
@@ -180,10 +183,12 @@ STYLES = {
 
 @pytest.mark.parametrize("style", sized(["name", "method", "over", "timer", "request"], STYLES))
 def test_a_tie_is_found_at_once_although_the_writes_could_go_on(style):
-    kind, updates, steps = STYLES[style]
+    kind, updates, _ = STYLES[style]
     verdict = check(agree(updates, kind=kind, breaks_ties=False), max_worlds=20_000)
-    assert verdict.reason == f"a ends with (1, 'a'), but b with (1, 'b'); {SUFFIX}"
-    assert len(verdict.schedule) == steps
+    assert (
+        verdict.reason == f"a ends with (1, 'a'), but b with (1, 'b'); {suffix_for(kind, SUFFIX)}"
+    )
+    assert len(cause_of(verdict)) == 2
 
 
 STRATEGIES = {
@@ -252,7 +257,7 @@ GOSSIP = {
 )
 def test_correct_gossip_is_not_accused(style, faults, strategy):
     kind, updates = GOSSIP[style]
-    prop = agree(updates, kind=kind, names="abc", faults=faults)
+    prop = agree(updates, kind=kind, names="abc", faults=without_a_broken_ring(kind, faults))
     assert not check(prop, **STRATEGIES[strategy]).broken
 
 
@@ -340,7 +345,7 @@ def test_sets_of_states_find_a_tie_and_prove_endless_writes_only_within_a_bound(
 def test_a_write_that_updates_leaves_out_is_named_as_a_cause():
     prop = converges(lambda: World.of(Timed("a"), Replica("b")), value="entry", updates="write")
     [note] = vacuity(check(prop, max_worlds=200))
-    assert "leaves out a step that writes" in note
+    assert "name each action, timer or client that writes" in note
 
 
 @pytest.mark.parametrize("strategy", ["default", "uniform", "simulated"])
@@ -366,7 +371,7 @@ def test_a_scenario_still_gets_its_own_parameter_of_that_name():
 
     for scenario, updates in (counted, 1), (listed, ["x"]), (counted, "write"):
         verdict = check(converges(scenario, value="entry", updates=updates), max_worlds=1000)
-        assert len(verdict.schedule) == 2
+        assert len(cause_of(verdict)) == 2
         assert verdict.reason.endswith(SUFFIX) == (updates == "write")
 
 
@@ -388,4 +393,5 @@ def programs():
 def test_programs_do_not_take_updates():
     with pytest.raises(ScenarioError, match="does not work with programs"):
         check(converges(programs, value="app.entry", updates="run"), max_worlds=20)
-    assert vacuity(check(converges(programs, value="app.entry"), max_worlds=20))
+    verdict = check(converges(programs, value="app.entry"), max_worlds=20)
+    assert "only in quiescent states" in " ".join(verdict.notes)

@@ -296,11 +296,6 @@ class Case:
             if prop in self.properties:
                 self.tally[f"{name} {type(verdict).__name__}"] += 1
                 self._count_outcome(verdict, expected, name)
-        if report.complete and _has_never_settled(report) and name != "default":
-            is_cut_short = any(verdict.broken for verdict in self.expected.verdicts.values())
-            is_unknown = is_cut_short and not self.expected.complete
-            self.require(is_unknown or _has_never_settled(self.expected), "a state has settled")
-            self.tally["converges: never settled"] += 1
         for warning in filter(outside_bound.is_warning, report.warnings):
             self._require_true_warning(warning, report)
         self.tally[f"{name} decided"] += not any(report[each].unknown for each in self.properties)
@@ -323,8 +318,6 @@ class Case:
         return self.is_whole and (is_asked or self.expected.complete)
 
     def _require_same_proof(self, verdict: Verdict, expected: Verdict, name: str) -> None:
-        if verdict.of.divergence and "no state is quiescent" in getattr(expected, "reason", ""):
-            return  # `bfs()` has no proof under endless gossip.
         self.require(type(verdict) is type(expected), name, verdict, expected)
         if verdict.holds and ((name == EXACT and not self.is_ordered) or expected.bounds):
             # Only a mode that adds runs may have cut a state that no run reaches.
@@ -338,11 +331,7 @@ class Case:
             self.require(is_as_bfs or is_unasked or report.stopped == "worlds", verdict)
             return
         self.tally[f"{modes} declined: {reason.removeprefix(_DECLINED)}"] += 1
-        if (
-            "does not replay" in reason
-            and modes != LOOSE
-            and not (self.is_ordered or prop.divergence)
-        ):
+        if "does not replay" in reason and modes != LOOSE and not self.is_ordered:
             # A step may leave a constraint across nodes, and a network fault is not a step here.
             is_constrained = self.within or self.assuming
             may_fail = prop.name == "moves" or (prop.name == "step" and is_constrained)
@@ -444,10 +433,6 @@ def _verdict_like(prop: Property, report: Report) -> Verdict:
     """Return the verdict with the name of `prop`. Each search has its own `no_handler_raises`."""
     (verdict,) = [each for each in report.verdicts.values() if each.of.name == prop.name]
     return verdict
-
-
-def _has_never_settled(report: Report) -> bool:
-    return any("never settled" in warning for warning in report.warnings)
 
 
 def _has_run(verdict: Verdict) -> bool:

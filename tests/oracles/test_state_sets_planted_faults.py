@@ -20,7 +20,7 @@ from happysim.search.state_sets import chosen_bound
 from happysim.search.state_sets.attempt import Attempt
 from happysim.search.state_sets.bound_evidence import BoundEvidence
 from happysim.search.state_sets.checks import Check, ConstraintCheck, RaiseCheck
-from happysim.search.state_sets.convergence import Gossip, SettledCheck
+from happysim.search.state_sets.convergence import AgreementCheck
 from happysim.search.state_sets.dead_fields import DeadFields
 from happysim.search.state_sets.free_messages import FreeMode
 from happysim.search.state_sets.model import Model
@@ -131,31 +131,10 @@ FAULTS = {
         TcpSteps, "messages", "else FIRST", "else _ENDED", 3, "tcp"
     ),
     "a declared update repairs a difference": Fault(
-        Gossip, "__init__", "prop.divergence.stopped_in(tables)", "frozenset()", 0, "gossip"
+        AgreementCheck, "__init__", "value, stopped)", "value, frozenset())", 0, "gossip"
     ),
-    "any change of a local state counts as one of its value": Fault(
-        Gossip,
-        "_can_change",
-        "self._is_change(slot, states[slot], step)",
-        "step.after != states[slot]",
-        26,
-        "gossip",
-    ),
-    "no state with a node down is quiescent": Fault(
-        Gossip,
-        "is_unsettled",
-        "any(self._own_steps(slot, part[slot]) for slot in slots)",
-        "True",
-        10,
-        "gossip",
-    ),
-    "a third replica always repairs a difference": Fault(
-        SettledCheck,
-        "evaluate",
-        "return REFINED",
-        "self._slots = self._pair; return PASSED",
-        4,
-        "gossip",
+    "any write repairs a difference": Fault(
+        AgreementCheck, "_passes", "return False", "return replicas.has_written", 0, "gossip"
     ),
     "the reply to a dropped request is not free": Fault(
         FreeMode, "transitions", "self.free.update(real.sends)", "pass", 7, "voting"

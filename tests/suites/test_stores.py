@@ -64,7 +64,7 @@ def test_two_stores_converge_in_an_exhaustive_search():
     suite = suites.crdt_store(stores=2, faults=Faults(crashes=1))
     verdict = check(suite["converges[2_stores]"])
     assert verdict.holds
-    assert "quiescent states were checked" in verdict.notes[0]
+    assert verdict.exhaustive
 
 
 @pytest.mark.slow

@@ -26,6 +26,7 @@ from happysim.model.external_control import children_stopped
 from happysim.model.message_class import unwrapped
 from happysim.model.raised import raised_in
 from happysim.sandbox.intercept import patched
+from happysim.search.convergence.endings import is_prompt
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -60,6 +61,8 @@ _VALUE_MAX = 100
 _ABRIDGED = " (abridged; `happysim show TRACE` draws all)"
 _DEAD = "stuck from here on; one run without new faults continues:"
 _GOES_ON = "the run continues without new faults:"
+_STOP = "the updates and faults stop here:"
+_STOP_PROMPTLY = "the updates and faults stop here, and messages arrive promptly:"
 # The most undelivered messages that are named below one step, and the most characters of each.
 _UNDELIVERED_MAX = 2
 _MESSAGE_MAX = 60
@@ -203,6 +206,9 @@ class _Picture:
             is_drawn = shown is None or number in shown or number == 0
             if is_drawn and number <= self.length:
                 below.setdefault(number, []).extend(_undelivered_lines(messages, fate))
+        if self.run.continuation:
+            mark = _STOP_PROMPTLY if is_prompt(self.run) else _STOP
+            below.setdefault(self.length - self.run.continuation, []).append(mark)
         below_violation = below.setdefault(self.length, [])
         if self.length < len(self.run.schedule):
             below_violation.append(_DEAD if self.run.stall else _GOES_ON)

@@ -163,11 +163,16 @@ def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
 
 def run_fields(run: Run, start: str = "") -> Fields:
     """Convert `run` to the JSON object `run` of a result. `start` names its initial state."""
-    return {
+    fields: Fields = {
         "start": start or None,
         "steps": step_records(run),
         "loop": loop_start(run),
-    } | ({} if run.stall is None else {"stall": _stall_fields(run.stall)})
+    }
+    if run.stall is not None:
+        fields["stall"] = _stall_fields(run.stall)
+    if run.continuation:
+        fields["continuation"] = run.continuation
+    return fields
 
 
 def _stall_fields(stall: Stall) -> Fields:

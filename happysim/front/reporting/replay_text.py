@@ -174,5 +174,6 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         cycle=run.cycle,
         hot=run.hot,
         stall=run.stall if run.hot else None,
+        continuation=run.continuation,
         search_size=trace.search_size,
     )

@@ -239,6 +239,8 @@ class Reporter:
         if best[1:] and best[-1] and verdict.rules.kind is RunKind.TIMED:
             course = Course(best[-1][-1].at or 0)
         notes = without_timer_note(verdict.notes) if best[1:] else verdict.notes
+        if best[1:]:
+            verdict = replace(verdict, continuation=0)
         return replace(verdict, schedule=best[-1], course=course, notes=(*notes, _INTERRUPTED))
 
     def shown(

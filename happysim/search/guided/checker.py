@@ -12,13 +12,13 @@ from happysim.errors import FreezeError
 from happysim.kernel.contract import DONE, FOUND, OUTSIDE, Numbers
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
+from happysim.search.convergence.sample import ConvergenceSample
 from happysim.search.guided import values
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.search.vacuity.reached import Recorder
 from happysim.spec.memoization.memoized_property import MemoizedProperty
-from happysim.spec.property import PropertyError, Sort
-from happysim.spec.witness import is_companion
+from happysim.spec.property import Property, PropertyError, Sort
 from happysim.worlds.local_world import EmptyCells, LocalWorld, MessagesRead
 from happysim.worlds.tables.rows import Effect
 from happysim.worlds.world import World
@@ -97,6 +97,12 @@ class GuidedChecker:
         self._memories: list[MonitorState] = []
         self._memory_numbers = values.Numbers()
         self._novelty = novelty and MemoizedProperty("novelty", _numbered(novelty))
+        self.convergence = ConvergenceSample(property_checker)
+        self._last_state: State | None = None
+        if property_checker.converging:
+            property_checker.continues_each_state = False
+            states = [(0, "state", slot) for slot in range(len(self.tables.names))]
+            self.reads.add([*states, (0, "inbox", 0)])
 
     def check_state(self, state: State) -> tuple[int, int]:
         """Check the properties in `state`, and return the checker's flags and a number.
@@ -108,11 +114,26 @@ class GuidedChecker:
             world = self.property_checker.world_of(self._without_messages(state))
             if self.recorder.finds_rival(world, self.property_checker.findings):
                 bits |= FOUND
+        if self.property_checker.converging and not bits & OUTSIDE:
+            self._last_state = state
+            if self.convergence.wants_new_state():
+                bits |= self.property_checker.add_findings(0, self.last_divergences())
         if self._novelty is None:
             return bits, 0
         found: list[int] = []
         bits |= self._retried(lambda numbers: self._evaluate_novelty(numbers, found), state)
         return bits, found[0]
+
+    def last_divergences(self) -> dict[Property, str]:
+        """Check `converges` in the latest new state, if that is due. Return the failures."""
+        state = self._last_state
+        self._last_state = None
+        if state is None or not self.convergence.wants_last_state():
+            return {}
+        *cells, fault_state, history = self._with_messages(state)
+        if not self.property_checker.keeps_history:
+            history = -1
+        return self.convergence.failures(World(self.tables, tuple(cells), fault_state, history))
 
     def check_step(self, before: State, after: State) -> int:
         """Check the step properties from `before` to `after`, and return the checker's flags."""
@@ -187,14 +208,9 @@ class GuidedChecker:
         except MessagesRead:
             # An earlier property may have failed before this one was reached.
             self.property_checker.reopen(dict(list(self.property_checker.findings.items())[:found]))
-        with overriding(self.property_checker, "world_class", World):
-            bits = check(*map(self._with_messages, states))
-        decided = [*self.property_checker.findings][found:]
-        # The witness that `converges` is not vacuous reads messages, usually only once.
-        if not any(is_companion(prop) and prop.divergence for prop in decided):
-            self.property_checker.world_class = World
-            self.reads.add([(0, "inbox", 0)])
-        return LEARNED | bits
+        self.property_checker.world_class = World
+        self.reads.add([(0, "inbox", 0)])
+        return LEARNED | check(*map(self._with_messages, states))
 
     def _without_messages(self, state: State) -> Numbers:
         states, _, fault_state, history = state

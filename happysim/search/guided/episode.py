@@ -22,11 +22,14 @@ from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.walk import seed_words
 from happysim.search.runs.work import CHECK, GUIDED_CALL, GUIDED_STEP, SECOND, call_work
+from happysim.search.schedule import follow_under
 from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
 from happysim.search.vacuity.reached import Path, Reached, Recorder
+from happysim.spec.convergence.answers import Answers
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.evidence import Seen
 from happysim.spec.property import Property
+from happysim.spec.run_rules import UNTIMED
 from happysim.spec.scenario import Bounds, Scenario
 
 # An episode ends after this many handler calls and evaluations, each of which takes about 1.5 KiB,
@@ -88,6 +91,7 @@ class Run(NamedTuple):
     surcharge: int = 0
     # The total size of the local states on which it called handlers.
     values_read: int = 0
+    answers: Answers | None = None
 
 
 @dataclass
@@ -195,6 +199,8 @@ class Episode:
         uses_up, tables.uses_up = tables.uses_up, self.search.uses_up
         try:
             depth = self.runs.run(self.limits.steps)
+            for prop in self.model.checker.last_divergences():
+                self._note_divergence(prop)
         finally:
             tables.uses_up = uses_up
         if depth < 0:
@@ -215,6 +221,7 @@ class Episode:
             self._seen(),
             tables.surcharges.total - charged,
             self.model.values_read - values_read,
+            self.model.checker.convergence.new_answers(),
         )
         tally.add(run)
         if self._recorder is not None:
@@ -227,6 +234,16 @@ class Episode:
 
     def _path_of(self, steps: Sequence[int]) -> Path:
         return Path(self.runs.start(), self.model.schedule(steps))
+
+    def _note_divergence(self, prop: Property) -> None:
+        """Record the last run for `prop`, unless it has turned back from the state that failed."""
+        model = self.model
+        start = self.runs.start()
+        schedule = model.schedule(self.runs.steps())
+        run = follow_under(UNTIMED, model.starts[start], schedule, prop, skip_missing=True)
+        if run.wrong is not None:
+            model.checker.property_checker.add_findings(0, {prop: run.wrong})
+            model.found[prop] = start, run.schedule
 
     def _seen(self) -> Seen | None:
         if self._observed is None or not is_observed(self.result.tally.runs):

@@ -371,6 +371,8 @@ class GuidedSearch:
         """Add the counts and findings of the next `run`, and stop if that was the last."""
         self.tally.add(run)
         count_run(self.search.bounds, run.seen)
+        if run.answers:
+            self.search.checker.answers.update(run.answers)
         for index, hit in run.hits:
             prop = self.search.properties[index]
             if prop not in self.found and (verdict := self._verdict(prop, hit)) is not None:

@@ -6,7 +6,7 @@ cached here.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
@@ -18,11 +18,8 @@ from happysim.search.guided.checker import GuidedChecker, State
 from happysim.search.guided.columns import Columns
 from happysim.search.guided.idle_ticks import IdleTicks
 from happysim.search.guided.values import Numbers, Values
-from happysim.search.property_checker import PropertyChecker
 from happysim.search.vacuity.reached import Path
-from happysim.spec.liveness.fairness import Duty
-from happysim.spec.liveness.updates import StepsWithoutUpdates
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property
 from happysim.step import local_step
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import DROP, IGNORED, NOWHERE, Effect
@@ -105,7 +102,7 @@ class Event(NamedTuple):
     kind: int
     name: int
     is_timer: bool
-    is_update: bool
+    is_update: bool = False
 
 
 class Model:
@@ -161,10 +158,6 @@ class Model:
         for slot, (kind, *_) in kinds.items():
             groups.setdefault(self._columns.family(kind), []).append(slot)
         faults, property_checker = tables.faults, checker.property_checker
-        self._without_updates = _steps_without_updates(property_checker)
-        # Declared updates stop at a cap, and each state is checked for whether it has settled. So
-        # such runs need not head for quiescence, which would take most of their steps.
-        settles_unaided = cap is not None and self._without_updates is not None
         self.setup = Setup(
             slots=len(tables.names),
             nodes=list(self._nodes),
@@ -180,7 +173,7 @@ class Model:
             uses_up=tables.uses_up,
             keeps_history=property_checker.keeps_history,
             checks_steps=property_checker.judges_steps,
-            checks_ends=property_checker.judges_quiescence and not settles_unaided,
+            checks_ends=property_checker.judges_quiescence,
             has_monitor=checker.monitor is not None,
             has_patience=patience is not None,
             redelivers=style == REDELIVERIES and len(self._nodes) > 1,
@@ -216,16 +209,12 @@ class Model:
         if self._fills_rows:
             self.tables.own_effects(slot, state)
         events = self.tables.events(slot, state)
-        others: Container[local_step.Event] = events
-        if self._without_updates is not None:
-            others = self._without_updates.events(slot, state)
         numbers = []
         for event in events:
-            is_update = event not in others
             # An action with nothing to choose from must not hide that a run has ended.
-            may_hide_end = self.setup.checks_ends and event.kind == "act" and not is_update
+            may_hide_end = self.setup.checks_ends and event.kind == "act"
             if not may_hide_end or self._event_effects(slot, state, event):
-                numbers.append(self._events[slot, event, is_update])
+                numbers.append(self._events[slot, event])
         return numbers
 
     def _event_effects(self, slot: int, state: int, event: local_step.Event) -> list[Effect]:
@@ -237,14 +226,14 @@ class Model:
 
     def event(self, number: int) -> Event:
         """Describe the event with a `number` from `events`."""
-        slot, (kind, what, *_), is_update = self._events.by_number[number]
+        slot, (kind, what, *_) = self._events.by_number[number]
         text, names = str(what) if kind in ("act", "fire") else "", self._classes
         is_timer = kind == "fire"
-        return Event(slot, names[kind, action_name(text)], names[kind, text], is_timer, is_update)
+        return Event(slot, names[kind, action_name(text)], names[kind, text], is_timer)
 
     def is_patient(self, event: int) -> bool:
         """Return whether `event` is a timer that must wait for messages."""
-        slot, (kind, what, *_), _ = self._events.by_number[event]
+        slot, (kind, what, *_) = self._events.by_number[event]
         if self._patience is None or kind != "fire":
             return False
         return self._patience(Choice(Kind.FIRE, self.tables.names[slot], "", str(what)))
@@ -363,19 +352,3 @@ class Model:
         source, target, content, _, text, _ = self.tables.envelopes.values[number]
         _, queue = self.tables.envelopes.queue_of(number)
         return source, target, self._classes[message_class(text)], content, queue
-
-
-def _steps_without_updates(checker: PropertyChecker) -> StepsWithoutUpdates | None:
-    """Return the steps other than the `updates=` that all properties of quiescent states declare.
-
-    Return None if one declares none, because it is checked only once the updates have run out.
-    """
-    if not checker.seeks_divergence:
-        return None
-    declared = []
-    for prop in checker.properties:
-        if prop.sort is Sort.QUIESCENT:
-            if not prop.divergence or prop.divergence.updates is None:
-                return None
-            declared.append(prop.divergence.updates.sources(checker.tables))
-    return StepsWithoutUpdates(checker.tables, lambda _: Duty(), frozenset.intersection(*declared))

@@ -145,8 +145,6 @@ class Interleaving(TurnLoop):
                 yield from self.turns_without_search()
         if self.explored.stopped == "worlds":
             yield from self.proof_turn(self.proofs.take_last_turn(self.with_runs()))
-        elif self.explored.stopped is None and not self.explored.waiting:
-            self.proofs.prove_convergence(self.with_runs())
 
     def is_endless(self) -> bool:
         """Return whether the search cannot end within the most work that it could get."""

@@ -295,6 +295,6 @@ def _allows_dropping_messages(search: Exhaustive, plan: Plan) -> bool:
     # On a causal network, each delivery advances a clock, so no message is dead.
     if tables.network.kind == "causal" or tables.externals or search.is_by_field(plan):
         return False
-    if search.symmetry is not None or search.checker.seeks_divergence:
+    if search.symmetry is not None or search.checker.converging:
         return False
     return objection_to_reducing(search.scenario, search.properties) is None

@@ -162,16 +162,6 @@ class ProofTurns:
         share = _SHARE_IF_ORDERED if self._is_ordered else _SHARE_FOR_BOUNDS
         return prover.work_for_next_bound() <= share * limit * prover.worth_of_next_bound()
 
-    def prove_convergence(self, decided: Collection[Property]) -> None:
-        """Go on after a complete search of states, which is not a proof under endless gossip."""
-        left = [prop for prop in self._search.properties if prop not in decided]
-        wanted = {prop for prop in left if prop.divergence and not is_companion(prop)}
-        if self._is_wanted and wanted and not self._search.checker.quiescent_worlds:
-            prover = self._started(decided)
-            for _ in prover.advance(prover.work + _LAST_WORK_MAX):
-                if all(prop in prover.proved or prover.obstacle(prop) for prop in wanted):
-                    break
-
     def take_last_turn(self, decided: Collection[Property]) -> Iterator[None]:
         """Go on after `max_worlds` has stopped the other searches, which reach that much sooner."""
         states = self._search.bounds.max_worlds or 0
@@ -269,14 +259,9 @@ class ProofTurns:
     def joined(self, report: Report, is_decided: bool) -> Report:
         """Add its proofs and notes to `report`. `is_decided` says that no property is left."""
         prover = self._prover
-        if prover is None:
+        if prover is None or report.complete:
             return report
         verdicts = dict(report.verdicts)
-        if report.complete:
-            for prop in report.undecided:
-                if prop.divergence and prop in prover.proved:
-                    verdicts[prop] = prover.proved[prop]
-            return replace(report, verdicts=verdicts)
         prover.mark_decided([prop for prop, each in verdicts.items() if each.broken])
         for prop in report.verdicts:
             if not verdicts[prop].unknown:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import TypeVar
 
 from happysim.content.garbage_collection import no_collection
 from happysim.errors import NoClock
 from happysim.model.choice import Choice
+from happysim.search.convergence.endings import to_its_end
 from happysim.search.liveness.hot_runs import only_suspected
 from happysim.search.liveness.lasso_shrinkers import CycleShrinker, StallShrinker
 from happysim.search.liveness.prefix import Prefix
@@ -41,7 +43,10 @@ def run_of(verdict: Broken | Holds) -> Run:
         lasso = Lasso(schedule, verdict.reason, verdict.cycle, verdict.hot, verdict.stall)
         return lasso_run(verdict.rules, world, lasso)
     with no_collection(world.tables.has_programs):
-        run = follow_under(verdict.rules.unconstrained(), world, schedule, verdict.of)
+        take = partial(follow_under, verdict.rules.unconstrained(), world, schedule)
+        run = take(verdict.of)
+    if not run.kind.has_times:
+        run = to_its_end(run, take)
     stalls = (each.stall_at(run.world) for each in recoveries_in(verdict.of) if run.wrong)
     return replace(run, stall=next(filter(None, stalls), None))
 

@@ -42,12 +42,18 @@ class _Counts(NamedTuple):
     waiting: int
     found: tuple[int, ...]
     seen: Seen | None
+    # The names of the `converges` properties for which its scout has had an undecided state.
+    undecided: frozenset[str]
 
 
 def _seen(walks: Walks, policy: RandomStrategy) -> Seen | None:
     """Return what happened in the last run. Native runs are not observed, with either kernel."""
     is_native = type(walks) is PlainWalks and getattr(policy, "native_picker", None)
     return None if is_native else getattr(walks, "seen", None)
+
+
+def _undecided(search: CheckedSearch) -> frozenset[str]:
+    return frozenset(name for name, answer in search.checker.answers if answer.is_undecided)
 
 
 class _Batch(NamedTuple):
@@ -140,6 +146,8 @@ class ParallelWalks:
         search, most = self._search, self._search.bounds.max_worlds
         if most is not None and self.worlds + counts.worlds >= most:
             return True
+        if counts.undecided - _undecided(search):
+            return True
         return any(search.properties[each] not in search.checker.findings for each in counts.found)
 
     def _repeat(self, number: int, policy: RandomStrategy) -> None:
@@ -194,4 +202,4 @@ class _Scout:
         found = tuple(map(search.properties.index, checker.findings))
         ends = checker.quiescent_worlds, checker.waiting_worlds
         counts = walks.worlds - worlds, walks.steps - steps, walks.depth
-        return _Counts(*counts, *ends, found, _seen(walks, self.policy))
+        return _Counts(*counts, *ends, found, _seen(walks, self.policy), _undecided(search))

@@ -139,7 +139,8 @@ class RandomRuns(TablePolicy):
                 return LiveWalks(search, note, self.seed)
             return LazyWalks(search, note, self.seed)
         native = getattr(kernel(), "Walks", None)
-        if native is None or self.native_picker is None or checker.tables.joint:
+        needs_python = checker.tables.joint or checker.converging
+        if native is None or self.native_picker is None or needs_python:
             return PlainWalks(search, note, self.seed)
         walks: Walks = native(
             MeteredTables(checker.tables, Meter(len(checker.tables.names))),

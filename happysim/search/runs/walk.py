@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any, Protocol
 
+from happysim.content.overriding import overriding
 from happysim.content.prng import Random
 from happysim.kernel.contract import DONE, LOCAL, OUTSIDE
 from happysim.model.choice import Choice
@@ -22,6 +23,8 @@ from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
 _WORD = (1 << 64) - 1
+# One in so many states of a run is checked for `converges`, which costs about as many steps.
+_CONTINUED_EVERY = 16
 
 # An enabled choice, the slot of its process (or -1), and its move or next fault state.
 Enabled = tuple[Choice, int, Move | int]
@@ -103,6 +106,7 @@ class PlainWalks:
         self.checker = search.checker
         self.starts = [self.checker.world_of(each.numbers) for each in search.starts.values()]
         self.max_worlds = search.bounds.max_worlds
+        self._within = search.bounds.within
         self.note, self.seed = note, seed
         self.local_states: set[tuple[int, int]] = set()
         self.passed: set[tuple[int, ...]] = set()
@@ -164,6 +168,26 @@ class PlainWalks:
         In every second run, ignored messages stay in flight. If they could always be consumed, few
         would remain until they have an effect.
         """
+        with overriding(self.checker, "continues_each_state", False):
+            self._walk(number, policy)
+        if self.checker.converging:
+            self._check_convergence(number)
+
+    def _check_convergence(self, number: int) -> None:
+        """Continue the last state of run `number`, and some others."""
+        checker = self.checker
+        first = self.starts[self.start]
+        if not self.visited and self._within is not None and not self._within(first):
+            return
+        worlds = [first, *self.visited]
+        last = len(self.visited)
+        for length in (last, *range(number % _CONTINUED_EVERY, last, _CONTINUED_EVERY)):
+            failures = checker.divergences(worlds[length], checker.answers, is_sample=True)
+            if checker.add_findings(0, failures) & DONE:
+                self.stopped = "done"
+            self.note(self.start, self.schedule[:length])
+
+    def _walk(self, number: int, policy: RandomStrategy) -> None:
         random = Random(self.seed, f"run {number}")
         self.start = random.below(len(self.starts))
         picker = policy.picker(random, policy.steps)

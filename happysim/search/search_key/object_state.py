@@ -315,7 +315,7 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     Site: _site,
     History: _without("_origin", "_events", "_content"),
     Call: _without("_content"),
-    "happysim.spec.liveness.divergence.Divergence": _without("_futures", "_of_any_values"),
+    "happysim.spec.convergence.divergence.Divergence": _without("_cached"),
     "happysim.spec.liveness.recovery_search.RecoverySearch": _without("_results", "_timed"),
     "happysim.suites.implementations.founders.Founders": _without("_by_size"),
     Property: _property,

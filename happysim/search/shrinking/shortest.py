@@ -11,6 +11,7 @@ from happysim.errors import NoClock
 from happysim.model.choice import BUDGETS, Choice, Kind
 from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import AfterRaise
+from happysim.search.convergence.endings import without_continuation
 from happysim.search.explore import explore
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import initial_world
@@ -156,6 +157,7 @@ def _shortest_of_any_kind(
         found = _search(scenario, best.of, by=by, seconds=left, **bounds)[best.of]
         exhausted = found.holds
     if isinstance(found, Broken) and found.schedule is not None:
+        found = without_continuation(found)
         if measure(found.schedule) >= measure(schedule):
             return best
         # A breadth-first search finds a shortest one. Other strategies report whether they did.

@@ -17,6 +17,7 @@ from enum import Enum, auto
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
+from happysim.search.convergence.endings import with_continuation, without_continuation
 from happysim.search.liveness.lassos import run_of, shrink_lasso
 from happysim.search.shrinking.deadline import Deadline, survives_memory_error
 from happysim.search.shrinking.other_failures import with_other_failures
@@ -186,6 +187,7 @@ def shrink_untimed(
     prove_by: Policy | None = None,
 ) -> Broken:
     """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
+    broken = without_continuation(broken)
     shrinker = UntimedShrinker(broken, deadline, effort_max, progress)  # It keeps the best run.
     shrinker.simplify_programs()  # This does nothing unless the run is of programs.
     # Delete steps until none can be deleted alone. The run is then `minimal`.
@@ -201,4 +203,5 @@ def shrink_untimed(
     valid = first_valid(reordered, after_deleting, broken)
     valid = with_other_failures(valid, shrinker.failure)
     valid = deadline.noted(valid)  # A note says if the time ran out.
-    return with_timer_note(valid)  # Another says if the timers' declared delays rule the run out.
+    valid = with_timer_note(valid)  # Another says if the timers' declared delays rule the run out.
+    return with_continuation(valid)

@@ -28,7 +28,7 @@ from happysim.search.property_checker import Finding
 from happysim.search.runs import work as prices
 from happysim.search.schedule import follow_under
 from happysim.search.state_sets.checks import Check, ConstraintCheck, PropertyCheck, RaiseCheck
-from happysim.search.state_sets.convergence import settled_checks
+from happysim.search.state_sets.convergence import ECHOES, AgreementCheck, may_echo_forever
 from happysim.search.state_sets.counterexample import RunBuilder, schedule_of
 from happysim.search.state_sets.link_order import in_link_order
 from happysim.search.state_sets.model import Mode, Model, repeats_all
@@ -97,7 +97,7 @@ class Attempt:
         self.checks: list[Check] = [self.constraint, RaiseCheck(region)]
         for prop, parts in functions.items():
             if prop.divergence:
-                self.checks += settled_checks(region, prop)
+                self.checks.append(AgreementCheck(region, prop))
             else:
                 self.checks += [PropertyCheck(region, prop, part) for part in parts]
         self._no_raise = next(each for each in search.properties if each.sort is Sort.NO_RAISE)
@@ -164,6 +164,10 @@ class Attempt:
         self.mode.check_fields(self.checks)
         if is_confirmed and self.starts == self._current_starts():
             self.is_finished = self._has_pass_ended
+            converging = [prop for prop in self.open if prop.divergence]
+            if self.is_finished and converging and may_echo_forever(self.region.graph):
+                self.undecidable |= dict.fromkeys(converging, ECHOES)
+                self.close(converging)
         else:
             self._begin_pass()
 

@@ -5,7 +5,7 @@ The tables' own numbers also depend on the other searches that have used them.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from happysim.kernel.state_sets.contract import NONE
@@ -16,6 +16,8 @@ from happysim.search.state_sets.repeated_steps import RepeatedSteps
 from happysim.search.state_sets.shared_state import SharedStates
 from happysim.search.state_sets.weaker_network import steps_of
 from happysim.search.unreachable_states import raise_unless_of_user_code
+from happysim.spec.convergence.agreement import Agreement
+from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE, PAID, Cell, Effect, Numbering
 from happysim.worlds.world import World
@@ -50,6 +52,7 @@ class LocalGraph:
         steps: The number of steps that were computed.
         faults: The names of the budgets that those steps use.
         has_resend: Whether one of them only sends, and so adds copies to the network without end.
+        agreements: For each `converges`, the results that its checks within all bounds share.
     """
 
     def __init__(self, search: CheckedSearch, starts: Sequence[World]) -> None:
@@ -62,6 +65,7 @@ class LocalGraph:
         self.work = self.steps = 0
         self.faults: set[str] = set()
         self.has_resend = False
+        self.agreements: dict[Property, Agreement] = {}
         self._call_price = int(prices.SET_CALL_SHARE * prices.budget_of_call(search))
         self._ledger = starts[0].ledger
         self._states = [Numbering(None) for _ in tables.processes]
@@ -152,6 +156,12 @@ class LocalGraph:
             if message == NONE and self.tables.network.kind != "duplicating":
                 self.has_resend |= any(each.after == state and each.sends for each in known)
         return known
+
+    def deliveries(self) -> Iterator[tuple[int, int, int, Transition]]:
+        """Yield the process, local state, message and step of each delivery that was computed."""
+        for (slot, state, message), steps in self._transitions.items():
+            if message != NONE:
+                yield from ((slot, state, message, step) for step in steps)
 
     def hidden_crashes(self, slot: int, state: int, message: int, field: str) -> list[Transition]:
         """Return the crashes that `transitions` lacks if a bound on `field` cuts one of them."""

@@ -39,8 +39,8 @@ def obstacle_of(prop: Property, tables: Tables) -> str:
     if not prop.liveness.can_simulate:
         return "it follows runs from each state"
     if prop.divergence and prop.divergence.covers(tables):
-        if tables.network.kind == "ordered":
-            return "on ordered links, a message in flight can keep gossip from changing a value"
+        if tables.network.has_connections:
+            return "whether replicas agree on tcp() depends on their connections"
         return ""
     if prop.sort not in (*STATE_SORTS, Sort.STEP_ALWAYS, Sort.NO_RAISE):
         return "quiescence depends on the messages in flight"
@@ -50,7 +50,7 @@ def obstacle_of(prop: Property, tables: Tables) -> str:
 def no_replay(prop: Property, tables: Tables) -> str:
     """Return why `prop` is given up after a run for it that `tables` do not have."""
     if prop.divergence:
-        return "gossip alone may leave a difference, but a run to that does not replay"
+        return "the replicas may need a message in flight to agree, or never stop changing"
     run = "a run that may violate it"
     if prop.sort is Sort.NO_RAISE:
         run = "a run in which a handler may raise"

@@ -451,8 +451,7 @@ class Prover(CheckedSearch):
 
 def _needs_run(prop: Property) -> bool:
     """Return whether `prop` passes only if some run decides it."""
-    seeks_settled_state = is_companion(prop) and prop.divergence is not None
-    return prop.sort is Sort.REACHABLE or prop.must_break or seeks_settled_state
+    return prop.sort is Sort.REACHABLE or prop.must_break
 
 
 def _parts_of(function: MemoizedProperty) -> list[MemoizedProperty]:

@@ -115,6 +115,8 @@ class GuidedRuns:
         self.runs, self.steps = self.runs + 1, self.steps + max(1, episode.steps - steps)
         surcharges.add_checks(episode.steps - steps, evaluations)
         self.work += TIMED_STEP + episode.work - work + surcharges.total - charged
+        if answers := episode.convergence.new_answers():
+            self._search.checker.answers.update(answers)
         self.depth = max(self.depth, episode.depth)
         self.hits, self.last = episode.hits | self.hits, episode.last
         if self.runs % 64 == 1:
@@ -151,6 +153,7 @@ class _Episode:
         self.tables, self._checker = search.tables, search.checker_of(asked)
         model = Model([*search.starts.values()], GuidedChecker(self._checker, None, {}), False)
         model.values.masks_floats = True
+        self.convergence = model.checker.convergence
         self._stepper, self._archive = Stepper(model), Archive(draw)
         self._novelty = Novelty(self._stepper, self._offer_fine)
         # A message that is lost for free stays in flight, so the run would never be quiescent.

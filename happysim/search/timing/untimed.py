@@ -116,6 +116,8 @@ class Untimed(Search):
         is_bounded = any(high < unlimited for _, high in latencies)
         if any(recoveries_in(prop)) and (is_bounded or has_timers(tables)):
             return "time may rule out the runs by which it recovers"
+        if prop.divergence and has_timers(tables):
+            return "time may rule out the runs by which the replicas agree"
         if liveness.has_patience and any(low for low, _ in latencies):
             return "a patient timer does not wait for a message's minimum latency"
         if faults.pauses and prop.sort is Sort.EVENTUALLY and not (liveness.when or liveness.stays):

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
 from happysim.model.note import Note, NoteKind, unexplored, vacuous
+from happysim.search.convergence.notes import limits_of_convergence
 from happysim.search.vacuity.absent_classes import absent_classes, classes_in
 from happysim.search.vacuity.idle_handlers import Idle, idle_handlers
 from happysim.search.vacuity.ineffective_code import (
@@ -26,6 +27,7 @@ from happysim.search.vacuity.sources import (
     unused_parameters,
 )
 from happysim.search.vacuity.unused_methods import unused_in_monitor, unused_in_node
+from happysim.search.vacuity.witnesses import has_checkpoint
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
@@ -84,6 +86,9 @@ def with_vacuity_notes(
     notes = [note for kind in classes for note in unused_in_node(kind, users)]
     if not report.is_simulated and any(start.tables.faults.may_stay_cut for start in starts):
         notes += _skipped_behind_cuts(passing)
+    if starts:
+        tables = starts[0].tables
+        notes += limits_of_convergence(report, passing, tables, has_checkpoint(bounds.by))
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)
         notes += _dropped_in_scripts(starts[:1])

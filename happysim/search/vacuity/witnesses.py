@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from happysim.content.plain_text import count_of
-from happysim.model.note import Note, info, unexplored
+from happysim.model.note import info
 from happysim.model.program_node import members_of
 from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
@@ -18,8 +18,7 @@ from happysim.search.vacuity.triggers import step_trigger_witness, trigger_witne
 from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence import Evidence, is_true
 from happysim.spec.evidence_rule import Facts, evidence_notes
-from happysim.spec.judging.quiescence import DIVERGENCE, FINDS_DEADLOCKS
-from happysim.spec.liveness.divergence import NEVER_SETTLED, ONLY_QUIESCENT
+from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.property_marks import PARTS
@@ -66,13 +65,6 @@ class Witnesses:
         of_ends = (_never_ends(prop, scenario, bounds) for prop in owners if is_sampled)
         self._of_ends = [companion for companion in of_ends if companion is not None]
         self.companions |= dict.fromkeys(self._of_ends)
-        # A simulation knows by itself whether values have settled.
-        converging = [e for e in owners if e.divergence and not (e.must_break or can.is_simulated)]
-        self._checkpointed = converging if _has_checkpoint(by) else []
-        self._never_settled = {
-            prop: _never_settled(prop) for prop in converging if prop not in self._checkpointed
-        }
-        self.companions |= dict.fromkeys(self._never_settled.values())
 
     def hidden_from(self, progress: Any) -> Any:
         """Wrap `progress` so that it is not told of the hidden properties that test for vacuity."""
@@ -112,8 +104,6 @@ class Witnesses:
             for prop, _, (companion, *conditions) in self._checks
             if not report[companion].holds and any(e in undecided for e in (companion, *conditions))
         ]
-        if not is_cut_short:
-            warnings += self._of_convergence(report, undecided)
         found = (*dict.fromkeys(warnings), *report.warnings)
         if (evidence := report.evidence) and is_of_suite(report.scenario):
             # Runs are counted by a few of their states, but a companion is checked in all.
@@ -135,20 +125,6 @@ class Witnesses:
         if report.stopped == "budget" or (report.stopped == "worlds" and is_accepted):
             return f" in {count_of(report.worlds, 'state')}"
         return None
-
-    def _of_convergence(self, report: Report, undecided: Collection[Property]) -> Iterator[Note]:
-        """Yield a warning for each `converges` that no state of `report` could have violated."""
-        for prop, companion in self._never_settled.items():
-            # A prover that declines a companion reports that it holds, although it is not complete.
-            is_declined = report[companion].holds and not report.complete
-            is_checked = report[companion].broken or report[prop].broken
-            if not (is_checked or is_declined or companion in undecided):
-                yield prop.divergence.never_settled(prop.name)
-        for prop in self._checkpointed:
-            # The verdict of a complete search says this itself.
-            is_open = not (report.complete or report[prop].broken)
-            if is_open and prop.divergence.covers(report.scenario.tables):
-                yield unexplored(ONLY_QUIESCENT, "", prop.name)
 
 
 def is_tested_along(prop: Property, worlds: Sequence[World], by: Policy) -> bool:
@@ -174,7 +150,7 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
     They are inferred from the kind of `prop`, or from its source.
     """
     can = capabilities(bounds.by)
-    if is_of_suite(scenario) or _has_checkpoint(bounds.by):
+    if is_of_suite(scenario) or has_checkpoint(bounds.by):
         return
     if not can.is_simulated:
         tables = scenario.tables
@@ -202,21 +178,9 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
         yield Witness(_has_response, "no client was ever answered", is_inferred=True)
 
 
-def _has_checkpoint(by: Policy) -> bool:
+def has_checkpoint(by: Policy) -> bool:
     """Return whether `by` has a checkpoint, which lists the properties of its search."""
     return bool(getattr(by, "checkpoint", None) or getattr(by, "resume", None))
-
-
-def _never_settled(prop: Property) -> Property:
-    """Return a companion of the `converges` property `prop` that any settled state violates."""
-
-    def is_never_checked(world: World) -> bool:
-        return False
-
-    IS_COMPANION.put(is_never_checked, True)
-    DIVERGENCE.put(is_never_checked, prop.divergence.of_any_values)
-    SOUGHT.put(is_never_checked, Witness(prop.divergence.of_any_values.is_permanent, NEVER_SETTLED))
-    return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 
 def _has_plain_runs(scenario: Scenario, by: Policy) -> bool:
@@ -229,7 +193,9 @@ def _has_plain_runs(scenario: Scenario, by: Policy) -> bool:
 
 def _never_ends(prop: Property, scenario: Scenario, bounds: Bounds) -> Property | None:
     """Return a companion that the first end of a run violates, if `prop` is only checked there."""
-    if prop.sort is not Sort.QUIESCENT or prop.divergence or prop.must_break:
+    if prop.sort is not Sort.QUIESCENT or prop.must_break:
+        return None
+    if prop.divergence and prop.divergence.covers(scenario.tables):
         return None
 
     def is_never_checked(world: World) -> bool:
@@ -237,7 +203,7 @@ def _never_ends(prop: Property, scenario: Scenario, bounds: Bounds) -> Property 
 
     if prop.is_of_deadlock:
         # A simulation knows this by itself, and a checkpoint lists the properties of its search.
-        is_wanted = not (capabilities(bounds.by).is_simulated or _has_checkpoint(bounds.by))
+        is_wanted = not (capabilities(bounds.by).is_simulated or has_checkpoint(bounds.by))
         if not (is_wanted and (lack := lack_of_ends(prop, scenario.tables))):
             return None
         witness = Witness(prop.applies_to, lack)

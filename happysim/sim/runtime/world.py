@@ -22,7 +22,7 @@ from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
 from happysim.spec.property import PropertyError
-from happysim.step.local_step import UP, NodeState
+from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.worlds.client_history.history import History
 from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.tables.rows import Envelope
@@ -351,8 +351,8 @@ class LiveWorld(NodesByName):
     ) -> tuple[list[Any], list[Envelope]] | None:
         """For the engine: return the local states and messages that a search would have.
 
-        Return None while a fault is in force, or a client script has not ended. It counts as ended
-        if it awaits no response, and `has_stopped(slot, name, its next request)`.
+        Return None while a node or a link is blocked, or a client script has not ended. It counts
+        as ended if it awaits no response, and `has_stopped(slot, name, its next request)`.
         """
         cluster, states = self._cluster, list[Any]()
         for each in cluster.processes.values():
@@ -362,12 +362,13 @@ class LiveWorld(NodesByName):
                 if asked is not None and not is_stopped:
                     return None
                 states.append(cluster.initial_state(each))
-            elif each.gate is not None or each.waiting:
+            elif each.status != DOWN and (each.gate is not None or each.waiting):
                 return None
             else:
                 timers = tuple(sorted(each.timers.deadlines))
                 states.append(NodeState(each.status, each.fields(), timers, version=each.version))
-        if any(each.cuts or each.clogs or each.holds_back for each in cluster.routes()):
+        is_cut = any(each.cuts or each.clogs or each.holds_back for each in cluster.routes())
+        if is_cut and not cluster.is_quiescent:
             return None
         slots = self.initial_tables.slot_of
         if cluster.sockets:

@@ -10,7 +10,7 @@ from happysim.worlds.daemon_ends import cycle_of, ends_by_repeating
 
 # Marks on the function of a property. Of `no_deadlock`.
 FINDS_DEADLOCKS: FunctionMark[bool] = FunctionMark("happysim_finds_deadlocks", default=False)
-# Of `converges`: its `Divergence`, from `liveness/divergence.py`.
+# Of `converges`: its `Divergence`, from `convergence/divergence.py`.
 DIVERGENCE: FunctionMark[Any] = FunctionMark("happysim_divergence", default=None)
 
 
@@ -18,9 +18,12 @@ def is_final_for(prop: Judged, world: Any) -> bool:
     """Return whether the `quiescent` property `prop` is checked in `world`."""
     if FINDS_DEADLOCKS.of(prop.function):
         return bool(world.is_terminal)
+    divergence = DIVERGENCE.of(prop.function)
+    if divergence is not None and divergence.continuations(world) is not None:
+        return True
     if ends_by_repeating(world):
         return world.is_quiescent and _is_constant(prop, world)
-    return bool(world.is_quiescent) or prop.has_diverged(world)
+    return bool(world.is_quiescent)
 
 
 def _is_constant(prop: Judged, world: Any) -> bool:

@@ -52,7 +52,9 @@ class Traits:
 
     def has_diverged(self, world: Any) -> bool:
         """For the engine: return whether the replicas of `converges` differ for good in `world`."""
-        return self.divergence is not None and bool(self.divergence.is_permanent(world))
+        if self.divergence is None or self.divergence.continuations(world) is None:
+            return False
+        return cast("Judged", self).judge(world) is not None
 
     def applies_to(self, world: Any) -> bool:
         """For the engine: return whether a `quiescent` property is checked in `world`."""

@@ -6,9 +6,9 @@ import pytest
 
 from happysim import Faults, check, duplicating, explore, ordered, unordered
 from happysim.invariants import converges
+from happysim.networks import tcp
 from happysim.proofs import state_sets
 from tests.oracles.models.phased import Protocol
-from tests.oracles.state_sets_modes import BOTH, limited
 
 WRITES = "; act a: keep 1"
 
@@ -21,7 +21,7 @@ def convergence(*rules: str, value="kept", updates=None, **options):
     return converges(Protocol(rules, **options).scenario(), value=value, updates=updates)
 
 
-@pytest.mark.parametrize("network", [unordered, duplicating])
+@pytest.mark.parametrize("network", [unordered, duplicating, ordered])
 @pytest.mark.parametrize("gossip", ["tell x", "push {} x", "send {} y"])
 def test_it_is_proved_by_push_or_pull_and_through_a_third_node(gossip, network) -> None:
     first, *others = (replica(gossip.format(name)) for name in ("n1", "n2", "n0"))
@@ -52,7 +52,7 @@ def test_a_write_outside_the_bound_does_not_count_as_a_repair() -> None:
     assert check(prop, by=state_sets(), within=lambda world: world["n1"].kept == 0).unknown
 
 
-def test_a_difference_counts_if_the_only_node_that_gossips_is_down() -> None:
+def test_a_difference_counts_if_the_only_node_that_gossips_stays_down() -> None:
     rules = (
         "x a: merge",
         "y a: answer x; act a: keep 1, go b; y b: answer x",
@@ -60,24 +60,29 @@ def test_a_difference_counts_if_the_only_node_that_gossips_is_down() -> None:
     )
     assert check(convergence(*rules), by=state_sets()).holds
     faults = Faults(crashes=1, crashable=("n2",))
+    assert check(convergence(*rules, faults=faults), by=state_sets()).holds
+    faults = Faults(crashes=1, restarts=0, crashable=("n2",))
     assert check(convergence(*rules, faults=faults), by=state_sets()).broken
 
 
 def test_an_update_that_is_only_in_flight_is_no_violation() -> None:
     verdict = check(convergence("act a: keep 1, tell x, go b", "x a: merge"), by=state_sets())
-    assert "does not replay" in verdict.reason
+    assert "may need a message in flight" in verdict.reason
 
 
-def test_values_that_never_settle_get_their_warning() -> None:
+def test_values_that_keep_changing_are_not_proved() -> None:
     prop = convergence("act a: keep 1, go b; act b: keep 0, go a", replica())
-    report = explore(prop.scenario, prop, by=state_sets())
-    assert report[prop].holds
-    assert any("never settled" in warning for warning in report.warnings)
+    assert "never stop changing" in check(prop, by=state_sets()).reason
 
 
-def test_it_is_declined_on_ordered_links() -> None:
-    prop = convergence(replica() + WRITES, replica(), network=ordered)
-    assert "on ordered links" in check(prop, by=state_sets()).reason
+def test_messages_that_cause_each_other_forever_prevent_a_proof() -> None:
+    prop = convergence("start a: tell y; y a: answer y", "y a: answer y")
+    assert "cause each other forever" in check(prop, by=state_sets()).reason
+
+
+def test_it_is_declined_on_tcp() -> None:
+    prop = convergence(replica() + WRITES, replica(), network=tcp)
+    assert "on tcp()" in check(prop, by=state_sets()).reason
 
 
 def test_an_accessor_that_raises_prevents_a_proof() -> None:
@@ -85,15 +90,3 @@ def test_an_accessor_that_raises_prevents_a_proof() -> None:
     prop = convergence(*rules, value=lambda node: node.kept + 1 // (7 - node.kept))
     verdict = check(prop, by=state_sets(), within=lambda world: world["n1"].kept < 7)
     assert "ZeroDivisionError" in verdict.reason
-
-
-@pytest.mark.slow
-def test_a_bound_without_a_settled_state_is_not_offered() -> None:
-    writer = "act a: keep 1, go b; act b: count, after 3, keep 7, go c; "
-    writer += "y b: answer x; y c: answer x"
-    prop = convergence(writer, replica("send n0 y"))
-    with limited(BOTH) as record:
-        assert check(prop, max_worlds=10_000).holds
-    with limited(BOTH, record.work_at_bounds[0]):
-        verdict = check(prop, max_worlds=10_000)
-    assert any("too small" in note and "never settled" in note for note in verdict.notes)

@@ -1,4 +1,4 @@
-"""Replicas differ for good exactly if no fault is in force, and no run changes a value."""
+"""The answer for one state: the replicas agree, they differ for good, or neither is known."""
 
 from __future__ import annotations
 
@@ -9,10 +9,12 @@ import pytest
 
 from happysim import Faults, Node, World, action, on
 from happysim.errors import ScenarioError
-from happysim.spec.liveness import dead_states, futures
+from happysim.spec.convergence import closure
+from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.divergence import Divergence
+from happysim.spec.convergence.updates import Updates
+from happysim.spec.liveness import dead_states
 from happysim.spec.liveness.counting import Forecast, Outlook
-from happysim.spec.liveness.divergence import Divergence
-from happysim.spec.liveness.updates import Updates
 from tests.support.liveness import Note, Sink
 
 
@@ -21,7 +23,7 @@ def _short_evidence(monkeypatch):
     monkeypatch.setattr(dead_states, "_LONG_WORK", 200)
     monkeypatch.setattr(dead_states, "_LONG_ROUNDS", 32)
     monkeypatch.setattr(dead_states, "forecast", lambda run: Forecast(Outlook.STUCK, 0))
-    monkeypatch.setattr(futures, "_PROOF_STEPS", 60)
+    monkeypatch.setattr(closure, "_STEPS_MAX", 60)
 
 
 class Replica(Node):
@@ -53,15 +55,16 @@ class Replica(Node):
 
 
 def value_of(node):
-    return (node.value,) if hasattr(node, "value") else ()
+    return (node.value,) if node.is_up and hasattr(node, "value") else ()
 
 
-def differs(world):
-    return world["a"].value != world["b"].value
+def answer_for(world, updates=None):
+    divergence = Divergence(value_of, updates and Updates.of(updates))
+    return divergence.continuations(world).outcome(world).answer
 
 
 def is_permanent(world, updates=None):
-    return Divergence(differs, value_of, updates and Updates.of(updates)).is_permanent(world)
+    return answer_for(world, updates) is Answer.FAILS
 
 
 def test_a_difference_stays_unless_the_larger_value_is_sent_to_a_replica_that_listens():
@@ -87,11 +90,21 @@ def test_a_message_in_flight_may_end_a_difference_until_it_is_lost():
 
 
 @pytest.mark.parametrize("fault", ["crash c", "partition b c | a", "cut a -> b", "fill a"])
-def test_no_state_with_a_fault_in_force_is_settled(fault):
+@pytest.mark.parametrize(("listens", "answer"), [(True, Answer.AGREES), (False, Answer.FAILS)])
+def test_a_fault_ends_first(fault, listens, answer):
     faults = Faults(crashes=1, partitions=1, cuts=1, fills=1)
-    world = World.of(Replica("a", 2), Replica("b", 1), Replica("c", 1), faults=faults)
-    assert is_permanent(world)
-    assert not is_permanent(world.follow(fault))
+    nodes = Replica("a", 2), Replica("b", 1, True), Replica("c", 1, listens)
+    assert answer_for(World.of(*nodes, faults=faults).follow(fault)) is answer
+
+
+@pytest.mark.parametrize(
+    ("fault", "answer"),
+    [("crash c", Answer.AGREES), ("crash b", Answer.FAILS), ("cut a -> b", Answer.SKIPPED)],
+)
+def test_survivors_must_agree_but_not_across_a_lasting_cut(fault, answer):
+    faults = Faults(crashes=1, restarts=0, cuts=1, mends=0)
+    world = World.of(Replica("a", 2), Replica("b", 1, True), Replica("c", 1), faults=faults)
+    assert answer_for(world.follow(fault)) is answer
 
 
 class Fragile(Replica):
@@ -105,9 +118,37 @@ class Stopping(Replica):
         self.rounds = 1
 
 
-@pytest.mark.parametrize(("kind", "rounds"), [(Fragile, 0), (Fragile, 2), (Stopping, 0)])
-def test_a_state_whose_runs_raise_or_stop_is_left_to_other_checks(kind, rounds):
-    assert not is_permanent(World.of(*(kind(name, ord(name), False, 9, rounds) for name in "ab")))
+@pytest.mark.parametrize(("kind", "answer"), [(Fragile, Answer.RAISES), (Stopping, Answer.FAILS)])
+def test_a_run_that_raises_decides_nothing_and_one_that_stops_does(kind, answer):
+    assert answer_for(World.of(*(kind(name, ord(name), False, 9) for name in "ab"))) is answer
+
+
+class Requesting(Replica):
+    """On each timer, asks its peer for a new value, which that sends back."""
+
+    def gossip(self, host):
+        host.broadcast(Note(-1))
+        host.set_timer("gossip", seconds=1)
+
+    def merge(self, host, sender, note):
+        self.value = max(self.value + (note.number < 0), note.number)
+        if note.number < 0:
+            host.reply(Note(self.value))
+
+
+class Concatenating(Replica):
+    def merge(self, host, sender, note):
+        self.value += note.number
+
+
+def test_a_timer_that_writes_through_a_peer_is_not_accused():
+    assert answer_for(World.of(Requesting("a"), Requesting("b"))) is Answer.KEEPS_CHANGING
+
+
+@pytest.mark.parametrize("value", ["x", (1,)])
+def test_values_that_grow_exponentially_end_the_run(value):
+    world = World.of(Concatenating("a", value), Concatenating("b", value))
+    assert answer_for(world) is Answer.KEEPS_CHANGING
 
 
 class Writing(Replica):
@@ -118,6 +159,7 @@ class Writing(Replica):
     @on.timer("bump")
     def on_bump(self, host):
         self.value += 1
+        host.set_timer("bump", seconds=5)
 
     def on_start(self, host):
         super().on_start(host)
@@ -153,15 +195,14 @@ def test_updates_of_another_form_are_invalid(updates):
     assert Updates.of(updates) is None
 
 
-def test_one_divergence_serves_several_scenarios_but_none_without_busy_replicas():
-    divergence = Divergence(differs, value_of)
+def test_one_divergence_serves_several_scenarios_but_none_with_a_single_node():
+    divergence = Divergence(value_of)
     worlds = (World.of(Replica("a", 2), Replica("b", 1, listens)) for listens in (False, True))
-    assert [*map(divergence.is_permanent, worlds)] == [True, False]
-    assert not divergence.covers(World.of(Replica("a")).tables)
-    assert not divergence.is_permanent(World.of(Sink("a"), Sink("b")))
+    answers = [divergence.continuations(world).outcome(world).answer for world in worlds]
+    assert answers == [Answer.FAILS, Answer.AGREES]
+    assert divergence.continuations(World.of(Replica("a"))) is None
 
 
-@pytest.mark.parametrize(("value", "is_settled"), [(1, True), (2, False)])
-def test_equal_values_count_as_settled_for_the_test_of_vacuity(value, is_settled):
-    world = World.of(Replica("a", value, period=4), Replica("b", 1, listens=True))
-    assert Divergence(differs, value_of).of_any_values.is_permanent(world) == is_settled
+@pytest.mark.parametrize(("period", "answer"), [(4, Answer.AGREES), (0, Answer.HELD)])
+def test_an_agreement_is_exact_only_if_a_state_repeats(period, answer):
+    assert answer_for(World.of(Replica("a", period=period), Replica("b"))) is answer

@@ -1,0 +1,43 @@
+"""Says on a pass of `converges` where a strategy or a scenario checks less than its meaning."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from happysim.model.note import Note, assumption, unexplored
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.worlds.tables.tables import Tables
+
+_ONLY_QUIESCENT = "only quiescent states"
+
+
+def limits_of_convergence(
+    report: Report, passing: Sequence[Property], tables: Tables, has_checkpoint: bool
+) -> Iterator[Note]:
+    """Yield such a note for each `converges` among the `passing` properties of `report`."""
+    for prop in passing:
+        if not prop.divergence:
+            continue
+        name = prop.name
+        if tables.has_programs or tables.externals:
+            text = f"{name} compares programs and external nodes only in quiescent states"
+            yield assumption(text, _ONLY_QUIESCENT, name)
+        elif has_checkpoint:
+            text = f"with checkpoints, {name} compares the replicas only in quiescent states"
+            make_note = unexplored if _may_stay_busy(prop, tables) else assumption
+            yield make_note(text, _ONLY_QUIESCENT, name)
+        elif report.is_simulated:
+            text = (
+                f"a simulation checks {name} only while no client waits and no fault is about to "
+                "end, and the run to an agreement may ignore the timers' delays"
+            )
+            yield assumption(text, "only states without faults", name)
+        elif tables.declared.timing is not None and report[prop].unknown:
+            text = f"for {name}, the run to an agreement may ignore the timing"
+            yield assumption(text, "agreement without the timing", name)
+
+
+def _may_stay_busy(prop: Property, tables: Tables) -> bool:
+    handlers = [node.kind.happysim_handlers for node in tables.nodes]
+    return bool(prop.divergence.updates) or any(own.timers or own.actions for own in handlers)

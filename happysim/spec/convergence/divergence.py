@@ -1,0 +1,57 @@
+"""`Divergence`: what the engines know of a `converges` property."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from happysim.spec.convergence.replicas import ReadValue
+from happysim.spec.convergence.states import Continuations, LiveContinuations
+from happysim.spec.convergence.updates import Source, Updates
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+
+class Divergence:
+    """Compares the `value` of replicas, once the `updates` have stopped."""
+
+    def __init__(self, value: ReadValue, updates: Updates | None = None) -> None:
+        self.value = value
+        self.updates = updates
+        # The latest of each class. A timed check alternates between live worlds and others.
+        self._cached: dict[type, Continuations] = {}
+
+    def __reduce__(self) -> tuple[object, ...]:
+        return Divergence, (self.value, self.updates)
+
+    def renew(self) -> None:
+        """Discard the cached results, which keep the tables of a search alive."""
+        self._cached = {}
+
+    def covers(self, tables: Tables) -> bool:
+        """Return whether states of `tables` can be continued. If not, only quiescent ones count.
+
+        Raises `ScenarioError` if the updates do not fit `tables`.
+        """
+        self.stopped_in(tables)
+        return len(tables.nodes) > 1 and not (tables.has_programs or tables.externals)
+
+    def stopped_in(self, tables: Tables) -> frozenset[Source]:
+        """Return the sources of the updates in `tables`."""
+        return frozenset() if self.updates is None else self.updates.sources(tables)
+
+    def new_continuations(self, tables: Tables) -> Continuations:
+        """Return continuations for `tables` whose work does not depend on earlier searches."""
+        return Continuations(tables, self.value, self.stopped_in(tables))
+
+    def continuations(self, world: Any) -> Continuations | None:
+        """Return cached continuations for `world`, or None unless it `covers` its tables."""
+        if isinstance(world, World):
+            return self._of_class(Continuations, world.tables)
+        return self._of_class(LiveContinuations, world.initial_tables)
+
+    def _of_class(self, kind: type[Continuations], tables: Tables) -> Continuations | None:
+        if kind not in self._cached or self._cached[kind].source is not tables:
+            if not self.covers(tables):
+                return None
+            self._cached[kind] = kind(tables, self.value, self.stopped_in(tables))
+        return self._cached[kind]

@@ -1,0 +1,170 @@
+"""A run on a prompt network: all messages arrive, in the order sent, before the next timer fires.
+
+A *turn* is one timer, action or request, with the deliveries that it causes. In a *round*, each
+that is enabled has a turn. Nondeterministic choices come from a fixed seed, so a run depends only
+on its first state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from happysim.content.random_streams import floats
+from happysim.model.choice import Choice
+from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.replicas import ABSENT, Point, Replicas
+from happysim.step.local_step import DOWN, UP, Event
+
+# The most generations of messages in one turn. Messages may cause each other forever.
+_GENERATIONS_MAX = 16
+# A run is given up once it has multiplied its messages up to this many for each process.
+_FLIGHT_MAX = 200
+
+
+class GivenUp(Exception):
+    """The run cannot go on. `answer` says why."""
+
+    def __init__(self, answer: Answer) -> None:
+        super().__init__(answer)
+        self.answer = answer
+
+
+class Turn(NamedTuple):
+    """The `event` of process `slot`, after `draws` random draws. Without one, only deliveries."""
+
+    slot: int
+    event: Event | None
+    draws: int
+
+
+_draw = floats(0, "agreement")
+# All runs make the same draws. Their number is prime, so that it fits no period of a run.
+_DRAWS = tuple(_draw() for _ in range(1021))
+
+
+class PromptRun:
+    """A run of `replicas` from `point`. It omits each write to a local state that `is_barred`.
+
+    Attributes:
+        schedule: The steps so far.
+        turns: The turns so far.
+        draws: The number of random draws so far.
+        changes: The number of steps that have changed a value, once `watch_values` was called.
+        writes: The number of turns that may have been updates, although none is declared as one.
+    """
+
+    def __init__(
+        self, replicas: Replicas, point: Point, is_barred: Callable[[int, int], bool] | None = None
+    ) -> None:
+        self.states = list(point.states)
+        self.flight = list(point.flight)
+        self.values: list[int] = []
+        self.schedule: list[Choice] = []
+        self.turns: list[Turn] = []
+        self.draws = 0
+        self.changes = 0
+        self.writes = 0
+        self._replicas = replicas
+        self._is_barred = is_barred
+        self._flight_max = (_FLIGHT_MAX + len(self.flight)) * len(self.states)
+        self._earlier_values: set[tuple[int, ...]] = set()
+
+    @property
+    def point(self) -> Point:
+        """The present state."""
+        return Point(tuple(self.states), tuple(self.flight))
+
+    def watch_values(self) -> None:
+        """Keep `values` up to date from now on. Turns need that, but `drain` does not."""
+        self.values = list(self._replicas.values(self.states))
+
+    def next_round(self, is_shuffled: bool = False) -> list[tuple[int, Event | None]]:
+        """Return the arguments of `take_turn` for one round."""
+        turns: list[tuple[int, Event | None]] = []
+        for slot, state in enumerate(self.states):
+            turns += [(slot, event) for event in self._replicas.events(slot, state)]
+        if is_shuffled:
+            # An agreement may need one timer to fire twice before another fires.
+            turns = [turns[self._below(len(turns))] for _ in range(2 * len(turns))]
+        if self.flight:
+            turns.append((ABSENT, None))
+        return turns
+
+    def take_turn(self, slot: int, event: Event | None) -> None:
+        """Take `event` of process `slot` if it is still enabled, and deliver the messages."""
+        if event is None:
+            self.turns.append(Turn(slot, event, self.draws))
+            self.drain()
+            return
+        state = self.states[slot]
+        if event not in self._replicas.events(slot, state):
+            return
+        turn = Turn(slot, event, self.draws)
+        self.turns.append(turn)
+        values = tuple(self.values)
+        changes = self.changes
+        self._take(slot, event)
+        is_own_write = self.changes > changes
+        only_resends = self.states[slot] == state and self.draws == turn.draws
+        self.drain()
+        if self.changes == changes:
+            return
+        self._earlier_values.add(values)
+        if is_own_write or event.kind != "fire" or values[slot] == ABSENT:
+            self.writes += 1
+        elif self._replicas.are_equal(values):
+            # A timer that ends an agreement may have sent a write to another replica.
+            self.writes += not only_resends or tuple(self.values) not in self._earlier_values
+
+    def drain(self) -> None:
+        """Deliver the messages in flight, and those that they cause."""
+        tables = self._replicas.tables
+        for _ in range(_GENERATIONS_MAX):
+            if not self.flight:
+                return
+            if len(self.flight) > self._flight_max:
+                raise GivenUp(Answer.UNCLEAR)
+            arriving = self.flight
+            self.flight = []
+            held = []
+            for message in arriving:
+                slot = tables.envelopes.values[message].target
+                state = self.states[slot]
+                status = DOWN if state == ABSENT else self._replicas.status(slot, state)
+                if status == DOWN or tables.is_lost(slot, state, message):
+                    continue
+                if status == UP:
+                    self._take(slot, message)
+                else:
+                    held.append(message)
+            self.flight[:0] = held
+
+    def _below(self, count: int) -> int:
+        self.draws += 1
+        return int(_DRAWS[self.draws % len(_DRAWS)] * count)
+
+    def _take(self, slot: int, cause: int | Event) -> None:
+        replicas = self._replicas
+        before = self.states[slot]
+        outcomes = replicas.steps.outcomes(slot, before, cause)
+        if not outcomes:
+            return
+        effect, sent = outcomes[self._below(len(outcomes)) if len(outcomes) > 1 else 0]
+        if effect.raised is not None:
+            raise GivenUp(Answer.RAISES)
+        replicas.steps_taken += 1
+        if self.values and effect.state != before:
+            value = replicas.value(slot, effect.state)
+            if value != self.values[slot]:
+                is_write = isinstance(cause, Event)
+                replicas.has_written |= is_write
+                if is_write and self._is_barred and self._is_barred(slot, effect.state):
+                    return
+                self.values[slot] = value
+                self.changes += 1
+        self.schedule.append(effect.choice)
+        self.states[slot] = effect.state
+        self.flight += sent
+        if replicas.tables.tracks_connections:
+            replicas.tables.update_peers(self.states, effect)

@@ -1,0 +1,109 @@
+"""The values of replicas as numbers, and their steps once the updates have stopped."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable
+from functools import cache
+from typing import Any, NamedTuple
+
+from happysim.content.json_form import frozen_form
+from happysim.errors import ScenarioError
+from happysim.spec.convergence.updates import Source, StepsWithoutUpdates
+from happysim.spec.liveness.fairness import Duty
+from happysim.step.local_step import UP, Event
+from happysim.step.process import NodeProcess
+from happysim.worlds.tables.rows import Cell
+from happysim.worlds.tables.surcharges import CHECK, SMALL_CALL
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+# Returns a tuple with the value of a node, which is empty unless that is a live replica.
+ReadValue = Callable[[Any], tuple[Any, ...]]
+# In place of the local state of a process that takes no part, or of the value of one without any.
+ABSENT = -1
+# The work of a step whose outcomes are cached; see `search/runs/work.py`.
+_STEP_WORK = 3
+
+
+class AccessorError(ScenarioError):
+    """The `value=` of `converges` has raised, as opposed to a handler."""
+
+
+class Point(NamedTuple):
+    """The local state of each process, and the messages in flight in their order of arrival."""
+
+    states: tuple[int, ...]
+    flight: tuple[int, ...] = ()
+
+
+class Replicas:
+    """The processes of `tables`, whose `stopped` sources make no update.
+
+    Attributes:
+        steps: Their other steps. Use them inside `Tables.using_up(True)`.
+        steps_taken: The number of steps that all runs have taken.
+        has_written: Whether a timer or an action has changed its own replica's value in some run.
+        is_causal: Whether `tables` stand for a causal network, so that no message may overtake.
+    """
+
+    def __init__(self, tables: Tables, read: ReadValue, stopped: frozenset[Source]) -> None:
+        self.tables = tables
+        self.steps = StepsWithoutUpdates(tables, lambda _: Duty(is_owed=True), stopped)
+        self.has_declared_updates = bool(stopped)
+        self.steps_taken = 0
+        self.has_written = False
+        self.is_causal = False
+        self.value = cache(self._value)
+        self.status = cache(self._status)
+        self._read = read
+        self._reads = 0
+        self._numbers: dict[Hashable, int] = {}
+        self._values: list[Any] = []
+
+    @property
+    def work(self) -> int:
+        """The work of all steps and reads so far, without the surcharges of `tables`."""
+        return _STEP_WORK * self.steps_taken + SMALL_CALL * self.steps.calls + CHECK * self._reads
+
+    def events(self, slot: int, state: int) -> Collection[Event]:
+        """Return the timers, actions and requests that process `slot` has left in `state`."""
+        return () if state == ABSENT else self.steps.events(slot, state)
+
+    def values(self, states: Iterable[int]) -> tuple[int, ...]:
+        """Return the number of the value in each of the local `states`."""
+        return tuple([self.value(slot, state) for slot, state in enumerate(states)])
+
+    def value_in(self, world: World, slot: int) -> int:
+        """Return the number of the value at `slot` of `world`, which may have other tables."""
+        process = world.tables.processes[slot]
+        if not isinstance(process, NodeProcess):
+            return ABSENT
+        self._reads += 1
+        try:
+            value = self._read(world[process.name])
+        except ScenarioError as error:
+            raise AccessorError(str(error)) from error.__cause__ or error
+        if not value:
+            return ABSENT
+        number = self._numbers.setdefault(frozen_form(value), len(self._numbers))
+        if number == len(self._values):
+            self._values.append(value[0])
+        return number
+
+    def are_equal(self, numbers: Iterable[int]) -> bool:
+        """Return whether the values with these `numbers` are equal, by content or by `==`."""
+        values = [self._values[number] for number in dict.fromkeys(numbers) if number != ABSENT]
+        return all(value == values[0] for value in values[1:])
+
+    def world(self, point: Point) -> World:
+        """Return `point` as a world without a partition."""
+        return World(self.tables, self.tables.cells_of(*point), 0, -1)
+
+    def _value(self, slot: int, state: int) -> int:
+        if state == ABSENT:
+            return ABSENT
+        cell = self.tables.cells[slot].number(Cell(state, ()))
+        return self.value_in(World(self.tables, (cell,) * len(self.tables.names), 0, -1), slot)
+
+    def _status(self, slot: int, state: int) -> str:
+        return getattr(self.tables.states[slot].values[state], "status", UP)

@@ -1,0 +1,219 @@
+"""Continues the states of searches and simulations, in tables of their own.
+
+A search's tables say what it has covered, so they must not get steps from beyond its bounds.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cache, partial
+from typing import Any, NamedTuple
+
+from happysim.model.choice import Choice, Kind
+from happysim.model.network import ordered
+from happysim.model.script import Post, Request
+from happysim.spec.convergence.agreement import USUAL, Agreement, Effort, Outcome, unless_given_up
+from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.ending import Ending
+from happysim.spec.convergence.prompt_run import GivenUp
+from happysim.spec.convergence.replicas import Point, ReadValue, Replicas
+from happysim.spec.convergence.updates import Source
+from happysim.spec.liveness.dead_states import repairs
+from happysim.step.local_step import DOWN, UP, NodeState
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.step_lookup import find
+from happysim.worlds.tables.renumber import with_faults
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.timed_world import TimedWorld
+from happysim.worlds.world import World
+
+# The tables are discarded after this many handler calls, each of which keeps about 1.5 KiB.
+_CALLS_MAX = 100_000
+# The work of reading a state, and of ending one of its faults; see `search/runs/work.py`.
+_STATE_WORK = 10
+_REPAIR_WORK = 30
+
+
+class _Cell(NamedTuple):
+    """A local `state` and its `inbox` in the new tables, and whether the node `has_fault`."""
+
+    state: int
+    inbox: tuple[int, ...]
+    has_fault: bool
+
+
+class Continuations:
+    """Continues worlds of the tables `source`, once the `stopped` sources make no more updates."""
+
+    def __init__(self, source: Tables, read: ReadValue, stopped: frozenset[Source]) -> None:
+        self.source = source
+        self._read = read
+        self._stopped = stopped
+        self._is_causal = source.network.kind == "causal"
+        self._other_work = 0
+        self._start_again()
+
+    @property
+    def work(self) -> int:
+        """The work of all calls so far."""
+        replicas = self.agreement.replicas
+        return self._other_work + replicas.work + replicas.tables.surcharges.total
+
+    def outcome(self, world: Any, effort: Effort = USUAL) -> Outcome:
+        """Return the outcome for `world`, which is valid until the next call."""
+        if self.agreement.replicas.steps.calls > _CALLS_MAX:
+            self._other_work = self.work
+            self._start_again()
+        self._other_work += _STATE_WORK
+        return unless_given_up(partial(self._outcome, world, effort))
+
+    def ending(self, world: World, shrinks: bool) -> tuple[Choice, ...]:
+        """Return the steps that follow the untimed `world`, which fails; see `Ending.steps`."""
+        failure = self.outcome(world)
+        repaired, steps = self._repaired(world)
+        return (*steps, *Ending(self.agreement, self._point(repaired), failure).steps(shrinks))
+
+    def _start_again(self) -> None:
+        self.agreement = Agreement(self._new_replicas())
+        self._tables = self.agreement.replicas.tables
+        self._tables.pasts = None
+        self._tables.uses_up = True
+        self._cell = cache(self._imported_cell)
+        self._state = cache(self._imported_state)
+        self._message = cache(self._imported_message)
+
+    def _new_replicas(self) -> Replicas:
+        source = self.source
+        if self._is_causal:
+            # Delivery in the order of sending is causal, and without clocks a state can repeat.
+            processes = [replace(process) for process in source.processes]
+            tables = Tables(processes, ordered(), source.faults)
+            replicas = Replicas(tables, self._read, self._stopped)
+            replicas.is_causal = True
+            return replicas
+        return Replicas(with_faults(source, source.faults), self._read, self._stopped)
+
+    def _outcome(self, world: Any, effort: Effort) -> Outcome:
+        repaired, steps = self._repaired(world)
+        if not is_in_virtual_time(world):
+            return self.agreement.outcome(self._point(repaired), effort)
+        found = self.agreement.outcome_in_place(self._point(repaired), effort)
+        if found.answer is Answer.FAILS and steps:
+            replicas = self.agreement.replicas
+            if replicas.are_equal(replicas.values(self._point(world).states)):
+                return Outcome(Answer.NOT_YET)
+        return found
+
+    def _repaired(self, world: World) -> tuple[World, list[Choice]]:
+        """End the faults of `world` that can end. Return the state after that, and the steps."""
+        world = World(self.source, world.cells, world.ledger, -1)
+        steps: list[Choice] = []
+        if not self._has_fault(world):
+            return world, steps
+        stays_down = self._stays_down(world)
+        while self._has_fault(world):
+            ways = [way for way in repairs(world) if not (stays_down and way.kind is Kind.RESTART)]
+            # A way with a text, such as a crash that loses writes, is a further fault.
+            found = ways and find(world, min(ways, key=lambda way: bool(way.what)))
+            if not found:
+                break
+            self._other_work += _REPAIR_WORK
+            steps.append(found[0])
+            world = world.take(*found)
+        if self._is_cut(world):
+            raise GivenUp(Answer.SKIPPED)
+        return world, steps
+
+    def _stays_down(self, world: Any) -> bool:
+        """Return whether no node of `world` will restart, although a simulation has no budgets."""
+        declared = self.source.declared.faults
+        if declared.restarts:
+            return False
+        return bool(declared.crashes or world.is_quiescent)
+
+    def _is_cut(self, world: World) -> bool:
+        return self.source.faults.blocks_links and bool(world.partition or world.cut_links)
+
+    def _has_fault(self, world: World) -> bool:
+        cells = map(self._cell, range(len(world.cells)), world.cells)
+        return any(cell.has_fault for cell in cells) or self._is_cut(world)
+
+    def _point(self, world: World) -> Point:
+        states = []
+        flight: list[int] = []
+        for slot, number in enumerate(world.cells):
+            cell = self._cell(slot, number)
+            states.append(cell.state)
+            flight += cell.inbox
+        return Point(tuple(states), tuple(flight))
+
+    def _imported_cell(self, slot: int, number: int) -> _Cell:
+        state, inbox = self.source.cells[slot].values[number]
+        waiting = self.source.network.waiting(inbox)
+        messages = [message for message, copies in waiting for _ in range(copies)]
+        if self._is_causal:
+            messages.sort(key=self._causal_rank)
+        value = self.source.states[slot].values[state]
+        has_fault = isinstance(value, NodeState) and (value.status != UP or bool(value.full))
+        return _Cell(self._state(slot, state), tuple(map(self._message, messages)), has_fault)
+
+    def _causal_rank(self, message: int) -> tuple[int, int]:
+        stamp = self.source.envelopes.values[message].stamp
+        return sum(stamp.sent), stamp.number
+
+    def _imported_state(self, slot: int, number: int) -> int:
+        state = self.source.states[slot].values[number]
+        if isinstance(state, NodeState) and state.past:
+            state = state._replace(past=())
+        if self._is_causal:
+            state = state._replace(network=None)
+        return self._tables.states[slot].number(state)
+
+    def _imported_message(self, number: int) -> int:
+        envelope = self.source.envelopes.values[number]
+        if self._is_causal:
+            envelope = envelope._replace(stamp=None)
+        return self._tables.envelopes.imported(envelope)
+
+
+class LiveContinuations(Continuations):
+    """The same for the worlds of simulations, once their clients have ended or can stop."""
+
+    def _new_replicas(self) -> Replicas:
+        faults = self.source.faults
+        if self.source.network.has_connections:
+            # A simulation may break connections without a budget, so they must be tracked.
+            faults = replace(faults, resets=1)
+        clients = {
+            Source(slot, "client", process.name)
+            for slot, process in enumerate(self.source.processes)
+            if isinstance(process, ScriptProcess)
+        }
+        replicas = Replicas(with_faults(self.source, faults), self._read, self._stopped | clients)
+        replicas.has_declared_updates = bool(self._stopped)
+        return replicas
+
+    def _outcome(self, world: Any, effort: Effort) -> Outcome:
+        frozen = world.without_time(self._has_stopped)
+        if frozen is None:
+            return Outcome(Answer.SKIPPED)
+        states, envelopes = frozen
+        faults = {getattr(state, "status", UP) for state in states} - {UP}
+        if faults and not (faults == {DOWN} and self._stays_down(world)):
+            return Outcome(Answer.SKIPPED)
+        tables = self._tables
+        numbers = [tables.states[slot].number(state) for slot, state in enumerate(states)]
+        # The messages get the order that they have in a replay of the run.
+        cells = tables.cells_of(numbers, map(tables.envelopes.imported, envelopes))
+        point = Point(tuple(numbers), tuple(tables.in_flight(cells)))
+        return self.agreement.outcome_in_place(point, effort)
+
+    def _has_stopped(self, slot: int, name: str, asked: Any) -> bool:
+        """Return whether the client `name` at `slot` stops before the request `asked`."""
+        request = type(asked.message) if isinstance(asked, Request | Post) else None
+        return not self._stopped.isdisjoint([(slot, "client", name), (slot, "request", request)])
+
+
+def is_in_virtual_time(world: World) -> bool:
+    """Return whether time may rule out a continuation of `world`, so that none may accuse it."""
+    return isinstance(world, TimedWorld) or world.tables.declared.timing is not None
