@@ -76,7 +76,9 @@ def draw_claims(dice: Dice, model: Model) -> None:
         if kind in FAIR_KINDS:
             claim.fair = sorted(set(dice.some(rules, 0, 2)))
         if kind != "reachable":
-            claim.style = dice.choice(["bool", "text", "assert"])
+            # A goal fails in most states, and each failed assertion is explained, which is slow.
+            weights = [3, 3, 1] if kind in _LIVENESS else None
+            [claim.style] = dice.choices(["bool", "text", "assert"], weights)
             claim.must_break = dice.chance(0.08)
         model.claims.append(claim)
 
@@ -101,6 +103,8 @@ def _kinds(dice: Dice, model: Model) -> list[str]:
 
 
 def _arguments(dice: Dice, model: Model, kind: str) -> str:
+    if kind == "recovers":  # It may search this many states from each state.
+        return "calm_worlds=100"
     if model.protocol:
         return PROTOCOLS[model.protocol].claims.get(kind, "")
     arguments = dice.choice((_STANDARD | _OF_CLIENTS).get(kind, [""]))
@@ -140,6 +144,8 @@ def strategies(dice: Dice, model: Model) -> list[str]:
     sampler = dice.choice(["uniform", "uniform", "pct", "delays"])
     found = ["", "", "", "dfs()", f"guided({seed}, runs=40)"]
     found.append(f"{sampler}({seed}, runs=40, steps=30)")
+    if dice.chance(0.3):  # It declines a property that it does not cover.
+        found.append("state_sets()")
     if model.mentions("faults_left"):
         return found
     if not model.kinds & {*FAIR_KINDS, "recovers", "monitor", "quiescent", "no_deadlock"}:

@@ -22,7 +22,7 @@ def draw_stages(dice: Dice, model: Model) -> None:
             model.stages[stage] = list(arguments)
 
     prover = dice.choice(["bfs", "bfs", "portfolio", "portfolio", "dfs", "state_sets"])
-    maybe(1, "by_hand", prover, dice.choice(_READS))
+    maybe(0.5 if model.timing else 1, "by_hand", prover, dice.choice(_READS))
     if model.timing:
         maybe(0.15, "timed_proofs")
     rivals = [text for text in strategies(dice, model) if text != model.strategy]
@@ -44,3 +44,5 @@ def draw_stages(dice: Dice, model: Model) -> None:
     if not model.strategy.startswith(("bfs", "dfs", "smt", "state_sets")):
         maybe(0.06, "workers")
     maybe(0.3 if model.has("grows", "protocol") else 0.05, "limit", *dice.choice(_LIMITS))
+    # A slow file skips its last stages, which should not always be the same.
+    model.stages = dict(dice.sample(list(model.stages.items()), len(model.stages)))

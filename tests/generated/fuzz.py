@@ -27,7 +27,7 @@ from tests.generated.write import source
 
 _COMMAND = "python -m tests.generated.fuzz"
 # A file begins no further stage after this time. Otherwise a few would take most of a run.
-_CPU_SECONDS_OF_FILE = 1.5
+_CPU_SECONDS_OF_FILE = 1.2
 
 
 def _options(words: list[str] | None) -> argparse.Namespace:

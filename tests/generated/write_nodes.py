@@ -205,6 +205,8 @@ def _connected(model: Model) -> list[str]:
     if "write" in model.handlers:
         methods.append(block(_HEADS["write"], ['self.call("write", got)', "host.respond(None)"]))
         methods.append(block(_HEADS["read"], ["host.respond(self.impl.value or None)"]))
+    if model.has("store"):
+        methods.append("def send_elsewhere(self, host, to, message):\n    host.send(to, message)")
     peer = block(f"class Peer(connect(Core, {keywords(options)})):", methods, "\n\n")
     return [_core(model), peer, _peers("[n.impl for n in world.nodes(Peer) if n.is_up]")]
 
