@@ -25,6 +25,7 @@ from happysim import (
     bfs,
     dfs,
     explore,
+    networks,
     ordered,
     step_always,
     uniform,
@@ -42,6 +43,7 @@ from properties.support.sizes import sized
 from tests.kernel.test_reference import start
 from tests.oracles.test_naive_agrees import Case, cases, properties
 from tests.support.kernels import needs_native
+from tests.support.networks import DELIVERY_MODELS
 
 pytestmark = needs_native
 
@@ -92,6 +94,20 @@ BOUNDS = {
     "ledger": lambda world: world.partition is None,
     "all": lambda world: len(world.choices()) != 3,
 }
+
+
+@st.composite
+def cases_on(draw: Any, network: str) -> Case:
+    """Draw a case on the delivery model named `network`, with faults that it allows."""
+    case = draw(cases())
+    faults = case.faults
+    if network in ("causal", "tcp"):
+        faults = replace(faults, drops=0, duplicates=0)
+    if network == "tcp":
+        faults = replace(faults, resets=draw(st.integers(0, 2)))
+    case = case._replace(network=getattr(networks, network)(), faults=faults)
+    case.scenario()  # If it were rejected, the kernels would agree on nothing but that error.
+    return case
 
 
 def starts_of(case: Case, wanted: int) -> dict[str, World]:
@@ -148,9 +164,12 @@ def drawn(examples: int) -> settings:
 
 
 @pytest.mark.slow
-def test_verdicts_schedules_and_counts_are_the_same(monkeypatch: pytest.MonkeyPatch) -> None:
-    @drawn(sized(8, 90))
-    @given(cases(), some_options())
+@pytest.mark.parametrize("network", DELIVERY_MODELS)
+def test_verdicts_schedules_and_counts_are_the_same(
+    network: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    @drawn(sized(4, 25))
+    @given(cases_on(network), some_options())
     def checked(case: Case, options: Options) -> None:
         wanted = on("reference", monkeypatch, case, options)
         assert on("native", monkeypatch, case, options) == wanted
@@ -166,9 +185,12 @@ def some_runs() -> st.SearchStrategy[Policy]:
 
 
 @pytest.mark.slow
-def test_random_runs_are_the_same_choice_by_choice(monkeypatch: pytest.MonkeyPatch) -> None:
-    @drawn(sized(6, 70))
-    @given(cases(), some_options(), some_runs())
+@pytest.mark.parametrize("network", DELIVERY_MODELS)
+def test_random_runs_are_the_same_choice_by_choice(
+    network: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    @drawn(sized(3, 15))
+    @given(cases_on(network), some_options(), some_runs())
     def ran(case: Case, options: Options, policy: Policy) -> None:
         wanted = on("reference", monkeypatch, case, options, policy)
         assert on("native", monkeypatch, case, options, policy) == wanted
