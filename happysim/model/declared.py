@@ -6,6 +6,7 @@ here which kinds there may be. `sim/declared_faults.py` applies the answers to f
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from fractions import Fraction
 from math import inf
@@ -70,7 +71,7 @@ class Declared:
         """Return whether the messages from `source` to `target` wait while their link is cut.
 
         That is so on an ordered link without `drops`, where a loss would leave a gap in the stream,
-        and between programs.
+        and on the connections between programs. Their datagrams wait only if they `must_arrive`.
         """
         if source in self.programs and target in self.programs:
             return True
@@ -129,6 +130,16 @@ class Declared:
 def is_of_stream(message: object) -> bool:
     """Return whether `message` is a part of a connection that nothing resends, so is never lost."""
     return getattr(message, "happysim_is_of_stream", False)
+
+
+def is_datagram(message: object) -> bool:
+    """Return whether `message` is a datagram of a program, which no connection sends again."""
+    return getattr(message, "happysim_is_datagram", False)
+
+
+def withdrawn_by(message: object) -> Callable[[object], bool] | None:
+    """Return a test for the unsent messages whose place `message` takes, or None if it has none."""
+    return getattr(message, "happysim_withdraws", None)
 
 
 def _in_ns(low: float | Fraction, high: float | Fraction | None) -> Window:

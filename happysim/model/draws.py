@@ -40,6 +40,11 @@ class Draw(NamedTuple):
         return self.outcomes == TOKEN
 
     @property
+    def is_of_scheduler(self) -> bool:
+        """Whether it is `PACE` or a `cut_off`, which the program's own code does not draw."""
+        return self.site == PACE.site or self.site.startswith(_CUT_OFF)
+
+    @property
     def caller(self) -> str:
         """The name of the function that draws."""
         return self.site.partition(".")[0]
@@ -78,6 +83,12 @@ class Pace(enum.IntEnum):
 
 
 PACE = Draw("scheduler.pace#0000", Pace.RANDOM, len(Pace))
+_CUT_OFF = "scheduler.cut_off#"
+
+
+def cut_off(peer: int) -> Draw:
+    """Return the draw which records that the link to the program with index `peer` was cut."""
+    return Draw(f"{_CUT_OFF}{peer:04x}", 0, 2)
 
 
 def drawing_text(draws: Iterable[Draw]) -> str:

@@ -84,6 +84,10 @@ class HostHooks:
         """Like `_value_of`, except that not even `LiveHost` draws a new value."""
         return self._recorded_value(wanted)
 
+    def _is_cut_off(self, peer: str, record: Draw) -> bool:
+        """Return whether the link to `peer` is cut. A step that finds it cut has that `record`."""
+        return bool(self._given_value(record))
+
     def _recorded_value(self, wanted: Draw) -> int | None:
         """Use up the value that the replayed run has for the draw `wanted`, or return None."""
         return take_answer(self._draws_left or [], wanted)

@@ -347,6 +347,7 @@ class _CheckedRun(ScriptedSimulation):
         has_drops = route.ordered and not route.is_reliable
         message.may_vanish = has_drops or any(link.loss or link.corrupt for link in route.links)
         message.may_vanish &= not is_of_stream(message.message)
+        message.may_vanish |= route.loses_datagram(message.message)
         self._excuse(route, message)
         heappush(self._deadlines, (message.last, message.ticket, route, message))
 
@@ -396,7 +397,7 @@ class _CheckedRun(ScriptedSimulation):
         elif choice.kind is Kind.DUPLICATE:
             picked = _duplicated(like, route)
         else:
-            picked = next((each for each in reversed(like) if each.may_vanish), None)
+            picked = next((each for each in reversed(like) if each.may_vanish or each.lost), None)
             if picked is None and not route.ordered and (not like or choice.what in route.arrived):
                 return False
             if picked is None:

@@ -174,7 +174,8 @@ class Partition(Cut):
     """Network partition: drop the messages between sides, as in `Partition(["n1"], ["n2", "n3"])`.
 
     Messages in flight across it are lost too. On `tcp()`, and on `ordered()` without
-    `drops`, nothing is lost: the messages that are sent across it wait until it heals.
+    `drops`, nothing is lost: the messages that are sent across it wait until it heals. So do
+    the bytes on a connection between programs.
 
     Processes that no side names can reach everyone. If several partitions cut a link, it works
     again when the last one heals. In a search this fault is `Faults(partitions=..., heals=...,

@@ -144,6 +144,10 @@ class Guide:
         """Note that the process `node` takes a step at the time `now`."""
         self.is_on_track = self.is_on_track and (not now or (node, now) in self._step_times)
 
+    def repeats_step(self, node: str, now: int) -> bool:
+        """Return whether all steps so far were recorded, and one of `node` at the time `now`."""
+        return self.is_on_track and (node, now) in self._step_times
+
     @cached_property
     def _step_times(self) -> set[tuple[str, int | None]]:
         return {(choice.node, choice.at) for choice in self.schedule}
@@ -188,6 +192,15 @@ class Guide:
     def value_of(self, program: str, wanted: Draw, now: int) -> int | None:
         """Use up the recorded value for the draw `wanted` at the time `now`, or return None."""
         return self.draws.take(program, wanted, now)
+
+    def left_at_mend(self, source: str, target: str, text: str, now: int) -> bool:
+        """Return whether this message left when a cut healed after `now`, in the recorded run."""
+        later_times = (at for at in self._mend_times if at >= now)
+        return any((source, target, text, at) in self._exact for at in later_times)
+
+    @cached_property
+    def _mend_times(self) -> list[int]:
+        return [choice.at or 0 for choice in self.schedule if choice.kind is Kind.MEND]
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
         """Return whether the same message was recorded at time `now`, and the latency to use.

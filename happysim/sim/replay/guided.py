@@ -122,6 +122,12 @@ class GuidedHost(LiveHost):
     def _recorded_value(self, wanted: Draw) -> int | None:
         return self.timers.guide.value_of(self._site.name, wanted, self._event_queue.now)
 
+    def _is_cut_off(self, peer: str, record: Draw) -> bool:
+        is_repeated = self.timers.guide.repeats_step(self._site.name, self._event_queue.now)
+        if is_repeated and self._routes[peer].cuts and not self._recorded_value(record):
+            return False  # Up to release 0.8, programs did not ask.
+        return super()._is_cut_off(peer, record)
+
     def _new_value(self, wanted: Draw) -> int:
         guide = self.timers.guide
         # The recorded values may stem from the same seed, and a new id must not repeat one of them.
@@ -239,12 +245,13 @@ class GuidedRoute(Route):
     def send(self, message: Any, operation: Operation | None, now: int) -> None:
         """Send `message` with its recorded latency, loss and duplication."""
         self.sent += 1
-        if self.link is None or self.is_severed:
+        is_lost = self.loses_datagram(message) and not self._was_held(message, now)
+        if self.link is None or self.is_severed or is_lost:
             self.traffic.severed += 1
             self._lose(message, operation)
             return
         if self.is_blocked:
-            self._held.append((message, operation))
+            self._hold(message, operation)
             return
         copies = self._travel(message, operation, now)
         if self.echoes:
@@ -254,6 +261,10 @@ class GuidedRoute(Route):
         for _ in range(copies):
             self._copied(message, operation)
             self._travel(message, operation, now)
+
+    def _was_held(self, datagram: Any, now: int) -> bool:
+        """Return whether the recorded partition only delayed `datagram`, as up to release 0.8."""
+        return self.guide.left_at_mend(self.source, self.target.name, text_of(datagram, None), now)
 
     def _travel(self, message: Any, operation: Operation | None, now: int) -> int:
         """Schedule the arrival or loss of `message`, and return its number of duplicates."""

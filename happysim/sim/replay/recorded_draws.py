@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from itertools import product
 
 from happysim.model.choice import Choice
-from happysim.model.draws import PACE, Draw, draws_in
+from happysim.model.draws import Draw, draws_in
 
 # A program, and a site in it.
 Site = tuple[str, str]
@@ -43,7 +43,7 @@ class RecordedDraws:
         site = self._renamed.get((program, wanted.site), (program, wanted.site))
         left = self._left.get(site)
         if left is None:
-            if (program, position) in self._recorded and wanted.site != PACE.site:
+            if (program, position) in self._recorded and not wanted.is_of_scheduler:
                 self._unknown.setdefault((program, position), []).append(wanted)
             return None
         self._used.add(site)

@@ -154,6 +154,9 @@ class ScriptedHost(LiveHost):
         self.was_used = True
         return kept[at]
 
+    def _is_cut_off(self, peer: str, record: Draw) -> bool:
+        return bool(self._given_value(record))
+
     def _new_value(self, wanted: Draw) -> int:
         raise Impossible(f"its program draws at {wanted.site}: add `drawing {wanted}`")
 

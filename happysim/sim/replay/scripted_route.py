@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from operator import attrgetter
 from typing import Any, ClassVar
 
+from happysim.model.declared import withdrawn_by
 from happysim.model.script import Operation
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.segment import (
@@ -53,6 +54,9 @@ class ScriptedRoute(Route):
         self.sent += 1
         if self.is_severed:
             self.traffic.severed += 1
+        if is_withdrawn := withdrawn_by(message):
+            for pending in self.in_flight:
+                pending.lost |= pending.held and is_withdrawn(pending.message)
         text = text_of(message, operation)
         known = self.find(text) if self.copies else None
         if known is None or known.lost:

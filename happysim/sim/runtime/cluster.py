@@ -134,6 +134,7 @@ class Cluster:
         )
         route.log = self._log
         route.is_reliable = self.declared.is_reliable(source, to)
+        route.cuts_datagrams = not self.declared.must_arrive
         route.use(route.link)
         return route
 

@@ -478,6 +478,14 @@ class LiveHost(Host):
         value = self._recorded_value(wanted)
         return None if value is None else self._note_draw(wanted, value)
 
+    def _is_cut_off(self, peer: str, record: Draw) -> bool:
+        route = self._routes[peer]
+        # An ordered route would have to record a drop for a message that is withdrawn from it.
+        if not route.cuts or route.ordered:
+            return False
+        self._note_draw(record, 1)
+        return True
+
     def _note_draw(self, wanted: Draw, value: int) -> int:
         self.draws.append(wanted._replace(value=value))
         self.was_used = True

@@ -2,7 +2,8 @@
 
 A route draws each message's delay from its own random stream and queues the arrival. A message in
 flight is lost if a partition starts or if its sender's or receiver's connections break. On a
-*reliable* route a partition loses nothing: it holds back the messages that are sent meanwhile.
+*reliable* route a partition holds back the messages that are sent meanwhile. It loses only what a
+program would not send again: datagrams, and attempts to connect that it has abandoned.
 
 On `tcp()` a route carries segments, and keeps the order of each stream. It loses none by itself.
 """
@@ -16,7 +17,7 @@ from types import MethodType
 from typing import Any, Protocol
 
 from happysim.errors import ScenarioError
-from happysim.model.declared import is_of_stream
+from happysim.model.declared import is_datagram, is_of_stream, withdrawn_by
 from happysim.model.link import Link
 from happysim.model.script import Operation
 from happysim.sim.runtime.event_queue import EventQueue
@@ -97,6 +98,7 @@ class Route:
         "checks",
         "clogs",
         "cuts",
+        "cuts_datagrams",
         "delivered",
         "draw",
         "echoes",
@@ -133,6 +135,7 @@ class Route:
         self.source, self.kinds = source, kinds
         self.target: Any = target
         self.ordered, self.is_reliable = ordered, False
+        self.cuts_datagrams = False
         # The sender's check for each message class that it has sent on this route.
         self.checks: dict[type, MessageCheck | None] = {}
         self.draw = draw
@@ -222,12 +225,12 @@ class Route:
 
     def _send_slow_path(self, message: Any, operation: Operation | None, now: int) -> None:
         link, draw, traffic = self.link, self.draw, self.traffic
-        if link is None or self.is_severed:
+        if link is None or self.is_severed or self.loses_datagram(message):
             traffic.severed += 1
             self._lose(message, operation)
             return
         if self.clogs or self.cuts or (self.has_connections and self._awaits_restart):
-            self._held.append((message, operation))
+            self._hold(message, operation)
             return
         if link.loss and draw() < link.loss and not is_of_stream(message):
             traffic.lost += 1
@@ -245,6 +248,14 @@ class Route:
         if link.duplicate and not self.ordered and draw() < link.duplicate:
             self._copied(message, operation)
             self._depart(message, operation, now, queued + self._delay())
+
+    def _hold(self, message: Any, operation: Operation | None) -> None:
+        is_withdrawn = withdrawn_by(message)
+        if is_withdrawn is not None:
+            kept = [held for held in self._held if not is_withdrawn(held[0])]
+            self.traffic.severed += len(self._held) - len(kept)
+            self._held = kept
+        self._held.append((message, operation))
 
     def _copied(self, message: Any, operation: Operation | None) -> None:
         self.traffic.duplicated += 1
@@ -301,6 +312,10 @@ class Route:
     def is_severed(self) -> bool:
         """Whether a partition loses the messages that are sent now."""
         return self.cuts > 0 and not self.is_reliable
+
+    def loses_datagram(self, message: Any) -> bool:
+        """Return whether `message` is a datagram that a partition loses if it is sent now."""
+        return self.cuts > 0 and self.cuts_datagrams and is_datagram(message)
 
     @property
     def is_blocked(self) -> bool:

@@ -13,7 +13,7 @@ from dataclasses import replace
 from itertools import count
 from typing import NamedTuple
 
-from happysim.model.draws import PACE, Draw, drawing_text, draws_in
+from happysim.model.draws import Draw, drawing_text, draws_in
 from happysim.sandbox.virtual_system import FLOAT_OUTCOMES, OUTCOMES_MAX
 from happysim.trace.timed.ordered_run import Order
 
@@ -38,7 +38,7 @@ def draws_of(order: Order) -> list[Located]:
         Located(step, index, choice.node, draw)
         for step, (choice, _) in enumerate(order)
         for index, draw in enumerate(draws_in(choice.drawing))
-        if draw.site != PACE.site
+        if not draw.is_of_scheduler
     ]
 
 

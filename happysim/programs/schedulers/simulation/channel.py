@@ -6,13 +6,16 @@ incarnations of the sender and the receiver; a newer one means that the peer has
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
-from happysim.programs.packets import CONNECT, End, Packet
+from happysim.programs.packets import CONNECT, DATAGRAM, End, Packet
 
 # The first wait for an acknowledgement, as on Linux, and the longest.
 RESEND_NS, RESEND_MAX_NS = 200_000_000, 3_200_000_000
+# The kind of a segment that takes the number of an abandoned `CONNECT`, so as to leave no gap.
+ABANDONED = "has stopped connecting"
 
 
 @dataclass(frozen=True)
@@ -35,6 +38,19 @@ class Segment:
     @property
     def packet(self) -> Packet:
         return Packet(self.kind, End(*self.end), self.data, self.host)
+
+    @property
+    def happysim_is_datagram(self) -> bool:
+        return self.kind == DATAGRAM
+
+    @property
+    def happysim_withdraws(self) -> Callable[[object], bool] | None:
+        return self._has_same_number if self.kind == ABANDONED else None
+
+    def _has_same_number(self, other: object) -> bool:
+        if not isinstance(other, Segment):
+            return False
+        return other.number == self.number and other.boots == self.boots
 
 
 @dataclass(frozen=True)
@@ -90,6 +106,19 @@ class Channel:
             del self.unacknowledged[0]
             self.resend_ns = RESEND_NS
 
+    def opening(self, end: End) -> Segment | None:
+        """Return the segment that connects to `end`, unless the peer has acknowledged it."""
+        for segment in self.unacknowledged:
+            if segment.kind == CONNECT and segment.end == end:
+                return segment
+        return None
+
+    def abandon(self, opening: Segment) -> Segment:
+        """Never send the segment `opening` again, and return the one that takes its place."""
+        filler = replace(opening, kind=ABANDONED)
+        self.unacknowledged[self.unacknowledged.index(opening)] = filler
+        return filler
+
     def unopened(self) -> list[Packet]:
         """Return the packets of connections whose opening the peer has not acknowledged."""
         ends = [each.end for each in self.unacknowledged if each.kind == CONNECT]
@@ -112,6 +141,9 @@ class LosslessChannel(Channel):
             before = (e.number for e in self.unacknowledged[-2::-1] if e.end == made.end)
             made = Streamed(**vars(made), after=next(before, 0))
         return made
+
+    def abandon(self, opening: Segment) -> Segment:
+        return Streamed(**vars(super().abandon(opening)), after=0)
 
     def take(self, segment: Segment) -> list[Packet]:
         # An answer shows that its connection was opened, although earlier segments may be late.

@@ -17,7 +17,7 @@ from typing import Any, ClassVar
 from happysim.content.freeze import freeze
 from happysim.content.prng import Random, splitmix64
 from happysim.errors import DiskFull
-from happysim.model.draws import PACE, TOKEN_BITS, Draw, Pace
+from happysim.model.draws import PACE, TOKEN_BITS, Draw, Pace, cut_off
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import durable, on
@@ -33,6 +33,7 @@ from happysim.programs.scheduler import Scheduler
 from happysim.programs.schedulers.member import Member, check_alive
 from happysim.programs.schedulers.search.program_search import BEGINS, GOES_ON
 from happysim.programs.schedulers.simulation.channel import (
+    ABANDONED,
     RESEND_MAX_NS,
     Acknowledged,
     Channel,
@@ -479,9 +480,19 @@ class _HandlerScheduler(Scheduler):
         elif peer == self.node.name:
             self._arrive(packet)
         else:
+            if packet.kind in (packets.CLOSE, packets.RESET):
+                self._stop_connecting(packet.end)
             is_reliable = packet.kind != packets.DATAGRAM
             self.host.send(peer, self._channel(peer).segment(packet, is_reliable))
             self._plan_resend(peer)
+
+    def _stop_connecting(self, end: End) -> None:
+        """Withdraw a request to connect to `end` that a partition may have kept from arriving."""
+        peer = end.owner
+        channel = self._channel(peer)
+        opening = channel.opening(end)
+        if opening and self.host._is_cut_off(peer, cut_off(self.config.names.index(peer))):
+            self.host.send(peer, channel.abandon(opening))
 
     def _announce(self, ports: Sequence[tuple[bool, Port]], peers: Sequence[str]) -> None:
         for key in ports:
@@ -555,7 +566,7 @@ class _HandlerScheduler(Scheduler):
             cut = 1 + self.sample(len(data) - 1)
             self.plan(*latency, PACKET, packet._replace(data=data[:cut]))
             packet = packet._replace(data=data[cut:])
-        if kind not in (_LISTENS, _IS_BACK):
+        if kind not in (_LISTENS, _IS_BACK, ABANDONED):
             self.plan(*latency, PACKET, packet)
 
     # -- Scheduler -------------------------------------------------------------------------------
