@@ -11,7 +11,7 @@ import sys
 from builtins import id
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
-from functools import lru_cache, partial
+from functools import lru_cache, partial, partialmethod
 from itertools import compress, count, islice
 from operator import is_, is_not
 from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType, SimpleNamespace
@@ -325,11 +325,13 @@ def _level_of(ours: Any) -> int:
 
 
 def intercepted(value: Any) -> Any:
-    """Return happysim's replacement for the clock or random function `value`, or else `value`."""
+    """Return happysim's replacement for the function or method `value`, or else `value`."""
     if not callable(value):
-        return value
+        return _rewrapped(intercepted, value)
     if id(value) in REPLACED:
         return intercepted(REPLACED[id(value)])
+    if type(value) is MethodType and id(value.__func__) in REPLACED:
+        return MethodType(intercepted(value.__func__), value.__self__)
     if type(value) is MethodType and id(value.__func__) in METHOD_SHIMS:
         return MethodType(METHOD_SHIMS[id(value.__func__)], value.__self__)
     if type(value) is BuiltinFunctionType and (patch := _datetime_patch(value)):
@@ -358,6 +360,9 @@ def _rewrapped(convert: Callable[[Any], Any], value: Any) -> Any:
     kind = type(value)
     if kind is staticmethod and (inner := convert(value.__func__)) is not value.__func__:
         return staticmethod(inner)
-    if kind is partial and (inner := convert(value.func)) is not value.func:
-        return partial(inner, *value.args, **value.keywords)
+    is_partial = kind is partial or kind is partialmethod
+    if is_partial and (inner := convert(value.func)) is not value.func:
+        return kind(inner, *value.args, **value.keywords)
+    if kind is property and (inner := convert(value.fget)) is not value.fget:
+        return value.getter(inner)
     return value

@@ -17,7 +17,7 @@ from builtins import id
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from types import FunctionType, MethodType
+from types import FunctionType, MethodDescriptorType, MethodType
 from typing import Any
 
 from happysim.sandbox import other_tools
@@ -76,12 +76,24 @@ class Replacement(Patch):
         super().__init__(level, read, self._write, object(), object())
         self.owner, self.name, self._make = owner, name, make
         self._genuine: Any = None
+        self._may_have_aliases = False
 
     def _write(self, value: Any) -> None:
         if value is ABSENT:
             delattr(self.owner, self.name)
         else:
             setattr(self.owner, self.name, value)
+        if not self._may_have_aliases:
+            return
+        if value is self.ours:
+            self._write_aliases(self._genuine, self.ours)
+        else:
+            self._write_aliases(self.ours, self._genuine)
+
+    def _write_aliases(self, old: Any, new: Any) -> None:
+        """Replace the method `old` under its other names: `Thread.isAlive = Thread.is_alive`."""
+        for alias in [name for name, held in vars(self.owner).items() if held is old]:
+            setattr(self.owner, alias, new)
 
     def apply(self) -> None:
         found = self.read()
@@ -111,7 +123,18 @@ class Replacement(Patch):
             if self._genuine is not None or not may_last:
                 return False
         self.real, self.ours = found, self._make(value)
+        is_shim_in_stdlib = self.level == SHIMS and is_class and home in _STDLIB
+        self._may_have_aliases = is_shim_in_stdlib and self._is_own_method(self._genuine)
+        if self._may_have_aliases:
+            register(value, self.ours)  # It may be a patch of a lower level.
+            register(self._genuine, self.ours)
         return True
+
+    def _is_own_method(self, value: Any) -> bool:
+        """Return whether `value` is a method that the class shares with no unpatched class."""
+        if type(value) not in (FunctionType, MethodDescriptorType):
+            return False
+        return bool(value.__qualname__ == f"{self.owner.__name__}.{self.name}")
 
 
 def _name_of(function: Any) -> object:

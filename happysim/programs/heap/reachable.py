@@ -68,7 +68,7 @@ from happysim.sandbox.cpython import (
 from happysim.sandbox.early_bindings import intercept_defaults, intercepted
 from happysim.sandbox.output import is_standard_stream, streams_restored
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.patching import PATCHES
+from happysim.sandbox.patching import ORIGINALS, PATCHES
 
 _CONSTANT = (
     *(logging.Logger, asyncio.AbstractEventLoop, type(os.environ)),
@@ -172,7 +172,7 @@ class Reachable:
         for place in self.places[known:]:
             if type(place) is OfClass:
                 place.first = place.read()
-            if any(map(callable, place.first)):
+            if type(place) is OfClass or any(map(callable, place.first)):
                 _rebind(place)
 
     def _visit(self, name: str, value: Any, waiting: deque[tuple[str, Any]]) -> None:
@@ -181,7 +181,8 @@ class Reachable:
             return
         if kind is types.FunctionType:
             name = self._named(name, value, address)
-            if not is_annotation_code(value.__code__):
+            # The closure of a shim holds the original function, and must keep it.
+            if address not in ORIGINALS and not is_annotation_code(value.__code__):
                 waiting += self._in_function(name, value)
         elif walk_schema := orm.schema_walker(kind):
             self._searched[address] = value

@@ -54,6 +54,8 @@ def _call_on_copy(
 
     Without a copy, call the `real` method, which the sandbox may reject.
     """
+    if isinstance(sock, Socket) and name in vars(Socket):  # As in `socket.socket.bind(self, ...)`.
+        return getattr(Socket, name)(sock, *args, **kwargs)
     network = sandbox.loop.network
     made = None if isinstance(sock, Socket) or is_aside() else Socket.copy_of(network, sock)
     return real(sock, *args, **kwargs) if made is None else getattr(made, name)(*args, **kwargs)
