@@ -283,3 +283,24 @@ def test_an_upgrade_that_forgets_a_renamed_field_sells_a_seat_twice(
         faults=[at(1, Upgrade("desk", kind), lasting=1)],
     ).run(10)
     assert (run.broken is not None) == broken
+
+
+class StartsLate(Counter):
+    """Its start is a step, because it has several outcomes."""
+
+    def on_start(self, host: Host) -> None:
+        self.limit = host.random.randint(2, 4)
+
+
+@pytest.mark.parametrize("name", ["a", ""])
+def test_an_upgrade_is_planned_for_a_node_that_has_yet_to_start(name: str) -> None:
+    world = World.of(StartsLate("a"), faults=Faults(crashes=1, upgrades=(("a", Counter2),)))
+    run = Simulation(world, faults=[at(1, Upgrade(name, Counter2), lasting=1)]).run(3)
+    assert isinstance(run.world["a"], Counter2)
+
+
+def test_an_upgrade_is_planned_for_a_node_that_is_down() -> None:
+    world = World.of(Counter("a"), faults=Faults(crashes=1, upgrades=(("a", Counter2),)))
+    faults = [at(1, Upgrade("a", Counter2), lasting=1)]
+    run = Simulation(world.follow("crash a"), faults=faults).run(3)
+    assert isinstance(run.world["a"], Counter2)

@@ -232,7 +232,7 @@ class Upgrade(OfNode):
     def check(self, simulation: FaultTarget) -> None:
         super().check(simulation)
         nodes = [simulation.node(self.node, "Upgrade")] if self.node else simulation.nodes
-        if not any(self.fits(node) for node in nodes):
+        if not any(self._is_declared(node) for node in nodes):
             raise ScenarioError(
                 f"Upgrade(to={self.to.__name__}): give the world of this run "
                 f"Faults(crashes=1, upgrades=(({nodes[0].name!r}, {self.to.__name__}),))"
@@ -240,14 +240,17 @@ class Upgrade(OfNode):
 
     def fits(self, node: LiveNode) -> bool:
         """Return whether `node` is up and can still be upgraded to this class."""
-        return node.is_up and any(each.kind is self.to for each in node.upgrades_left)
+        return node.is_up and self._is_declared(node)
+
+    def _is_declared(self, node: LiveNode) -> bool:
+        return any(upgrade.kind is self.to for upgrade in node.upgrades_left)
 
     def begin(self, simulation: FaultTarget) -> End:
         simulation.crash(self.node)
         live = simulation.node(self.node, "Upgrade")
 
         def restart() -> None:
-            if any(each.kind is self.to for each in live.upgrades_left):
+            if self._is_declared(live):
                 simulation.upgrade(self.node, self.to)
             else:
                 simulation.restart(self.node)
