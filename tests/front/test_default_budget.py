@@ -454,4 +454,6 @@ def test_a_slow_replay_of_an_earlier_counterexample_is_given_up(pytester, monkey
     pytester.makepyfile(test_p=model.format("40"))
     monkeypatch.setattr(saved_violations, "replay_with_cache", endless)
     monkeypatch.setattr(saved_violations, "_SECONDS_MAX", 0.05)
-    Runner(pytester)().assert_outcomes(passed=1)
+    result = Runner(pytester)()
+    result.assert_outcomes(passed=1)
+    assert "stopped trying its saved traces" in " ".join(result.stdout.str().split())

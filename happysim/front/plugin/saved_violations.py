@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -41,9 +41,12 @@ class SavedViolations:
         self._scenarios: dict[Path, str] = {}
 
     def still_violated(
-        self, scenario: Scenario, properties: Sequence[Property]
+        self, scenario: Scenario, properties: Sequence[Property], on_timeout: Callable[[str], None]
     ) -> dict[Property, Broken]:
-        """Return the `properties` that a saved trace still violates. They need no search."""
+        """Return the `properties` that a saved trace still violates. They need no search.
+
+        If the traces take too long, `on_timeout` gets a line for the user.
+        """
         # Finding the names of their traces would scan all loaded modules for each property.
         if scenario.name not in map(self._scenario_of, self.folder.rglob("*.trace")):
             return {}
@@ -55,6 +58,10 @@ class SavedViolations:
         except KeyboardInterrupt:
             if watchdog.ended is None:
                 raise
+            on_timeout(
+                f"stopped trying its saved traces after {_SECONDS_MAX:g} s, so the search may miss "
+                f"a bug that they still show; run `happysim replay {self.folder}` to try them all"
+            )
         return found
 
     def _violations(

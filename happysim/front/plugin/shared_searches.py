@@ -289,7 +289,8 @@ class SharedSearches(Observer):
 
     def known_violations(self, queued: TestsSearch) -> dict[Property, Broken]:
         """Return the violations that saved traces still show."""
-        return self._saved.still_violated(queued.scenario, queued.properties)
+        on_timeout = partial(self.on_overrun, queued)
+        return self._saved.still_violated(queued.scenario, queued.properties, on_timeout)
 
     def report_of_turn(self, queued: TestsSearch, take_turn: Callable[[], Report]) -> Report:
         """See `Observer`."""

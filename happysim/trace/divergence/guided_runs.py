@@ -91,7 +91,11 @@ class GuidedRunsAlong:
             episode.run()
             self.runs += 1
         for index, hit in episode.result.hits.items():
-            yield hit.start, search.properties[index] if asked else self._prop, hit.schedule, None
+            violated = self._prop
+            if asked and search.properties[index].sort is Sort.NO_RAISE:
+                # The search's own belongs to `scenario`, whose initial states no trace can name.
+                violated = no_handler_raises(self._prop.scenario)
+            yield hit.start, violated, hit.schedule, None
 
     def _monitors(self) -> dict[tuple[int, ...], MonitorState]:
         """Return the state of the monitor in each start, after the steps that have led there."""

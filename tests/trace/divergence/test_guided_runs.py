@@ -70,6 +70,34 @@ def test_a_monitor_remembers_the_steps_before_the_start_of_a_guided_run() -> Non
     assert [*map(str, found[1].schedule)] == [*steps, "act pad press(7)"]
 
 
+class Shelf(Node):
+    items: int = 0
+
+    @action
+    def put(self, host):
+        self.items += 1
+        if self.items == 4:
+            raise OverflowError("the shelf is full")
+
+
+def shelf():
+    return World.of(Shelf("shelf"))
+
+
+@always(shelf)
+def _is_empty(world):
+    return world["shelf"].items == 0
+
+
+def test_an_exception_in_a_guided_run_belongs_to_the_scenario_of_the_trace() -> None:
+    trace = trace_of(check(_is_empty, by=replay(["act shelf put"])))
+    fixed = always(shelf)(lambda world: world["shelf"].items >= 0)
+    first = PlanFollower(trace, fixed.scenario.worlds[""], None).first
+    violated, run = GuidedRunsAlong(trace, fixed, [first]).run(10_000)
+    assert "the shelf is full" in run.wrong
+    assert violated.scenario.worlds == fixed.scenario.worlds
+
+
 @always(door)
 def _looks_ahead(world):
     return all(after["pad"].key < 10 for _, near in world.steps() for _, after in near.steps())
