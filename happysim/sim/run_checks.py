@@ -46,6 +46,7 @@ class RunChecks(Controls):
         properties: Sequence[Property],
     ) -> None:
         super().__init__(world, cluster, recorder)
+        cluster.keeps_lingering = bool(properties) and not world.tables.has_programs
         self.world = LiveWorld(self.cluster)
         self.broken: tuple[Property, str] | None = None
         # The properties that report a deadlock and an exception, if they are to be checked.

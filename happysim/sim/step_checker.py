@@ -13,6 +13,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any
 
+from happysim.content.overriding import overriding
 from happysim.model.choice import Kind
 from happysim.sandbox.cpython import attributes_of
 from happysim.sandbox.intercept import here
@@ -133,6 +134,7 @@ class StepChecker:
     def _run_monitors(self, name: str) -> None:
         self._steps_watched += 1
         world, outer = self.world, here.sandbox
+        world.shows_lingering = True  # A monitor has a state, so it cannot be asked twice.
         try:
             for monitor, prop in self._monitors:
                 here.sandbox = sandbox = prop.sandbox
@@ -149,6 +151,7 @@ class StepChecker:
                     self._record_violation(prop, violation)
         finally:
             here.sandbox = outer
+            world.shows_lingering = False
 
     @property
     def evaluation_counts(self) -> dict[Property, int]:
@@ -223,7 +226,7 @@ class StepChecker:
         before = self._snapshot(prop, is_last)
         self.world.reads = reads
         try:
-            said = prop.judge(self.world)  # type: ignore[arg-type]
+            said = self._judge(prop, self.world)
         finally:
             self.world.reads = None
         self._check_unchanged(prop, before)
@@ -236,6 +239,14 @@ class StepChecker:
                 self._every_step = [each for each in self._every_step if each is not checked]
             else:
                 self._record_violation(prop, said)
+
+    def _judge(self, prop: Property, *worlds: Any) -> str | None:
+        """Evaluate `prop`. A violation counts only if the state of a search would show it too."""
+        said = prop.judge(*worlds)
+        if said is None or not self.world.are_messages_read:
+            return said
+        with overriding(self.world, "shows_lingering", True):
+            return prop.judge(*worlds)
 
     def _snapshot(self, prop: Property, is_last: bool) -> list[tuple[Any, ...]] | None:
         """Return the frozen fields of all nodes, to detect that `prop` modifies one, or None.
@@ -265,7 +276,7 @@ class StepChecker:
         reads: set[tuple[int, str]] = set()
         self.world.reads = before.reads = reads
         try:
-            said = checked.prop.judge(before, self.world)  # type: ignore[arg-type]
+            said = self._judge(checked.prop, before, self.world)
         finally:
             self.world.reads = before.reads = None
         self._record_reads(checked, reads)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from happysim.content.freeze import freeze
+from happysim.content.freeze import Frozen, freeze
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.fault_steps import Sides
@@ -84,9 +84,17 @@ class ScriptedCluster(Cluster):
             for route in self.routes()
             if isinstance(route, ScriptedRoute)
             for pending in route.in_flight
-            if not pending.held and not pending.lost
+            if not pending.lost
         ]
         yield from ((route, each.message) for _, route, each in sorted(found, key=lambda of: of[0]))
+
+    def lingering(self) -> Iterator[tuple[Route, Frozen]]:
+        """Yield the lost messages that the schedule has not dropped."""
+        for route in self.routes():
+            assert isinstance(route, ScriptedRoute)
+            for pending in route.in_flight:
+                if pending.lost:
+                    yield route, freeze(pending.message)
 
     @property
     def is_quiescent(self) -> bool:

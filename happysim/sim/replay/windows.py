@@ -128,6 +128,7 @@ class WindowRoute(GuidedRoute):
         flight = Flight(self, message, operation, text, step_at, now, first, last, limits)
         if limits.is_dead:
             flight.is_lost = True
+            self.linger(message)
             self.driver.sent(flight)
         else:
             self._start(flight)
@@ -182,6 +183,7 @@ class WindowRoute(GuidedRoute):
         """Lose `flight`, as its link does at random."""
         self.flights.remove(flight)
         flight.is_lost = True
+        self.linger(flight.message)
         if self.ordered and self.log is not None:
             self.log.missed(self)
 
@@ -201,6 +203,7 @@ class WindowRoute(GuidedRoute):
         self.flights.remove(flight)
         if flight.missed_at is not None:
             flight.came = flight.missed_at
+            self.linger(flight.message)
             if self.ordered and self.log is not None:
                 self.log.missed(self)
             return
@@ -214,6 +217,7 @@ class WindowRoute(GuidedRoute):
     def _lose_all(self) -> None:
         for flight in self.flights:
             flight.came = max(flight.first, self._event_queue.now + 1)
+            self.linger(flight.message)
         self.flights, self.copyable = [], []
         super()._lose_all()
 

@@ -257,7 +257,7 @@ class LiveClient:
         It was lost in flight if `epoch`, the route's epoch when it was sent, is outdated.
         """
         if epoch != route.epoch:
-            route.traffic.severed += 1
+            route.note_severed(message)
             return
         route.delivered += 1
         client: LiveClient = route.target

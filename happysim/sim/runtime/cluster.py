@@ -7,7 +7,7 @@ from functools import cached_property, partial
 from types import MethodType
 from typing import Any, ClassVar
 
-from happysim.content.freeze import thaw
+from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.prng import Random
 from happysim.content.random_streams import floats
 from happysim.errors import ScenarioError
@@ -18,6 +18,7 @@ from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.client_history import ClientHistory
 from happysim.sim.runtime.event_queue import EventQueue, ns_of
 from happysim.sim.runtime.host import LiveHost
+from happysim.sim.runtime.lingering import Lingering
 from happysim.sim.runtime.node import LiveNode
 from happysim.sim.runtime.route import Log, Route, Routes
 from happysim.sim.runtime.segment import (
@@ -70,6 +71,8 @@ class Cluster:
         self.cuts: list[str] = []
         self._sites: dict[str, Site] = {each.name: each.site for each in tables.processes}
         self._routes: dict[str, Routes] = {}
+        # Whether `lingering` is needed. It must be set before `start`.
+        self.keeps_lingering = False
         self._fields_with_sets = FieldsWithSets()
         self.processes: dict[str, Process] = {
             process.name: self._live(process, slot) for slot, process in enumerate(tables.processes)
@@ -112,6 +115,11 @@ class Cluster:
             route.has_connections = True
             route.log = None
             route.latency_max = self.declared.latency_ns(source, to)[1]
+        elif self.keeps_lingering:
+            route.lingering = Lingering(self.delivery)
+            if route.lingering.is_duplicating:
+                route.arrive = MethodType(_receive_and_keep, route)
+                route.use(route.link)
         return route
 
     def link(self, source: str, to: str) -> Link | None:
@@ -246,19 +254,41 @@ class Cluster:
     # -- quiescence ------------------------------------------------------------------------------
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
-        """Yield each message in flight with its route. On `tcp()`, those that wait count too."""
+        """Yield each message in flight with its route, also if a fault makes it wait."""
         if not self.sockets:
+            for live in self.nodes:
+                for route, message, epoch in live.waiting_messages():
+                    if epoch == route.epoch:
+                        yield route, message
             yield from self._coming()
+            for route in self.routes():
+                yield from ((route, message) for message in route.held_back())
         for name, sockets in self.sockets.items():
             for source, segment in sockets.in_flight():
                 yield self.route(source, name), segment.message
 
     def _coming(self) -> Iterator[tuple[Route, Any]]:
         """Yield each message that will arrive with its route, in order of arrival."""
-        for entry in self.event_queue.queue.entries():
-            route = getattr(entry[2], "__self__", None)
-            if isinstance(route, Route) and entry[5] == route.epoch:
-                yield route, entry[3]
+        for route, message, epoch in self._arrivals():
+            if epoch == route.epoch:
+                yield route, message
+
+    def _arrivals(self) -> Iterator[tuple[Route, Any, int]]:
+        """Yield (route, message, epoch) for each arrival in the event queue, even if it is lost."""
+        for _, _, call, message, _, epoch in self.event_queue.queue.entries():
+            route = getattr(call, "__self__", None)
+            if isinstance(route, Route) and call == route.arrive:
+                yield route, message, epoch
+
+    def lingering(self) -> Iterator[tuple[Route, Frozen]]:
+        """Yield the messages that only a search still has in flight; see `lingering.py`."""
+        for route in self.routes():
+            if route.lingering is not None:
+                yield from ((route, frozen) for frozen in route.lingering.frozen(route.delivered))
+        waiting = [arrival for live in self.nodes for arrival in live.waiting_messages()]
+        for route, message, epoch in (*waiting, *self._arrivals()):
+            if epoch != route.epoch and not route.ordered:
+                yield route, freeze(message)
 
     @property
     def is_quiescent(self) -> bool:
@@ -294,6 +324,11 @@ def _check_is_name(name: object, what: str) -> None:
 def _departure(live: Process) -> int:
     """Return when a notice from `live` leaves. Like its messages, it is late if `live` is slow."""
     return live.event_queue.now + (live.host.lag if isinstance(live, LiveNode) else 0)
+
+
+def _receive_and_keep(route: Route, message: Any, operation: Any, epoch: int) -> None:
+    route.linger(message)
+    route.target.receive(route, message, operation, epoch)
 
 
 def _start(live: Process, *_: Any) -> None:

@@ -7,7 +7,7 @@ messages (`route.py`), timers (`timers.py`) and its disk (`disk.py`); none of th
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 from happysim.content.describe import describe
@@ -196,6 +196,7 @@ class LiveNode:
     ) -> bool:
         """Drop a message that arrives while the node is down. Return False: no handler runs."""
         route.traffic.missed += 1
+        route.linger(message)
         if route.ordered and route.log is not None:
             route.log.missed(route)
         return False
@@ -208,7 +209,7 @@ class LiveNode:
         """
         live: LiveNode = route.target
         if epoch != route.epoch:
-            route.traffic.severed += 1
+            route.note_severed(message)
             return
         if live.gate is not None and not live.gate(route, message, operation, epoch):
             return
@@ -539,6 +540,9 @@ class LiveNode:
         self.gate = self._drop_while_down
         self.timers.clear()
         self.actions.clear()
+        for route, message, _ in self.waiting_messages():
+            if not route.ordered:
+                route.linger(message)
         self.waiting.clear()
         self.holds.clear()
         self.is_paused = self.is_busy = False
@@ -637,6 +641,13 @@ class LiveNode:
         """Queue a message while the node is paused or busy. Return False: no handler runs yet."""
         self.waiting.append((route.arrive, message, operation, epoch))
         return False
+
+    def waiting_messages(self) -> Iterator[tuple[Route, Any, int]]:
+        """Yield (route, message, epoch) for the arrivals at this paused or busy node."""
+        for call, message, _, epoch in self.waiting:
+            route = getattr(call, "__self__", None)
+            if isinstance(route, Route):
+                yield route, message, epoch
 
     def _drain_waiting(self) -> None:
         """Handle the waiting events in order, until the node is paused, busy or down again."""

@@ -21,6 +21,7 @@ from happysim.model.declared import is_datagram, is_of_stream, withdrawn_by
 from happysim.model.link import Link
 from happysim.model.script import Operation
 from happysim.sim.runtime.event_queue import EventQueue
+from happysim.sim.runtime.lingering import Lingering
 from happysim.sim.runtime.message_check import MessageCheck
 from happysim.sim.runtime.segment import (
     STALL_LATENCIES,
@@ -108,6 +109,7 @@ class Route:
         "is_reliable",
         "kinds",
         "latency_max",
+        "lingering",
         "link",
         "log",
         "ordered",
@@ -162,6 +164,8 @@ class Route:
         self.sent = self.delivered = 0
         self.traffic = Traffic()
         self.log: Log | None = None
+        # None unless the run has properties.
+        self.lingering: Lingering | None = None
         self.use(link)
 
     def use(self, link: Link | None) -> None:
@@ -211,8 +215,7 @@ class Route:
         draw = self.draw
         if self._loss and draw() < self._loss:
             self.traffic.lost += 1
-            if self.log is not None:
-                self.log.lost(self, message, operation)
+            self._lose_randomly(message, operation)
             return
         slope, sample = self._slope, self._sample
         at = now + (self._least + int(draw() * slope) if slope else sample())
@@ -298,13 +301,31 @@ class Route:
                 f"there is no link {self.source} -> {self.target.name}, but a tcp() connection "
                 "needs one in each direction; add it to the Network, or give that a default link"
             )
+        self.linger(message)
         if self.ordered and self.log is not None:
             self.log.queued(self, message, operation, True)
 
     def _lose_randomly(self, message: Any, operation: Operation | None) -> None:
-        self._lose(message, operation)
+        # On any other network, this loss is a step.
+        if self.ordered or (self.lingering is not None and self.lingering.is_duplicating):
+            self._lose(message, operation)
         if self.log is not None:
             self.log.lost(self, message, operation)
+
+    def linger(self, message: Any) -> None:
+        """Note that `message` has left the run, although no step of a search would remove it."""
+        if self.lingering is not None:
+            self.lingering.add(message, self.delivered)
+
+    def note_severed(self, message: Any) -> None:
+        """Count `message`, which would arrive now but was lost in flight."""
+        self.traffic.severed += 1
+        if not self.ordered:
+            self.linger(message)
+
+    def held_back(self) -> list[Any]:
+        """Return the messages and copies that wait for the end of a fault."""
+        return [message for message, _ in (*self._held, *self._echoed)]
 
     # -- faults ----------------------------------------------------------------------------------
 
@@ -376,6 +397,8 @@ class Route:
     def _lose_all(self) -> None:
         self.epoch += 1
         self.traffic.severed += len(self._held) + len(self._echoed)
+        if self.ordered and self.lingering is not None:
+            self.lingering.clear()
         self._held.clear()
         self._echoed.clear()
         self._choose_path()

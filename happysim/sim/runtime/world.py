@@ -16,6 +16,7 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode
 from happysim.model.script import Request
+from happysim.model.topology import Network
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sim.runtime.changed_fields import ACCESSED, STATUS, TIMERS
 from happysim.sim.runtime.client import LiveClient
@@ -40,6 +41,10 @@ _NO_COPY = (
     "the world of a running simulation cannot be copied; copy the fields that you need, as in "
     "copy.deepcopy(world[name].field)"
 )
+
+
+class _NoBudgetsError(PropertyError, AttributeError):
+    """It is an `AttributeError` too, so that `getattr` can give a default."""
 
 
 class LiveView(NodeView):
@@ -181,6 +186,8 @@ class LiveWorld(NodesByName):
         self.reads: Reads | None = None
         # Whether anything has read the messages in flight, or what depends on them.
         self.are_messages_read = False
+        # Whether `in_flight` has the messages that it would have in a search; see `lingering.py`.
+        self.shows_lingering = False
         self._views: dict[str, LiveView] = {}
         self._upgradable: dict[str, LiveView] = {}
         self._instead = values or {}
@@ -319,6 +326,11 @@ class LiveWorld(NodesByName):
             Message(route.source, route.target.name, freeze(message))
             for route, message in self._cluster.on_their_way()
         ]
+        if self.shows_lingering:
+            for route, frozen in self._cluster.lingering():
+                found.append(Message(route.source, route.target.name, frozen))
+            if self._cluster.delivery == "duplicating":
+                found = list(dict.fromkeys(found))
         order = {name: at for at, name in enumerate(self._cluster.processes)}
         return tuple(sorted(found, key=lambda message: order[message.target]))
 
@@ -328,6 +340,19 @@ class LiveWorld(NodesByName):
             known = ", ".join(self._cluster.processes)
             raise ScenarioError(f"no messages go to {name!r}; this world has {known}")
         return tuple(each for each in self.in_flight if each.target == name)
+
+    @property
+    def network(self) -> Network:
+        """A read-only copy of the `Network` that the world was created on."""
+        return self._cluster.network
+
+    @property
+    def faults_left(self) -> NoReturn:
+        """Raises `PropertyError`, because only a search has fault budgets."""
+        raise _NoBudgetsError(
+            "a simulation has no fault budgets, so world.faults_left cannot be read; count the "
+            "faults in a @monitor, or check this property with a search such as bfs()"
+        )
 
     @property
     def is_quiescent(self) -> bool:

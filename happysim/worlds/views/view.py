@@ -97,11 +97,14 @@ class _StateView(NodeView):
         return f"<{self.name}: {', '.join(f'{field}={text}' for field, text in texts)}>"
 
 
-def _state_of(view: _StateView) -> NodeState:
-    """Return the local state of the node that `view` shows, and log that a property has read it."""
+def _state_of(view: _StateView) -> tuple[Any, ...]:
+    """Return the state of the node that `view` shows, and log that a property has read it.
+
+    That omits the engine's own parts, such as the connections, which a peer's step may change.
+    """
     world, slot, _ = view._happysim_at
     state: NodeState = world.tables.states[slot].values[world._read_state(slot)]
-    return state
+    return state.version, state.status, state.timers, state.fields
 
 
 _new, _set = object.__new__, object.__setattr__
