@@ -12,6 +12,7 @@ from happysim.model.external_control import raise_if_external
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.sim.controls import Controls
+from happysim.spec.judging.errors import NotInSimulation
 from happysim.spec.property import Property, PropertyError, Sort
 
 
@@ -41,7 +42,7 @@ def broken_by(
     else:
         prop = next((each for each in properties if each.sort is Sort.NO_RAISE), None)
     errors = simulation.cluster.initial_world.tables.errors
-    if prop is None or errors is None:
+    if prop is None or errors is None or isinstance(error, NotInSimulation):
         raise error
     record_last_step(simulation)
     errors[str(error)] = error

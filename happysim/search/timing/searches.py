@@ -20,6 +20,7 @@ from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch
 from happysim.spec.budget import Outlook
 from happysim.spec.evidence import count_run, sometimes_of
+from happysim.spec.judging.errors import NotInSimulation
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError, Sort
@@ -228,6 +229,9 @@ class Live(Search):
 
     def declines(self, error: HappysimError, is_about_time: bool) -> bool:
         """See `Search`. A property may read what only a `World` has, such as `faults_left`."""
+        if isinstance(error, NotInSimulation) and error.of not in self.search.properties:
+            self.is_over = True  # The state constraint has read it, which each run needs.
+            return True
         if not isinstance(error, PropertyError) or error.of not in self.search.properties:
             return False
         self.declined[error.of] = ""

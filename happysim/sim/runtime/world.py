@@ -22,6 +22,7 @@ from happysim.sim.runtime.changed_fields import ACCESSED, STATUS, TIMERS
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.node import LiveNode
+from happysim.spec.judging.errors import NotInSimulation
 from happysim.spec.property import PropertyError
 from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.worlds.client_history.history import History
@@ -173,8 +174,24 @@ def _field(name: str) -> property:
     return property(read)
 
 
+def _only_in_searches(name: str) -> property:
+    def read(world: LiveWorld) -> NoReturn:
+        raise NotInSimulation(
+            f"world.{name} is not available in a simulation; check this property with a search"
+        )
+
+    return property(read)
+
+
 class LiveWorld(NodesByName):
     """A view of the current state of a simulation."""
+
+    after = _only_in_searches("after")
+    choices = _only_in_searches("choices")
+    faults_left = _only_in_searches("faults_left")
+    follow = _only_in_searches("follow")
+    step = _only_in_searches("step")
+    steps = _only_in_searches("steps")
 
     def __init__(self, cluster: Cluster, values: dict[int, dict[str, Any]] | None = None):
         """Create a view of `cluster` as it is now or, with `values`, as before the latest step.
@@ -295,7 +312,7 @@ class LiveWorld(NodesByName):
         self._note(WIDE)
         self.are_messages_read = True
         if self._is_past:
-            raise PropertyError(
+            raise NotInSimulation(
                 f"{what} of the previous state is not kept in a simulation; keep what you need "
                 "in a @monitor"
             )

@@ -29,6 +29,10 @@ class PropertyError(HappysimError):
         return type(self), self.args  # A property is not sent between processes.
 
 
+class NotInSimulation(PropertyError):
+    """A property has read what only a search has. That is not a bug of the simulated run."""
+
+
 def raise_unless_failed_assertion(prop: Judged, error: BaseException, function: object) -> None:
     """Return only if `error`, which `function` has raised, is a failed assertion of `prop`.
 
