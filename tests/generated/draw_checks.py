@@ -161,6 +161,9 @@ def strategies(dice: Dice, model: Model) -> list[str]:
 
 
 def _can_simulate(model: Model) -> bool:
+    # A refinement also maps the state before a step, whose messages a simulation does not keep.
+    if any(claim.kind == "refines" and "in_flight" in str(claim) for claim in model.claims):
+        return False
     return model.network != "causal" and not model.kinds & {"leads_to", "recovers"}
 
 

@@ -35,8 +35,8 @@ def draw_stages(dice: Dice, model: Model) -> None:
         maybe(share * 2, "narrower_model", *dice.choice(edits))
     maybe(0.3, "exports")
     maybe(0.08, "graph")
-    maybe(1, "in_time")
-    maybe(1, "assumption")
+    maybe(model.is_simulated, "in_time")
+    maybe("assuming" in model.bounds, "assumption")
     maybe(0.4, "harmless_edit", dice.choice(["file", "file", "folder"]))
     maybe(0.2, "fix", *draw_fix(dice, model))
     maybe(0.04, "pytest")
@@ -45,4 +45,5 @@ def draw_stages(dice: Dice, model: Model) -> None:
         maybe(0.06, "workers")
     maybe(0.3 if model.has("grows", "protocol") else 0.05, "limit", *dice.choice(_LIMITS))
     # A slow file skips its last stages, which should not always be the same.
-    model.stages = dict(dice.sample(list(model.stages.items()), len(model.stages)))
+    names = sorted(model.stages, key=lambda name: 0 if name == "by_hand" else dice.random())
+    model.stages = {name: model.stages[name] for name in names}

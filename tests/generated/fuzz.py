@@ -26,8 +26,6 @@ from tests.generated.trial import Breach, Trial
 from tests.generated.write import source
 
 _COMMAND = "python -m tests.generated.fuzz"
-# A file begins no further stage after this time. Otherwise a few would take most of a run.
-_CPU_SECONDS_OF_FILE = 1.2
 
 
 def _options(words: list[str] | None) -> argparse.Namespace:
@@ -41,6 +39,13 @@ def _options(words: list[str] | None) -> argparse.Namespace:
     add("--out", type=Path, default=Path("build/fuzz"), help="the folder for rows and failures")
     add("--checkout", type=Path, help="test the happysim of this checkout")
     add("--reduce", type=float, default=60, metavar="S", help="CPU seconds to reduce a failure")
+    add(
+        "--per-file",
+        type=float,
+        default=1.5,
+        metavar="S",
+        help="CPU seconds after which most files of a range begin no more stages",
+    )
     add("--stage", action="append", help="skip the other stages of laws.py; it can be repeated")
     add("--full-effort", action="store_true", help="do not lower happysim's amounts of work")
     add("--keep", action="store_true", help="also keep the folders of files that break no law")
@@ -96,7 +101,7 @@ def _passes(options: argparse.Namespace, name: str) -> bool:
     label = Path(name).stem
     # Some slow files get all their stages, because stalls and shipped protocols are always slow.
     is_whole = options.models or int(name) % 7 == 0
-    trial = try_model(model, options.out / label, math.inf if is_whole else _CPU_SECONDS_OF_FILE)
+    trial = try_model(model, options.out / label, math.inf if is_whole else options.per_file)
     row = _row(label, trial)
     with (options.out / "results.jsonl").open("a", encoding="utf-8") as rows:
         rows.write(json.dumps(row) + "\n")

@@ -31,17 +31,18 @@ def broken_laws(rows):
 
 
 def test_a_few_seeds_break_no_law(tmp_path):
-    output, rows = fuzz(tmp_path, "--first", 0, "--count", 6)
+    output, rows = fuzz(tmp_path, *range(1, 7))
     assert not broken_laws(rows), output
     assert len(rows) == 6
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(100, 196, 16))
+@pytest.mark.parametrize("first", range(100, 172, 12))
 def test_more_seeds_break_no_law(tmp_path, first):
-    output, rows = fuzz(tmp_path, "--first", first, "--count", 16, "--processes", 2)
+    words = ["--first", first, "--count", 12, "--processes", 2, "--per-file", "inf"]
+    output, rows = fuzz(tmp_path, *words)
     assert not broken_laws(rows), output
-    assert sorted(int(row["model"]) for row in rows) == list(range(first, first + 16))
+    assert sorted(int(row["model"]) for row in rows) == list(range(first, first + 12))
 
 
 @pytest.mark.slow
