@@ -44,10 +44,6 @@ _NO_COPY = (
 )
 
 
-class _NoBudgetsError(PropertyError, AttributeError):
-    """It is an `AttributeError` too, so that `getattr` can give a default."""
-
-
 class LiveView(NodeView):
     """A view of a simulated node. Its attributes are prefixed so they do not hide the node's."""
 
@@ -188,7 +184,6 @@ class LiveWorld(NodesByName):
 
     after = _only_in_searches("after")
     choices = _only_in_searches("choices")
-    faults_left = _only_in_searches("faults_left")
     follow = _only_in_searches("follow")
     step = _only_in_searches("step")
     steps = _only_in_searches("steps")
@@ -366,7 +361,7 @@ class LiveWorld(NodesByName):
     @property
     def faults_left(self) -> NoReturn:
         """Raises `PropertyError`, because only a search has fault budgets."""
-        raise _NoBudgetsError(
+        raise NotInSimulation(
             "a simulation has no fault budgets, so world.faults_left cannot be read; count the "
             "faults in a @monitor, or check this property with a search such as bfs()"
         )

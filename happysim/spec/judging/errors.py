@@ -29,8 +29,11 @@ class PropertyError(HappysimError):
         return type(self), self.args  # A property is not sent between processes.
 
 
-class NotInSimulation(PropertyError):
-    """A property has read what only a search has. That is not a bug of the simulated run."""
+class NotInSimulation(PropertyError, AttributeError):
+    """A property has read what only a search has. That is not a bug of the simulated run.
+
+    It is an `AttributeError` too, so that a property can test with `hasattr`.
+    """
 
 
 def raise_unless_failed_assertion(prop: Judged, error: BaseException, function: object) -> None:

@@ -63,5 +63,5 @@ def test_a_timed_check_obeys_such_an_assumption(scenario):
 
 @pytest.mark.parametrize("read", PROPERTIES)
 def test_a_simulation_rejects_such_a_property_without_a_counterexample(scenario, read):
-    with pytest.raises(PropertyError, match=f"{read} .* in a simulation; "):
+    with pytest.raises(PropertyError, match=f"{read} (cannot be read|of the previous state)"):
         check(PROPERTIES[read](scenario), by=simulated(runs=1, until=3))
