@@ -131,9 +131,7 @@ class PropertyChecker:
             self._cached.append(self._within)
         self.judges_steps, self.judges_quiescence = bool(self._step_checks), bool(ends)
         self.judges_quiescence |= bool(tables.joint)
-        # A kernel does not see that a step of one program changes the local states of the others.
-        self._local = 0 if tables.joint else LOCAL
-        # Nor does it see that a world is terminal if a permanent partition or cut blocks it.
+        # A kernel does not see that a world is terminal if a permanent partition or cut blocks it.
         self.may_stay_cut = bool(self._deadlock_checks) and tables.faults.may_stay_cut
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
@@ -237,7 +235,7 @@ class PropertyChecker:
         """See `Checker.world`."""
         world = self.world_of(numbers)
         self._read.clear()
-        bits = self._local
+        bits = LOCAL
         if self._within is not None:
             outside, local, reads = self._within(world)
             if not local:
@@ -245,7 +243,7 @@ class PropertyChecker:
             self._read.append(reads)
             if outside is not None:
                 local &= self._evaluate_cut_off(self._state_checks, index, outside, world)
-                return OUTSIDE | (self._local if local else 0)
+                return OUTSIDE | (LOCAL if local else 0)
             bits &= local
         result = self._evaluate(self._state_checks, index, world) & (bits | DONE | FOUND)
         if self.continues_each_state and self.converging.keys() - self.findings:
@@ -296,7 +294,7 @@ class PropertyChecker:
                 raise ReductionIsVisible  # This step may stand for a partition.
             return result
         return (
-            self._local
+            LOCAL
             if self._evaluate_cut_off(self._step_checks, index, outside, *worlds, after=after)
             else 0
         )
@@ -442,7 +440,7 @@ class PropertyChecker:
         *worlds: World,
         after: Numbers | None = None,
     ) -> int:
-        bits = self._local
+        bits = LOCAL
         found = []
         for prop, cached in properties:
             wrong, local, reads = cached(*worlds)
