@@ -11,7 +11,7 @@ from typing import Any
 from happysim.content.value_diff import common_length
 from happysim.errors import HandlerRaised, NoClock, ScenarioError, ScheduleError
 from happysim.model.choice import Choice, Kind
-from happysim.model.fault_steps import Crash, Reset, Restart, Upgrade
+from happysim.model.fault_steps import Crash, OfCut, Reset, Restart, Upgrade
 from happysim.model.message_class import message_class
 from happysim.search.run_checker import RunChecker, checker_of
 from happysim.spec.constraint import parts_of
@@ -158,7 +158,7 @@ def follow_under(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, 
             break
         parsed = wanted if isinstance(wanted, Choice) else Choice.parse(wanted)
         if (wait := _wait_before(parsed, world, prop)) is not None:
-            later = at_time(world, wait.at)
+            later = at_time(world, wait.at, world)
             said = checker.first(later) if within is None or within(later) else None
             if said is not None:
                 waited = Run((*taken, wait), (*worlds, later), said, judged=prop, kind=rules.kind)
@@ -166,6 +166,8 @@ def follow_under(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, 
                 if number < len(schedule) or parsed is None or find(world, parsed) is None:
                     return waited
         if parsed is not None and is_skipped(parsed, world):
+            if isinstance(world, TimedWorld) and isinstance(parsed.fault, OfCut):
+                world = world.after_cut(parsed.fault)
             taken.append(parsed)
             worlds.append(world)
             continue
@@ -191,7 +193,7 @@ def follow_under(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, 
             raises = prop is not None and prop.is_broken_by(move.raised)
             wrong = move.raised.reason if raises else None
             return waited or Run(tuple(taken), tuple(worlds), wrong, judged=prop, kind=rules.kind)
-        after = world if stays else at_time(world.take(choice, slot, move), choice.at)
+        after = world if stays else at_time(world.take(choice, slot, move), choice.at, world)
         if within is not None and not within(after):
             if not skip_missing:
                 option = "`within`" if parts_of(within)[0] else "`assuming`"

@@ -16,6 +16,7 @@ from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.tables.tables import Tables
+from happysim.worlds.timed_world import TimedWorld
 from happysim.worlds.world import World
 
 _NO_END = (
@@ -135,6 +136,8 @@ def _blocked_programs(world: World) -> Iterator[Raised]:
 
 
 def _undelivered(world: World) -> Iterator[str]:
+    if isinstance(world, TimedWorld) and world.cuts:
+        world = TimedWorld(world, 0)  # In a replay, the cuts of a simulation block no message.
     down = [name for name in world.node_classes if not world[name].is_up]
     yield from (f"{name} is down" for name in down)
     # Otherwise nothing is in flight in a terminal state.

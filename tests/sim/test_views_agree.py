@@ -133,6 +133,16 @@ def _survives_a_loss(world):
     return token_exists(world)
 
 
+@always(handover)
+def _is_connected(world):
+    return world["a"].has_token or world.partition != "a | b"
+
+
+@always(handover)
+def _arrives_unless_cut(world):
+    return world["a"].ticks < 3 or world["b"].has_token or ("a", "b") in world.cut_links
+
+
 def test_a_lost_message_does_not_count_against_a_limit():
     assert not sampled(_is_prompt, "partition before").broken
 
@@ -144,6 +154,8 @@ def test_a_lost_message_does_not_count_against_a_limit():
         (_is_prompt, "clog"),
         (_is_prompt, "pause"),
         (_survives_a_loss, "none"),
+        (_is_connected, "partition before"),
+        (_arrives_unless_cut, "partition before"),
     ],
 )
 def test_a_violation_is_found_and_its_trace_replays(prop, faults):

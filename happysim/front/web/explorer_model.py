@@ -296,7 +296,9 @@ class ExplorerModel:
             if isinstance(move, Move) and move.raised is not None:
                 yield {**shown, "raises": plain(str(move.raised))}
                 continue
-            after = world if move is None else at_time(world.take(choice, slot, move), choice.at)
+            after = world
+            if move is not None:
+                after = at_time(world.take(choice, slot, move), choice.at, world)
             run = Run((replace(choice, at=None),), (world, after), kind=RunKind.UNTIMED)
             (caption,) = captions(run, world.tables.names, Look(detail=Detail.STATES))
             yield {

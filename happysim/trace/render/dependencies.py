@@ -376,6 +376,6 @@ def _keys_read(run: Run, prop: Property) -> Iterable[_Key]:
 
 def _logging(world: World, log: list[_Key]) -> World:
     plain = World(world.tables, world.cells, world.ledger, world.history_number)
-    made = at_time(plain, world.now if isinstance(world, TimedWorld) else None)
+    made = at_time(plain, world.now if isinstance(world, TimedWorld) else None, world)
     made.end_watch(log)
     return made
