@@ -1,33 +1,32 @@
-"""Three invariants, each proved for 3 nodes with up to 1 crash and 1 partition.
+"""Three invariants, proved from the initial state of 3 nodes, with up to 1 crash and 1 partition.
 
 The crash may hit any node and lose its unsynced writes. Messages arrive in any order.
 
   one_leader_per_term      Raft's elections, up to term 2
-  fencing_tokens_increase  a lock on Raft, once a client has acquired and released it; a second one
-                           asks a lagging server, which may start term 2; no lease expires
+  fencing_tokens_increase  a lock on Raft, in 1 term and 4 log entries: a lease expires, and a
+                           second client gets the lock
   replicas_converge        CRDT stores that gossip 2 concurrent writes to a register
 """
 # `make check` prints the docstring above the verdicts, so keep its sizes true.
 
 from __future__ import annotations
 
-from collections.abc import Generator
 from dataclasses import replace
-from typing import Any
 
 from happysim import CRDTStore, DistributedLock, Faults, Put, RaftNode, Script, World, bounded
 from happysim.invariants import converges, fencing_monotonic, single_leader_per_term
 from happysim.proofs import state_sets
-from happysim.protocols.lock import Expire
+from happysim.protocols.lock import LockTable
 from happysim.suites.clients import send_requests
 from happysim.suites.protocols.crdt_store.invariants import states
 from happysim.suites.protocols.lock.clients import acquire
-from happysim.suites.protocols.opening import delivered
-from happysim.suites.protocols.raft import elect, max_term
+from happysim.suites.protocols.raft import max_term
 from properties.support.sizes import slow
 
 SERVERS = ("n1", "n2", "n3")
 FAULTS = Faults(crashes=1, partitions=1, unsynced_loss=True)
+# A search may end a lease at any moment, whatever its length.
+LEASE_SECONDS = 2.0
 
 
 @slow
@@ -38,30 +37,26 @@ def raft(kind: type[RaftNode] = RaftNode) -> World:
     return World.of(*servers, faults=FAULTS)
 
 
-def acquire_and_release(mutex: DistributedLock) -> Generator[Any, Any, None]:
-    grant = yield mutex.acquire(to="n1")
-    yield grant.release(to="n1")
+def lock_servers(kind: type[RaftNode]) -> list[RaftNode]:
+    return [kind.basic(name, no_op=False, heartbeat_seconds=None) for name in SERVERS]
 
 
-def one_failover_without_expiry(world: World) -> bool:
-    """State constraint: only n3 may start term 2, which is the last, and no lease expires."""
-    for server in world.nodes(RaftNode):
-        if any(isinstance(entry.command, Expire) for entry in server.log.entries):
-            return False
-    return max_term(2, "n3")(world)
+def one_term_and_four_entries(world: World) -> bool:
+    """State constraint: only n1 leads. Two requests take two entries, and an expiry two more."""
+    is_short = all(len(server.log.entries) <= 4 for server in world.nodes(RaftNode))
+    return is_short and max_term(1, "n1")(world)
 
 
 @slow
-@bounded(by=state_sets(), within=one_failover_without_expiry)
-def lock(kind: type[RaftNode] = RaftNode) -> World:
-    """n1 leads, and c1 has held the lock. n3 has heard nothing yet, and c2 is about to ask it."""
-    servers = [kind.basic(name, no_op=False, heartbeat_seconds=None) for name in SERVERS]
-    mutex = DistributedLock("mutex", servers)
-    first = Script("c1", acquire_and_release, mutex)
-    second = Script("c2", acquire, mutex, "n3")
-    world = elect(World.of(*servers, first, second, faults=FAULTS), "n1", "n2")
-    acquired = delivered(world.follow("invoke c1"), lagging="n3")
-    return delivered(acquired.follow("invoke c1"), lagging="n3")
+@bounded(by=state_sets(), within=one_term_and_four_entries)
+def lock_with_expiry(kind: type[LockTable] = LockTable) -> World:
+    """Two clients ask for the lock. Neither releases it, so a second grant needs an expiry."""
+    servers = lock_servers(RaftNode)
+    mutex = DistributedLock("mutex", servers, lease_seconds=LEASE_SECONDS)
+    for server in servers:
+        server.machine = kind(mutex.servers, LEASE_SECONDS)
+    clients = [Script(name, acquire, mutex, "n1") for name in ("c1", "c2")]
+    return World.of(*servers, *clients, faults=FAULTS)
 
 
 @slow
@@ -77,5 +72,5 @@ def crdt(kind: type[CRDTStore] = CRDTStore) -> World:
 
 
 one_leader_per_term = single_leader_per_term(raft)
-fencing_tokens_increase = fencing_monotonic(lock)
+fencing_tokens_increase = fencing_monotonic(lock_with_expiry)
 replicas_converge = converges(crdt, value=states, updates=send_requests)

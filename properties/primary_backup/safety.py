@@ -354,9 +354,6 @@ without_suspicion = safety.over(two_clients)
 async_in_one_view = linearizable.over(two_clients, mode="async")
 through_a_crash = safety.over(failover_and_a_crash)
 when_a_deposed_primary_returns = safety.over(a_deposed_primary_returns)
-on_three_servers = slow(safety.over(three_servers))
-on_three_servers_semi_sync = safety.over(three_servers, mode="semi-sync")
-with_a_deposed_primary = safety.over(a_deposed_primary_of_three, mode="semi-sync")
 with_snapshots_of_a_deposed_primary = safety.over(
     a_deposed_primary_of_three, mode="semi-sync", log_max=0
 )

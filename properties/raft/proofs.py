@@ -73,6 +73,13 @@ def five_candidates(kind: type[RaftNode] = RaftNode) -> World:
     return writing_cluster(5, 0, kind)
 
 
+@slow
+@bounded(by=state_sets(), within=max_term(2))
+def default_options(kind: type[RaftNode] = RaftNode) -> World:
+    """Three servers as they ship: with pre-vote, the quorum check, pipelining and a no-op."""
+    return World.of(kind("n1"), kind("n2"), kind("n3"), faults=CRASH)
+
+
 # -- invariants -----------------------------------------------------------------------------------
 
 safety = raft.safety.over(three_terms)
@@ -91,6 +98,8 @@ linearizable = raft.linearizable.over(two_clients)
 
 safety_of_five_servers = raft.safety.over(five_servers)
 single_leader_per_term_of_five = raft.single_leader_per_term.over(five_candidates)
+
+single_leader_per_term_by_default = raft.single_leader_per_term.over(default_options)
 
 
 # -- witnesses: the invariants are not vacuous ----------------------------------------------------
@@ -119,3 +128,6 @@ def commands_of_two_terms_are_applied_everywhere(world: World) -> bool:
 @reachable(five_candidates)
 def two_lead_in_two_terms(world: World) -> bool:
     return len(leaders_of(world)) == 2
+
+
+two_lead_by_default = two_lead_in_two_terms.over(default_options)

@@ -24,12 +24,11 @@ from properties.support.sizes import sized
 
 ROOT = Path(__file__).resolve().parents[2]
 PROOFS = [one_leader_per_term, fencing_tokens_increase, replicas_converge]
-# A proof, a class of nodes that violates it, and whether that takes a crash.
+# A proof, a class that violates it, and whether that takes a crash.
 BUGS = [
     (one_leader_per_term, raft_bugs.ForgetsItsVote, False),
     (one_leader_per_term, raft_bugs.AnswersBeforeItIsOnDisk, True),
-    (fencing_tokens_increase, lock_bugs.CountsTokensAlone, False),
-    (fencing_tokens_increase, raft_bugs.AnswersBeforeItIsOnDisk, True),
+    (fencing_tokens_increase, lock_bugs.ReusesExpiredTokens, False),
     (replicas_converge, crdt_bugs.StoreOfTiedRegisters, False),
     (replicas_converge, crdt_bugs.GossipsOnce, False),
     (replicas_converge, crdt_bugs.ForgetsItsCounts, True),

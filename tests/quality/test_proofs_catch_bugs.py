@@ -1,4 +1,4 @@
-"""Each scenario of a `proofs.py` catches buggy variants, without a scripted prefix."""
+"""Each scenario of a `proofs.py` catches buggy variants, at the size of its proof."""
 
 from __future__ import annotations
 
@@ -6,12 +6,22 @@ import pytest
 
 from happysim import Property, check, portfolio
 from happysim.front.discovery.property_files import properties_in
+from properties.chain import proofs as chain
+from properties.chain.bugs import safety as chain_bugs
+from properties.crdt import proofs as crdt
+from properties.crdt.bugs import safety as crdt_bugs
 from properties.election import proofs as election
 from properties.election.bugs import safety as election_bugs
+from properties.lock import proofs as lock
+from properties.lock.bugs import safety as lock_bugs
+from properties.multi_leader import proofs as multi_leader
+from properties.multi_leader.bugs import safety as multi_leader_bugs
 from properties.multi_paxos import proofs as multi_paxos
 from properties.multi_paxos.bugs import safety as multi_paxos_bugs
 from properties.paxos import proofs as paxos
 from properties.paxos.bugs import safety as paxos_bugs
+from properties.primary_backup import proofs as primary_backup
+from properties.primary_backup.bugs import safety as primary_backup_bugs
 from properties.raft import proofs as raft
 from properties.raft.bugs import safety as raft_bugs
 from properties.support.sizes import sized
@@ -51,6 +61,14 @@ KINDS = [
     (election.leader_changes_with_term_on_the_ring, election_bugs.TakesAnyVictory),
     (election.safety_of_three_voters, election_bugs.VotesBeforeItIsOnDisk),
     (election.safety_of_five_voters, election_bugs.VotesBeforeItIsOnDisk),
+    (raft.single_leader_per_term_by_default, raft_bugs.ForgetsItsVote),
+    (lock.no_stale_write_is_stored, lock_bugs.TrustsStaleWriters),
+    (lock.tokens_increase_across_a_failover, lock_bugs.CountsTokensAlone),
+    (lock.tokens_increase_across_a_failover, raft_bugs.AnswersBeforeItIsOnDisk),
+    (primary_backup.safety, primary_backup_bugs.AnswersBeforeItIsOnDisk),
+    (chain.safety, chain_bugs.PassesOnWhatACrashCanTake),
+    (chain.safety_of_one_removal, chain_bugs.TakesItsSuccessorToHaveAll),
+    (multi_leader.monotonic, multi_leader_bugs.ReadsBeforeADelay),
 ]
 # A property, and an election strategy that violates it.
 STRATEGIES = [
@@ -61,6 +79,20 @@ STRATEGIES = [
 BUGS = [
     *(prop.over(prop.scenario, kind=kind) for prop, kind in KINDS),
     *(prop.over(prop.scenario, strategy=strategy) for prop, strategy in STRATEGIES),
+    primary_backup.safety.over(
+        primary_backup.one_view_change,
+        mode="semi-sync",
+        service=primary_backup_bugs.TakesTheFirstToAnswer,
+    ),
+]
+DIVERGING = [
+    crdt.g_counters_converge.over(crdt.g_counter, kind=crdt_bugs.StoreOfClosedCounters),
+    crdt.pn_counters_converge.over(crdt.pn_counter, kind=crdt_bugs.StoreOfRisingCounters),
+    crdt.lww_registers_converge.over(crdt.lww_register, kind=crdt_bugs.StoreOfTiedRegisters),
+    crdt.or_sets_converge.over(crdt.or_set, kind=crdt_bugs.StoreOfClosedSets),
+    multi_leader.converges.over(
+        multi_leader.concurrent_writes, kind=multi_leader_bugs.ComparesOnce
+    ),
 ]
 QUICK = [
     raft.safety.over(raft.safety.scenario, kind=raft_bugs.StepsDownForGood),
@@ -70,9 +102,9 @@ FIGURE_8 = raft.safety_of_four_terms.over(raft.four_terms, kind=raft_bugs.Commit
 
 
 def test_every_scenario_has_a_bug() -> None:
-    modules = raft, paxos, multi_paxos, election
+    modules = raft, paxos, multi_paxos, election, lock, primary_backup, chain, crdt, multi_leader
     scenarios = {prop.scenario.name for module in modules for prop in properties_in(module)}
-    assert scenarios == {bug.scenario.name for bug in (*BUGS, FIGURE_8)}
+    assert scenarios == {bug.scenario.name for bug in (*BUGS, *DIVERGING, FIGURE_8)}
 
 
 @pytest.mark.parametrize("bug", sized(QUICK, BUGS), ids=lambda bug: str(bug.scenario))
@@ -80,6 +112,16 @@ def test_the_bug_is_caught(bug: Property) -> None:
     verdict = check(bug, max_worlds=200_000)
     bug.scenario.renew()  # or this module would keep every step of the search
     assert verdict.broken, verdict
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("bug", DIVERGING, ids=lambda bug: str(bug.scenario))
+def test_a_divergence_is_found_and_not_proved(bug: Property) -> None:
+    assert not check(bug).holds
+    verdict = check(bug, by=portfolio(workers=1), max_worlds=200_000)
+    bug.scenario.renew()
+    assert verdict.broken, verdict
+    assert verdict.of.sort is bug.sort
 
 
 @pytest.mark.slow

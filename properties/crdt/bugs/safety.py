@@ -9,7 +9,16 @@ from typing import Any, ClassVar, Self
 from happysim import Faults, Host, World, must_break
 from happysim.content.describe import digest
 from happysim.invariants import converges
-from happysim.protocols.crdt import CRDTStore, LWWRegister, MVRegister, ORSet, dots, version_vector
+from happysim.protocols.crdt import (
+    CRDTStore,
+    GCounter,
+    LWWRegister,
+    MVRegister,
+    ORSet,
+    PNCounter,
+    dots,
+    version_vector,
+)
 from happysim.protocols.crdt.codec import Tagged
 from happysim.protocols.crdt.replica import Replica, State
 from happysim.protocols.crdt.store import Digests, Key
@@ -26,6 +35,28 @@ class ForgetsRemoves(ORSet):
 
     def _join(self, other: Self) -> None:
         self._dots |= other._dots
+        version_vector.join(self._seen, other._seen)
+
+
+class IgnoresNewReplicas(GCounter):
+    """Merges only the counts of the replicas that it already knows."""
+
+    def _join(self, other: Self) -> None:
+        for replica, count in self._counts.items():
+            self._counts[replica] = max(count, other._counts.get(replica, 0))
+
+
+class IgnoresDecrements(PNCounter):
+    """Merges only the increments."""
+
+    def _join(self, other: Self) -> None:
+        version_vector.join(self._increments, other._increments)
+
+
+class IgnoresAdds(ORSet):
+    """Merges only its version vector, so it takes the adds of its peers for removed."""
+
+    def _join(self, other: Self) -> None:
         version_vector.join(self._seen, other._seen)
 
 
@@ -69,6 +100,18 @@ def with_type(kind: str, replica: type[Replica]) -> Types:
 
 class StoreOfForgetfulSets(CRDTStore):
     KINDS: ClassVar[Types] = with_type("set", ForgetsRemoves)
+
+
+class StoreOfClosedCounters(CRDTStore):
+    KINDS: ClassVar[Types] = with_type("counter", IgnoresNewReplicas)
+
+
+class StoreOfRisingCounters(CRDTStore):
+    KINDS: ClassVar[Types] = with_type("counter", IgnoresDecrements)
+
+
+class StoreOfClosedSets(CRDTStore):
+    KINDS: ClassVar[Types] = with_type("set", IgnoresAdds)
 
 
 class StoreOfLatestValues(CRDTStore):

@@ -41,6 +41,13 @@ class ForgetsOuterHolds(LockTable):
         return self.free(state, held.lock)
 
 
+class ReusesExpiredTokens(LockTable):
+    """Derives a token from the locks that are held, so that of an expired lease comes again."""
+
+    def next_token(self, state: Locks) -> int:
+        return max((held.token for held in state.held), default=0) + 1
+
+
 class TrustsStaleWriters(FencedStore):
     """Accepts every write, like a store without fencing."""
 
