@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Sequence
 from typing import Any, NamedTuple
 
+from happysim.errors import NoClock
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.sandbox.rejecting_sandbox import without_randomness
@@ -82,6 +83,8 @@ class Reached:
         if self.error is None:
             return []
         why = str(self.error).partition("\n")[0]
+        if isinstance(self.error, NoClock):  # Its advice is wrong if the scenario has a timing.
+            why = "they are untimed, and a handler reads a clock"
         return [info(f"the runs to compare the bound with ended early: {why}")]
 
 
