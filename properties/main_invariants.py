@@ -1,4 +1,4 @@
-"""Three invariants, proved from the initial state of 3 nodes, with up to 1 crash and 1 partition.
+"""Three invariants proved from the initial state of 3 nodes with up to 1 crash and 1 partition.
 
 The crash may hit any node and lose its unsynced writes. Messages arrive in any order.
 
@@ -42,9 +42,15 @@ def lock_servers(kind: type[RaftNode]) -> list[RaftNode]:
 
 
 def one_term_and_four_entries(world: World) -> bool:
-    """State constraint: only n1 leads. Two requests take two entries, and an expiry two more."""
-    is_short = all(len(server.log.entries) <= 4 for server in world.nodes(RaftNode))
-    return is_short and max_term(1, "n1")(world)
+    """State constraint: only n1 leads. Two requests take two entries, and an expiry two more.
+
+    The clients differ only by name, so it suffices that c1 comes first in the log.
+    """
+    for server in world.nodes(RaftNode):
+        entries = server.log.entries
+        if len(entries) > 4 or (entries and entries[0].operation.client != "c1"):
+            return False
+    return max_term(1, "n1")(world)
 
 
 @slow

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from typing import ClassVar, Self
+
 import pytest
 
 from happysim import Property, check, portfolio
 from happysim.front.discovery.property_files import properties_in
+from happysim.protocols.crdt import CRDTStore, GCounter
 from properties.chain import proofs as chain
 from properties.chain.bugs import safety as chain_bugs
 from properties.crdt import proofs as crdt
@@ -85,8 +88,22 @@ BUGS = [
         service=primary_backup_bugs.TakesTheFirstToAnswer,
     ),
 ]
+
+
+class IgnoresNewReplicas(GCounter):
+    """Merges only the counts of the replicas that it already knows."""
+
+    def _join(self, other: Self) -> None:
+        for replica, count in self._counts.items():
+            self._counts[replica] = max(count, other._counts.get(replica, 0))
+
+
+class StoreOfClosedCounters(CRDTStore):
+    KINDS: ClassVar[crdt_bugs.Types] = crdt_bugs.with_type("counter", IgnoresNewReplicas)
+
+
 DIVERGING = [
-    crdt.g_counters_converge.over(crdt.g_counter, kind=crdt_bugs.StoreOfClosedCounters),
+    crdt.g_counters_converge.over(crdt.g_counter, kind=StoreOfClosedCounters),
     crdt.pn_counters_converge.over(crdt.pn_counter, kind=crdt_bugs.StoreOfRisingCounters),
     crdt.lww_registers_converge.over(crdt.lww_register, kind=crdt_bugs.StoreOfTiedRegisters),
     crdt.or_sets_converge.over(crdt.or_set, kind=crdt_bugs.StoreOfClosedSets),

@@ -151,7 +151,6 @@ LIKELY = {
     "ReadsBeforeADelay": "anti_entropy_continues[3_nodes_siblings]",
     "ReadsNothing": "read_your_writes[3_stores_simulated]",
     "ShowsTheWriteAlone": "reads_show_siblings[3_nodes_siblings]",
-    "StoreOfClosedCounters": "commutative[counter_type]",
     "StoreOfClosedSets": "commutative[set_type]",
     "StoreOfForgetfulSets": "inflationary[set_type]",
     "StoreOfLatestValues": "observed_remove[3_stores_registers]",

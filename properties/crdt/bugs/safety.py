@@ -11,7 +11,6 @@ from happysim.content.describe import digest
 from happysim.invariants import converges
 from happysim.protocols.crdt import (
     CRDTStore,
-    GCounter,
     LWWRegister,
     MVRegister,
     ORSet,
@@ -36,14 +35,6 @@ class ForgetsRemoves(ORSet):
     def _join(self, other: Self) -> None:
         self._dots |= other._dots
         version_vector.join(self._seen, other._seen)
-
-
-class IgnoresNewReplicas(GCounter):
-    """Merges only the counts of the replicas that it already knows."""
-
-    def _join(self, other: Self) -> None:
-        for replica, count in self._counts.items():
-            self._counts[replica] = max(count, other._counts.get(replica, 0))
 
 
 class IgnoresDecrements(PNCounter):
@@ -100,10 +91,6 @@ def with_type(kind: str, replica: type[Replica]) -> Types:
 
 class StoreOfForgetfulSets(CRDTStore):
     KINDS: ClassVar[Types] = with_type("set", ForgetsRemoves)
-
-
-class StoreOfClosedCounters(CRDTStore):
-    KINDS: ClassVar[Types] = with_type("counter", IgnoresNewReplicas)
 
 
 class StoreOfRisingCounters(CRDTStore):
