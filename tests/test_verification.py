@@ -28,7 +28,9 @@ def test_the_page_has_a_row_for_each_proof() -> None:
     assert {(protocol.lower().replace("-", "_"), scenario) for protocol, scenario in rows} == {
         (path.parent.name, scenario)
         for path in ROOT.glob("properties/*/proofs.py")
-        for scenario in re.findall(r"^@bounded.*\ndef (\w+)", path.read_text("utf-8"), re.MULTILINE)
+        for scenario in re.findall(
+            r"^@bounded.by=state_sets.*\ndef (\w+)", path.read_text("utf-8"), re.MULTILINE
+        )
     }
 
 

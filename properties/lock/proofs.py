@@ -8,7 +8,17 @@ from __future__ import annotations
 from collections.abc import Generator
 from typing import Any
 
-from happysim import DistributedLock, RaftNode, Script, World, bounded, call, reachable, step_always
+from happysim import (
+    DistributedLock,
+    RaftNode,
+    Script,
+    World,
+    bounded,
+    call,
+    guided,
+    reachable,
+    step_always,
+)
 from happysim.invariants import fencing_monotonic
 from happysim.proofs import state_sets
 from happysim.protocols.lock import Expire, FencedStore, FencedWrite, WriteRefused
@@ -43,7 +53,14 @@ def no_stale_write_is_stored(before: World, after: World) -> bool:
     return (after["store"].value or 0) >= (before["store"].value or 0)
 
 
-@reachable(two_writers)
+@slow
+@bounded(by=guided(workers=1), within=one_term_and_four_entries)
+def runs_of_two_writers() -> World:
+    """The same, for a goal that reads the history. That would multiply the states of the proof."""
+    return two_writers()
+
+
+@reachable(runs_of_two_writers)
 def a_stale_write_is_rejected(world: World) -> bool:
     return any(isinstance(made.result, WriteRefused) for made in world.history.of("c1"))
 

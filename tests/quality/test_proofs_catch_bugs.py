@@ -120,7 +120,8 @@ FIGURE_8 = raft.safety_of_four_terms.over(raft.four_terms, kind=raft_bugs.Commit
 
 def test_every_scenario_has_a_bug() -> None:
     modules = raft, paxos, multi_paxos, election, lock, primary_backup, chain, crdt, multi_leader
-    scenarios = {prop.scenario.name for module in modules for prop in properties_in(module)}
+    properties = [prop for module in modules for prop in properties_in(module)]
+    scenarios = {prop.scenario.name for prop in properties if not prop.sort.is_of_goal}
     assert scenarios == {bug.scenario.name for bug in (*BUGS, *DIVERGING, FIGURE_8)}
 
 
