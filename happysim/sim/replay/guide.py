@@ -152,6 +152,14 @@ class Guide:
     def _step_times(self) -> set[tuple[str, int | None]]:
         return {(choice.node, choice.at) for choice in self.schedule}
 
+    def runs_handler(self, node: str, at: int) -> bool:
+        """Return whether `node` has a recorded step at the time `at` that is not a fault."""
+        return (node, at) in self._handler_times
+
+    @cached_property
+    def _handler_times(self) -> set[tuple[str, int | None]]:
+        return {(step.node, step.at) for step in self.schedule if step.kind not in FAULT_KINDS}
+
     def crashes_inside(self, node: str, now: int) -> list[tuple[Choice, Choice]]:
         """Return each recorded step at time `now` inside which `node` crashed, with its crash."""
         return self._inside.get((node, now), [])

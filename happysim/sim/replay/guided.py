@@ -147,12 +147,14 @@ class GuidedNode(LiveNode):
 
     timers: GuidedTimers
 
-    __slots__ = ("_due",)
+    __slots__ = ("_due", "_goes_last")
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         # The time for which each action was last scheduled.
         self._due: dict[str, int] = {}
+        # The unrecorded actions that are due at the time of a recorded step, with that time.
+        self._goes_last: set[tuple[str, int]] = set()
 
     def _time_of(self, step: str) -> int:
         now, guide = self.event_queue.now, self.timers.guide
@@ -160,6 +162,10 @@ class GuidedNode(LiveNode):
         if then is None or then > now + NS:
             after = guide.last_step(now, now + NS)
             then = after + 1 + int(self.timers.draw() * (now + NS - after))
+            # Shrinking puts steps at the very end of that second.
+            if guide.is_on_track and guide.runs_handler(self.name, now + NS):
+                then = now + NS
+                self._goes_last.add((step, then))
         self._due[step] = then
         return then
 
@@ -182,7 +188,11 @@ class GuidedNode(LiveNode):
 
     def act(self, step: str, life: int, _: None) -> None:
         """Take the scheduled action `step`, unless it has been given another time since."""
-        if self._due[step] == self.event_queue.now:
+        now = self.event_queue.now
+        if (step, now) in self._goes_last:
+            self._goes_last.remove((step, now))
+            self.event_queue.at(now, self.act, step, life)
+        elif self._due[step] == now:
             super().act(step, life, None)
 
 

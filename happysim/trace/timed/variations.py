@@ -112,6 +112,10 @@ class Variation(Guide):
         """Return how often to duplicate the message that was last passed to `trip`."""
         return self._copies_due
 
+    def runs_handler(self, node: str, at: int) -> bool:
+        """Return False, because no unrecorded action waits for a recorded step."""
+        return False
+
     def last_step(self, now: int, end: int) -> int:
         """Return `now`, because a variation may take an unrecorded action at any time."""
         return now

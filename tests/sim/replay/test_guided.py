@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from happysim import (
+    Choice,
     Clog,
     Crash,
     Drift,
@@ -187,3 +188,18 @@ def test_an_action_that_was_never_recorded_is_taken_within_a_second() -> None:
     run = LossRecordingSimulation(World.of(Worker("w", done=1)), faults=pauses, trace=True).run(3)
     again = GuidedSimulation(World.of(Worker("w")), Guide(run.schedule)).run(1.0)
     assert again.world["w"].done == 1
+
+
+class Voter(Node):
+    vote: int = 0
+
+    @action(over=[1, 2], when=lambda self: not self.vote)
+    def cast(self, host: Host, vote: int) -> None:
+        self.vote = vote
+
+
+@pytest.mark.parametrize("vote", [1, 2])
+def test_an_action_at_the_end_of_its_second_comes_before_its_unrecorded_rival(vote: int) -> None:
+    schedule = [Choice.parse(f"act v cast({vote})", 10**9)]
+    again = GuidedSimulation(World.of(Voter("v")), Guide(schedule)).run(2)
+    assert again.world["v"].vote == vote
