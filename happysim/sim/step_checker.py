@@ -324,6 +324,10 @@ class StepChecker:
         if said is not None:
             self._record_violation(prop, said)
 
+    def check_convergence_next(self) -> None:
+        """Let the next call of `after` check `converges`, which most calls skip."""
+        self._next_stop = self._steps
+
     def _check_convergence(self) -> None:
         """Ask now and then whether the replicas would agree if their updates stopped."""
         self._steps += 1

@@ -421,6 +421,9 @@ class GuidedSimulation(LossRecordingSimulation, Replayer):
 
     def _after_step(self, kind: Any, process: Any, source: str, what: Any, operation: Any) -> None:
         self._guide.note_step(process.name, self.now)
+        recorded = self._guide.schedule
+        if recorded and recorded[-1].at == self.now and self._checker is not None:
+            self._checker.check_convergence_next()
         super()._after_step(kind, process, source, what, operation)
         if self.recorder is not None and len(self.recorder) > self._steps_max:
             raise TooLong(f"{len(self.recorder):,} steps by {self.seconds} s")
