@@ -22,7 +22,7 @@ from happysim.search.vacuity.reached import Path
 from happysim.spec.property import Property
 from happysim.step import local_step
 from happysim.step.process import NodeProcess
-from happysim.worlds.tables.rows import DROP, IGNORED, NOWHERE, Effect
+from happysim.worlds.tables.rows import DROP, IGNORED, NOWHERE, RESET, Effect
 from happysim.worlds.world import World
 
 # What `Model.outcomes` can be asked for.
@@ -59,6 +59,7 @@ class Setup(NamedTuple):
     checks_steps: bool
     checks_ends: bool
     has_monitor: bool
+    reset_cost: int
     has_patience: bool
     redelivers: bool
     floods: bool
@@ -175,6 +176,7 @@ class Model:
             checks_steps=property_checker.judges_steps,
             checks_ends=property_checker.judges_quiescence,
             has_monitor=checker.monitor is not None,
+            reset_cost=RESET,
             has_patience=patience is not None,
             redelivers=style == REDELIVERIES and len(self._nodes) > 1,
             floods=style == FLOODING,

@@ -296,7 +296,8 @@ class Stepper:
         at.states[slot] = outcome.state
         if message != NOWHERE:
             self.note_arrival(message)
-        return before if self.admit(before, slot, is_step=not outcome.is_ignored) else None
+        moved = NOWHERE if outcome.cost == setup.reset_cost else slot  # See `moves_a_process`.
+        return before if self.admit(before, moved, is_step=not outcome.is_ignored) else None
 
     def _change_connections(self, slot: int, outcome: Outcome) -> None:
         at = self.at

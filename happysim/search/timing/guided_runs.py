@@ -33,6 +33,7 @@ from happysim.search.guided.novelty import Novelty, Step
 from happysim.search.guided.stepper import Position, Stepper
 from happysim.search.guided.values import Numbers
 from happysim.search.liveness.labels import Labels
+from happysim.search.run_checker import moves_a_process
 from happysim.search.runs.work import CHECK, TIMED_OBSERVATION, TIMED_STEP, call_work
 from happysim.search.timing.adversary import Adversary, AdversaryState
 from happysim.search.timing.plans import Follower, Manner, plan_of
@@ -278,7 +279,8 @@ class _Episode:
         if is_call and moment.states == before.states:
             stepper.at.idle_calls += _IDLE_CALL
         is_step = choice.kind not in (Kind.PAUSE, Kind.RESUME)
-        is_inside = not is_step or stepper.admit(before, slot, is_step=not moment.is_ignored)
+        moved = slot if moves_a_process(choice) else NOWHERE
+        is_inside = not is_step or stepper.admit(before, moved, is_step=not moment.is_ignored)
         is_idle = self._checks_ends and not any(moment.timers)
         if is_inside and is_idle and all(each.has_come for each in steps.coming(moment)):
             stepper.check_end()

@@ -40,6 +40,7 @@ pub struct Setup {
     checks_steps: bool,
     pub checks_ends: bool,
     pub has_monitor: bool,
+    reset_cost: u32,
     pub has_patience: bool,
     pub has_echoes: bool,
     pub has_soup: bool,
@@ -513,7 +514,8 @@ impl Stepper {
         let is_call = message.is_some_and(|each| !self.setup.nodes.contains(&self.messages[&each].source));
         self.at.idle_calls += usize::from(is_call && state == self.at.states[slot]);
         self.at.states[slot] = state;
-        self.admit(py, before, Some(slot), !outcome.is_ignored)
+        let moved = (outcome.cost != self.setup.reset_cost).then_some(slot);
+        self.admit(py, before, moved, !outcome.is_ignored)
     }
 
     fn change_connections(&mut self, py: Python<'_>, slot: usize, state: u32, outcome: &Outcome) -> PyResult<()> {
