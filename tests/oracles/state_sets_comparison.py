@@ -31,6 +31,7 @@ from happysim.invariants import converges, single_leader_per_term
 from happysim.objects import Register
 from happysim.proofs import bounded_proof_of, state_sets
 from happysim.search import outside_bound
+from happysim.search.convergence.endings import without_continuation
 from happysim.search.interleaved.proof_turns import ProofTurns
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.bounded_proof import BoundedProof
@@ -353,6 +354,8 @@ class Case:
         else:
             worlds = self._worlds_along(verdict.start, schedule)
             self.require(_is_decided_along(prop, worlds[-2:]), "it does not replay", verdict)
+        if prop.divergence:  # Its continuation may leave the bound.
+            del worlds[len(without_continuation(verdict).schedule) + 1 :]
         self.require(all(map(self.is_inside, worlds)), "it leaves the constraint", verdict)
 
     def _require_true_warning(self, warning: Any, report: Report) -> None:
