@@ -11,12 +11,20 @@ from happysim import World, bfs, check
 from happysim.invariants import converges
 from happysim.networks import causal, duplicating, tcp
 from happysim.proofs import state_sets
+from happysim.spec.liveness import dead_states
 from properties.support.sizes import sized
 from tests.oracles.models.merging import NAMES, VALUES, Design, Packet, Share, Values
 
 # The searches stop at the first depth that has this many states.
 _STATES = sized(20, 80)
 _BATCH = sized(10, 30)
+
+
+@pytest.fixture(autouse=True)
+def _short_evidence(monkeypatch):
+    """Shorten the long run of a stall. That can only add accusations, which are all checked."""
+    monkeypatch.setattr(dead_states, "_LONG_WORK", 200)
+    monkeypatch.setattr(dead_states, "_LONG_ROUNDS", 32)
 
 
 def values_in(design: Design, world: World) -> Values:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from happysim.errors import ScheduleError
+from happysim.search.runs.call_cost import CALL, call_cost
 from happysim.search.schedule import follow_under
 from happysim.spec.convergence.agreement import EXACT, HASTY, PATIENT, USUAL
 from happysim.spec.convergence.answers import Answer
@@ -13,6 +14,7 @@ from happysim.spec.convergence.states import Continuations, is_in_virtual_time
 from happysim.spec.judging.errors import raise_as_property_error
 from happysim.spec.property import Property
 from happysim.spec.run_rules import RunKind, RunRules
+from happysim.worlds.tables.surcharges import SMALL_CALL
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -32,6 +34,8 @@ class ConvergenceCheck:
         self._continuations: Continuations = prop.divergence.new_continuations(tables)
         self._last_undecided: Answer | None = None
         self._debt = 0
+        # How much more a handler call costs than that of a small node, going by the first state.
+        self._call_surcharge: int | None = None
         # The states of an exhaustive search that have passed with `Answer.HELD`.
         self._held: list[World] = []
 
@@ -40,7 +44,10 @@ class ConvergenceCheck:
 
         If the state `is_sample`, whether it fails does not depend on the earlier calls.
         """
+        if self._call_surcharge is None:
+            self._call_surcharge = max(0, CALL * call_cost(world) - SMALL_CALL)
         work_before = self._continuations.work
+        calls_before = self._continuations.calls
         is_hasty = self._debt > 0 and not is_sample
         try:
             answer = self._answer(world, is_hasty)
@@ -50,6 +57,7 @@ class ConvergenceCheck:
                 raise_as_property_error(self.prop, error)
             answer = Answer.FAILS
         work = self._continuations.work - work_before
+        work += self._call_surcharge * (self._continuations.calls - calls_before)
         self._tables.surcharges.total += work
         if is_sample:
             return answer

@@ -159,6 +159,9 @@ class Model:
         for slot, (kind, *_) in kinds.items():
             groups.setdefault(self._columns.family(kind), []).append(slot)
         faults, property_checker = tables.faults, checker.property_checker
+        # A continuation makes the undeclared writes in one order only, which may hide a difference.
+        converging = property_checker.converging
+        must_use_up_writes = any(prop.divergence.updates is None for prop in converging)
         self.setup = Setup(
             slots=len(tables.names),
             nodes=list(self._nodes),
@@ -174,7 +177,7 @@ class Model:
             uses_up=tables.uses_up,
             keeps_history=property_checker.keeps_history,
             checks_steps=property_checker.judges_steps,
-            checks_ends=property_checker.judges_quiescence,
+            checks_ends=property_checker.judges_quiescence or must_use_up_writes,
             has_monitor=checker.monitor is not None,
             reset_cost=RESET,
             has_patience=patience is not None,

@@ -9,6 +9,8 @@ So a handler call has several prices, and only those of one section can be compa
 from __future__ import annotations
 
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.runs.call_cost import CALL as CALL  # noqa: PLC0414 - exported
+from happysim.search.runs.call_cost import call_cost as call_cost  # noqa: PLC0414 - exported
 from happysim.spec.budget import SECOND as SECOND  # noqa: PLC0414 - exported
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
@@ -36,8 +38,6 @@ CACHED_STATES = 2
 WAITING_STATES = 3
 # A search by fields makes this many calls of actions for the work of one ordinary handler call.
 FIELD_CALLS = 8
-# A handler call, for each unit of `call_cost`.
-CALL = 8
 # A step of the exhaustive search for a monitor, which copies it and builds the graph in Python.
 MONITOR_STEP = 60
 # A step of a timed guided run, and the examination of a state that has changed in it.
@@ -108,13 +108,6 @@ STUCK_CALL, STUCK_STATE = 16, 10
 
 # -- in cached steps that a shrinker replays -------------------------------------------------------
 
-# A new handler call.
-_REPLAYED_CALL = 8
-# It costs one more for this many values in the node's state, which is thawed and frozen again.
-_VALUES_PER_STEP = 8
-# The factor on the average call of a world with a traitor, whose initial state does not yet show
-# its other states.
-_WITH_TRAITOR = 2
 # The cost of checking a `recovers` property in one state, which is a search of its own. It takes
 # much longer if it finds nothing.
 RECOVERY_COST, NO_RECOVERY_COST = 400, 10_000
@@ -139,17 +132,6 @@ NEARBY_CALL, NEARBY_CALL_IF_ALONE = 0.5, 1.0
 
 # A handler call: if steps are plain, and if each copies a monitor.
 SCENARIO_CALL, SCENARIO_MONITOR_CALL = 60, 2
-
-
-def call_cost(world: World) -> int:
-    """Return the cost of calling a handler of the largest process of `world`, in replayed steps."""
-    tables = world.tables
-    slots = range(len(world.cells))
-    sizes = (tables.surcharges.state_size(slot, world.state_number(slot)) for slot in slots)
-    cost = _REPLAYED_CALL + max(sizes, default=0) // _VALUES_PER_STEP
-    if any(node.kind.happysim_is_traitor for node in tables.nodes):
-        return _WITH_TRAITOR * cost
-    return cost
 
 
 def state_weight(prop: Property, world: World) -> float:

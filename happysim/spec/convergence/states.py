@@ -51,6 +51,7 @@ class Continuations:
         self._stopped = stopped
         self._is_causal = source.network.kind == "causal"
         self._other_work = 0
+        self._earlier_calls = 0
         self._start_again()
 
     @property
@@ -59,10 +60,16 @@ class Continuations:
         replicas = self.agreement.replicas
         return self._other_work + replicas.work + replicas.tables.surcharges.total
 
+    @property
+    def calls(self) -> int:
+        """The number of handler calls so far. `work` prices them as those of a plain node."""
+        return self._earlier_calls + self.agreement.replicas.steps.calls
+
     def outcome(self, world: Any, effort: Effort = USUAL) -> Outcome:
         """Return the outcome for `world`, which is valid until the next call."""
         if self.agreement.replicas.steps.calls > _CALLS_MAX:
             self._other_work = self.work
+            self._earlier_calls = self.calls
             self._start_again()
         self._other_work += _STATE_WORK
         return unless_given_up(partial(self._outcome, world, effort))
