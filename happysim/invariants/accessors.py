@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from copy import copy
 from enum import Enum
 from types import CoroutineType, MethodType
 from typing import Any
 
 from happysim.content.describe import describe
-from happysim.content.freeze import freeze
+from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.shipped import default_accessor
 from happysim.model.node import Node
@@ -19,6 +20,7 @@ from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.property import Property, Sort
+from happysim.spec.property_marks import ACCESSED
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import WITNESSES, Witness
 from happysim.worlds.past import Past
@@ -93,6 +95,16 @@ class Accessors:
             ) from error
         check_value(self.invariant, role, value, node.name)
         return value
+
+    def values(self, node: Any) -> dict[str, Frozen]:
+        """Return the value of each role on `node`, for a diagram."""
+        values = {}
+        for role in self._given if self.covers(node.__class__) and node.is_up else ():
+            # An invariant need not read each role in each state: a term only of a leader, say.
+            with suppress(ScenarioError, FreezeError):
+                value = self.read(role, node)
+                values[role] = freeze(list(value) if isinstance(value, Iterator) else value)
+        return values
 
     def _accessor(self, kind: Any, role: str) -> Accessor | None:
         given = self._given[role]
@@ -234,13 +246,18 @@ def make_property(
     witness: Witness,
     past: Past[Any] | None = None,
     sort: Sort = Sort.ALWAYS,
+    *,
+    read: Accessors | None = None,
 ) -> Property:
     """Build the `Property` of a standard invariant that checks `function` over `scenario`.
 
     `arguments` go to the scenario. `past` is the history variable that `function` reads, if any.
-    The search warns of a vacuous pass if no state satisfies `witness`.
+    The search warns of a vacuous pass if no state satisfies `witness`. A diagram shows the changes
+    of the values of `read`.
     """
     WITNESSES.put(function, (witness,))
+    if read is not None:
+        ACCESSED.put(function, read.values)
     if past is not None:
         past.reader(function)
     try:

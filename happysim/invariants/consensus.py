@@ -67,7 +67,7 @@ def agreement(
     witness = Witness(
         lambda world: bool(decisions(world)), "no node ever decided", name="decisions"
     )
-    return make_property(agreement, scenario, arguments, witness, past)
+    return make_property(agreement, scenario, arguments, witness, past, read=read)
 
 
 def logs_agree(
@@ -116,7 +116,7 @@ def logs_agree(
 
     CONTEST.put(logs_agree, Contest(entries, "no competing entry was ever committed"))
     witness = Witness(has_entry, "nothing was ever committed", name="commits")
-    return make_property(logs_agree, scenario, arguments, witness, past)
+    return make_property(logs_agree, scenario, arguments, witness, past, read=read)
 
 
 def by_index(invariant: str, role: str, log: Any, name: str) -> Mapping[Any, Any]:

@@ -64,7 +64,7 @@ def single_leader_per_term(
     contest = Contest(leaders, "no second leader was ever elected", is_in_one_run=True)
     CONTEST.put(single_leader_per_term, contest)
     witness = Witness(has_leader, "no leader was ever elected", name="elections")
-    return make_property(single_leader_per_term, scenario, arguments, witness, led)
+    return make_property(single_leader_per_term, scenario, arguments, witness, led, read=read)
 
 
 def mutual_exclusion(
@@ -108,4 +108,4 @@ def mutual_exclusion(
 
     CONTEST.put(mutual_exclusion, Contest(holders_by_lock, "no second node ever held the lock"))
     witness = Witness(lambda world: bool(held(world)), "no node ever held the lock")
-    return make_property(mutual_exclusion, scenario, arguments, witness)
+    return make_property(mutual_exclusion, scenario, arguments, witness, read=read)

@@ -93,7 +93,7 @@ def committed_on_quorum(
     if quorum != "majority" or voters is not None:
         lack += ", or even all nodes are not a quorum"
     witness = Witness(has_entry, lack, name="commits")
-    return make_property(committed_on_quorum, scenario, arguments, witness, past)
+    return make_property(committed_on_quorum, scenario, arguments, witness, past, read=read)
 
 
 def _may_lose_disks(world: object) -> bool:

@@ -93,7 +93,7 @@ def converges(
     divergence = Divergence(value_of, stopping)
     DIVERGENCE.put(converges, divergence)
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
-    return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT)
+    return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT, read=read)
 
 
 def _explanation(difference: str, failure: Outcome, agreement: Agreement) -> str:
@@ -200,7 +200,7 @@ def monotonic(
         return any(past.of(world, node)[0] for node in read.nodes(world))
 
     witness = Witness(has_changed, f"the {what} never changed")
-    return make_property(monotonic, scenario, arguments, witness, past)
+    return make_property(monotonic, scenario, arguments, witness, past, read=read)
 
 
 def _is_at_least(new: Any, old: Any, what: str) -> bool:

@@ -184,7 +184,7 @@ def _of_nodes(
 
     CONTEST.put(fencing_monotonic, Contest(holders, _ONE_HOLDER, is_in_one_run=True))
     witness = Witness(lambda world: any(pairs(world)), "no lock was granted twice")
-    return make_property(fencing_monotonic, scenario, arguments, witness, past)
+    return make_property(fencing_monotonic, scenario, arguments, witness, past, read=read)
 
 
 def _held_violation(first: _Held, second: _Held) -> str:

@@ -14,3 +14,7 @@ PARTS: FunctionMark[tuple[Property, ...]] = FunctionMark("happysim_parts", defau
 IS_NEWS: FunctionMark[Callable[[Any, str], bool] | None] = FunctionMark(
     "happysim_is_news", default=None
 )
+# A mark for diagrams: returns the frozen values that its accessors read from a node, by name.
+ACCESSED: FunctionMark[Callable[[Any], dict[str, Any]] | None] = FunctionMark(
+    "happysim_accessed", default=None
+)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
+from collections.abc import Iterator
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
@@ -41,6 +42,18 @@ def undelivered(run: Run) -> tuple[tuple[Choice, int], ...]:
         for (source, text), numbers in messages.items()
         for number in numbers
     )
+
+
+def sendings(run: Run) -> list[tuple[Choice, int]]:
+    """Return the delivery of each message of `run` with its sending step, oldest first."""
+    sent: _Sent = {name: {} for name in run.worlds[0].tables.names}
+    found = []
+    for number, _ in _followed(run, sent):
+        for name, messages in sent.items():
+            for (source, text), numbers in messages.items():
+                if copies := numbers.count(number):
+                    found += [(Choice(Kind.DELIVER, name, source, text), number)] * copies
+    return found
 
 
 def never_taken(run: Run) -> dict[int, list[tuple[str, str]]]:
@@ -82,17 +95,22 @@ def _sent(run: Run) -> tuple[tuple[int | None, ...], _Sent]:
 
     The second result has the sending steps of the messages that are still in flight at the end.
     """
+    sent: _Sent = {name: {} for name in run.worlds[0].tables.names}
+    return tuple(sender for number, sender in _followed(run, sent) if number), sent
+
+
+def _followed(run: Run, sent: _Sent) -> Iterator[tuple[int, int | None]]:
+    """Update `sent` for each step of `run`, from 0. Yield its number and that of its sender."""
     kind = run.worlds[0].tables.network.kind
     keeps = kind == "duplicating"
     is_timed = run.kind.has_times and kind != "ordered"
-    sent: _Sent = {name: {} for name in run.worlds[0].tables.names}
-    found: list[int | None] = []
     _match(sent, run.worlds[0], 0)
+    yield 0, None
     for number, choice in enumerate(run.schedule, 1):
-        found.append(_take(sent, choice, keeps, is_timed) if choice.source else None)
+        sender = _take(sent, choice, keeps, is_timed) if choice.source else None
         if number < len(run.worlds):
             _match(sent, run.worlds[number], number, run.worlds[number - 1])
-    return tuple(found), sent
+        yield number, sender
 
 
 def _take(sent: _Sent, choice: Choice, keeps: bool, newest: bool) -> int:

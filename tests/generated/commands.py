@@ -183,6 +183,6 @@ def _main(words: list[str]) -> int:
         return _main(words[:place]) or _main(words[place + 1 :])
     if words[0] == "pytest":
         return int(import_module("pytest").main(words[1:]))
-    if words[0] == "by_hand":
-        return import_module("tests.generated.by_hand").main(words[1:])
+    if words[0] in ("by_hand", "needs_by_hand"):
+        return import_module(f"tests.generated.{words[0]}").main(words[1:])
     return import_module("happysim.front.cli").main(words)

@@ -13,6 +13,7 @@ same-model        Names, an unread field, the kernel, symmetry or another proper
 more-runs         More faults, a weaker network, no timing or no bound turn no find into a proof.
 workers-agree     Two workers give the same verdicts and runs as one.
 replays           A trace fails as recorded on the other kernel, and a simulated one `--in-time`.
+needs-replay      Each need of an explanation has a possible run without it, which passes.
 obeys-assumption  Each state of a trace satisfies `assuming=`, also after an update.
 harmless-edit     After an unread field is added, a trace has the same failure.
 update-keeps      `shrink --update` leaves one trace, which fails as recorded.
@@ -30,6 +31,7 @@ from pathlib import Path
 
 from tests.generated.edits import edited
 from tests.generated.model import FAIR_KINDS, PREFIX_KINDS, Model
+from tests.generated.needs_law import check_needs
 from tests.generated.trial import BUDGET, Trial, finding, has_run
 
 
@@ -48,6 +50,7 @@ def try_model(model: Model, folder: Path, cpu_seconds: float = math.inf) -> Tria
             _limit(trial, "--seconds", "0.5")
         return trial
     _replay(trial, "own")
+    check_needs(trial, "own")
     for stage, arguments in model.stages.items():
         if trial.breaches:
             break

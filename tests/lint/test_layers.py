@@ -142,10 +142,10 @@ ORDERS = {
         "adversary declared_swarm validation",
     ],
     "trace": [
-        "changes message_origins",
+        "changes message_origins needs",
         "file render",
         "divergence export shared_search timed whole_scenario_search",
-        "equal_search saved_failure saved_steps weaker_scenario",
+        "equal_search explanation saved_failure saved_steps weaker_scenario",
         "bug_search minimize same_run",
         "replayed",
         "legacy_replays pass_doubts",
@@ -166,6 +166,7 @@ ORDERS = {
 OFFERED = {
     ("happysim.front.commands.hosted_traces", "happysim.front.plugin.drawn_runs"),
     ("happysim.front.reporting.counterexamples", "happysim.front.debugging.step_notes"),
+    ("happysim.front.reporting.explanations", "happysim.front.debugging.output_tap"),
     ("happysim.front.commands.hosted_traces", "happysim.front.plugin.property_host"),
     ("happysim.front.commands.hosted_traces", "happysim.front.plugin.verify_host"),
     ("happysim.front.commands.try_app.options", "happysim.front.commands.try_app.command"),
@@ -228,6 +229,7 @@ DEFERRED = tuple(
         *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
         *("cluster.job_pool", "runner.long_check", "runner.running_jobs"),
         "front.plugin.long_session",
+        "trace.explanation",
         *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
         *("search.beyond_bound", "search.state_sets", "search.timing"),
         "search.liveness.endless_actions",

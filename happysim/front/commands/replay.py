@@ -27,7 +27,7 @@ from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.json_output import (
     Fields,
     add_json,
-    run_fields,
+    explained_run_fields,
     verdict_fields,
     verdict_record,
 )
@@ -45,6 +45,7 @@ from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.rows import Row, headline_of
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
+from happysim.front.reporting.trace_commands import Origin, is_long
 from happysim.model.note import Note, NoteKind
 from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run, follow_under
@@ -270,7 +271,7 @@ def _replay_one(
         elif is_debugging:
             drawn = diagram(result.run, fold=not options.full, **look)
         reporter.verdicts([row])
-        reporter.write([drawn])
+        reporter.write([drawn, Origin().page_line(path)] if is_long(drawn) else [drawn])
         if options.json:
             _add_to_document(options, path, result, notes)
         if options.pdb is not None:
@@ -386,7 +387,7 @@ def _add_to_document(
         file=path,
         trace=path,
         verdict=_verdict_fields(result),
-        run=run_fields(result.run, result.start),
+        run=explained_run_fields(result.run, result.start, result.verdict),
         counts=counts,
         details={
             "as_recorded": replayed is None or replayed.as_recorded,

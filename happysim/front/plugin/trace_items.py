@@ -43,7 +43,7 @@ from happysim.front.reporting.replay_text import (
 )
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.rows import headline_of
-from happysim.front.reporting.trace_commands import Origin
+from happysim.front.reporting.trace_commands import Origin, is_long
 from happysim.sandbox.intercept import log_clocks
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.property import Sort
@@ -256,7 +256,8 @@ class TraceItem(pytest.Item):
     def _failure(self, what: str, replayed: Replayed, is_brief: bool = False) -> TraceFailure:
         self.stash[FAILURE] = verdict_of(replayed)
         differences = [] if is_brief else [replayed.drift, replayed.stale]
-        said = [what, other_failure_of(replayed), *differences, self._replay_line]
+        page = self._origin.page_line(self.file) if is_long(what) else ""
+        said = [what, other_failure_of(replayed), *differences, page, self._replay_line]
         return TraceFailure("\n".join(each for each in said if each))
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:

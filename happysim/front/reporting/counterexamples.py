@@ -6,7 +6,7 @@ these that fits:
 
 1. All steps, unless programs repeat many of them; see `polls_of`.
 2. The steps that the violation depends on, as `outline_of` ranks them. The others are folded.
-3. As many of those as fit if their texts are cut short.
+3. As many of those as fit if their texts are cut short, but at least those of `kept_steps`.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from typing import Any
 from happysim.content.plain_text import plain
 from happysim.content.styled_text import clip
 from happysim.front.reporting.aftermath import with_aftermath
+from happysim.front.reporting.explanations import explanation_of
 from happysim.model.external_control import children_stopped
 from happysim.model.message_class import unwrapped
 from happysim.model.raised import raised_in
@@ -37,13 +38,14 @@ from happysim.trace.message_origins import never_taken
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.dependencies import fields_read, last_inputs, last_unmet
 from happysim.trace.render.diagram import diagram
+from happysim.trace.render.explanation_text import explanation_lines
 from happysim.trace.render.outline import Outline, outline_of
 from happysim.trace.render.polls import polls_of
 from happysim.trace.render.timed_facts import readable
 from happysim.trace.render.values_read import last_values
 
-# The most lines of a diagram with its conclusion. With all else that a command prints about a
-# failure, they are at most 100.
+# The most lines of a diagram with its conclusion. With its explanation and all else that a command
+# prints about a failure, they are about 100.
 DIAGRAM_LINES_MAX = 80
 _REPORT_LINES_MAX = 100
 # A run of up to so many steps is folded only if it does not fit.
@@ -53,6 +55,8 @@ _STEPS_MAX = 30
 _STEPS_MIN = 5
 # More routine steps than this are folded if time passes in them.
 _ROUTINE_MAX = 5
+# A diagram may exceed its lines, up to so many for each step that is never folded.
+_KEPT_STEP_LINES = 10
 # One in so many steps of an abridged diagram keeps its details.
 _DETAILED_SHARE = 4
 # The most characters of the values that the property reads, and of each.
@@ -138,6 +142,7 @@ class _Picture:
             # The reason of a timed property covers the whole period in which it was not satisfied.
             run = replace(run, wrong=reason or verdict.reason)
         self.length = len(run.schedule)
+        self.explanation = explanation_of(verdict, run)
         run = with_aftermath(run, verdict)
 
         self.has_programs = run.world.tables.has_programs
@@ -171,7 +176,7 @@ class _Picture:
     @cached_property
     def outline(self) -> Outline:
         """The steps and fields that matter most."""
-        return outline_of(self.run, self.verdict.of, self.length)
+        return outline_of(self.run, self.verdict.of, self.length, self.explanation)
 
     def draw(self, shown: Container[int] | None = None, note: str = "", **options: Any) -> str:
         """Draw the steps `shown`, by default all, with `options` of `diagram`.
@@ -186,6 +191,7 @@ class _Picture:
             title=f"{self._title()}{note}",
             shown=shown,
             below=below,
+            explanation=self.explanation,
             ending="broken" if self.verdict.broken else "reached",
             **(self._look | options),
         )
@@ -257,6 +263,7 @@ def _listed(values: Iterable[str]) -> str:
 def _fitted(picture: _Picture, lines: int, spare: int) -> str:
     """Draw as much of `picture` as fits into `lines`, or all of a short run with `spare` more."""
     verdict = picture.verdict
+    lines += len(explanation_lines(picture.explanation, picture.run))
     steps = len(picture.run.schedule)
     # The routine steps of an untimed run were not shrunk away, so they are needed.
     needed = _last_first(0 if verdict.rules.kind.has_times else picture.length)
@@ -273,7 +280,8 @@ def _fitted(picture: _Picture, lines: int, spare: int) -> str:
         text = picture.draw()
         if _height(text) <= room:
             return text
-    return _cut(_folded(picture, needed, steps_max, lines), lines)
+    text = _folded(picture, needed, steps_max, lines)
+    return _cut(text, max(lines, _KEPT_STEP_LINES * picture.outline.kept))
 
 
 def _is_shrunk(verdict: Broken) -> bool:
@@ -303,9 +311,10 @@ def _folded(picture: _Picture, needed: range, steps_max: int, lines: int) -> str
         return text
 
     # The height grows with the size, so a binary search finds the greatest size that fits.
-    sizes = range(_STEPS_MIN + 1, size_max + 1)
+    size_min = max(_STEPS_MIN, picture.outline.kept)
+    sizes = range(size_min + 1, size_max + 1)
     fitting = bisect_right(sizes, lines, key=lambda size: _height(_abridged(picture, ranked, size)))
-    return _abridged(picture, ranked, _STEPS_MIN + fitting)
+    return _abridged(picture, ranked, size_min + fitting)
 
 
 def _ranked_steps(picture: _Picture, needed: range, steps_max: int) -> list[int]:
@@ -323,7 +332,7 @@ def _ranked_steps(picture: _Picture, needed: range, steps_max: int) -> list[int]
         others = range(0)
     polls = polls_of(picture.run)
     ranked = [number for number in dict.fromkeys([*outline.ranked, *others]) if number not in polls]
-    return ranked if picture.has_programs else ranked[:steps_max]
+    return ranked if picture.has_programs else ranked[: max(steps_max, outline.kept)]
 
 
 def _abridged(picture: _Picture, ranked: list[int], size: int) -> str:

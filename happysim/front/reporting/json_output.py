@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Literal, TextIO
 
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
+from happysim.front.reporting.explanations import explanation_fields
 from happysim.front.reporting.results import ResultStatus
 from happysim.model.raised import is_deadlock
 from happysim.search.liveness.lassos import run_of
@@ -195,8 +196,16 @@ def _stall_fields(stall: Stall) -> Fields:
 def run_of_verdict(verdict: Verdict) -> Fields | None:
     """Return the counterexample or witness of `verdict` as a JSON object, or None."""
     if isinstance(verdict, Broken | Holds) and verdict.schedule is not None:
-        return run_fields(run_of(verdict), verdict.start)
+        return explained_run_fields(run_of(verdict), verdict.start, verdict)
     return None
+
+
+def explained_run_fields(run: Run, start: str, verdict: Verdict | None) -> Fields:
+    """Like `run_fields`, with an explanation if `run` is the counterexample of `verdict`."""
+    fields = run_fields(run, start)
+    if isinstance(verdict, Broken) and verdict.schedule == run.schedule:
+        fields["explanation"] = explanation_fields(verdict, run)
+    return fields
 
 
 @contextmanager

@@ -18,7 +18,7 @@ from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
-from happysim.front.reporting.trace_commands import Origin, Saved, saved_trace
+from happysim.front.reporting.trace_commands import Origin, Saved, is_long, saved_trace
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import FOUND_IN, Note, NoteKind
@@ -259,7 +259,7 @@ class Reporter:
         """
         screen = self.screen
         # Saved first, because drawing runs the user's code once more.
-        path, saved, _ = self._saved(verdict, origin)
+        path, saved, _, page = self._saved(verdict, origin)
         fold = fold and verdict.broken and not self.is_full
         draw = partial(drawing, verdict, is_whole=self.is_full, fold=fold, **screen.look | options)
         if verdict.holds:
@@ -277,6 +277,7 @@ class Reporter:
                 lines += screen.wrapped(f"note: {note}")
         lines += [screen.styled(f"property: {place}")] if place else []
         # Not wrapped, so that the command can be copied.
+        lines += [screen.styled(page)] if page and is_long(lines[0]) else []
         lines += [screen.styled(saved)] if saved else []
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
 
@@ -296,7 +297,7 @@ class Reporter:
 
     def line(self, verdict: Broken, text: str, origin: Origin | None) -> Shown:
         """Save the trace of `verdict`, for which `text` stands instead of a diagram."""
-        path, saved, command = self._saved(verdict, origin)
+        path, saved, command, _ = self._saved(verdict, origin)
         text = "\n".join(self.screen.wrapped(text, 0, "red"))
         return Shown(verdict, text, path, "" if path else saved, is_drawn=False, command=command)
 

@@ -17,6 +17,9 @@ from happysim.trace.file.record import trace_of
 from happysim.trace.file.resolve import folder_to_replay
 from happysim.trace.file.storage import save
 
+# About the height of a large terminal.
+_SCREEN_LINES = 50
+
 
 class Origin(NamedTuple):
     """What a command needs to set up the property of a trace.
@@ -52,13 +55,26 @@ class Origin(NamedTuple):
         """Return the line with the command that replays the trace at `path`."""
         return f"replay: {self.command(path, 'replay')}"
 
+    def page_line(self, path: Path) -> str:
+        """Return the line with the command that writes the HTML page of the trace at `path`."""
+        return f"as a page: {self.command(path, 'show', '--html', 'run.html')}"
+
+
+def is_long(diagram: str) -> bool:
+    """Return whether `diagram` is easier to read as an HTML page."""
+    return diagram.count("\n") >= _SCREEN_LINES
+
 
 class Saved(NamedTuple):
-    """The `path` of a saved trace or None, the `text` to print, and the command that shrinks it."""
+    """The `path` of a saved trace or None, and the `text` to print.
+
+    `shrink` is the command that shrinks it, and `page` the line that says how to get its HTML page.
+    """
 
     path: Path | None = None
     text: str = ""
     shrink: str = ""
+    page: str = ""
 
 
 def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin, found: str = "") -> Saved:
@@ -77,7 +93,7 @@ def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin, found: st
     except TraceError as error:
         return Saved(None, f"not saved: {error}")
     text = f"saved: {origin.shown(path)}\n{origin.replay_line(path)}"
-    return Saved(path, text, origin.command(path, "shrink"))
+    return Saved(path, text, origin.command(path, "shrink"), origin.page_line(path))
 
 
 def quoted(words: Sequence[str]) -> str:

@@ -83,6 +83,7 @@ function listSteps() {
     for (const text of [...step.details ?? [], ...report?.below[number] ?? []])
       row.append(make("div", { class: "dim" }, `  ${text}`));
     if (report?.is_brief) row.title = `${step.event}\n${step.notes ?? ""}`;
+    if (report?.needed.includes(number)) row.classList.add("needed");
     if (run.wrong.includes(number)) row.classList.add("wrong");
     else if (step.fault) row.classList.add("fault");
     if (number > run.steps.length - (lasso?.cycle ?? 0)) row.classList.add("repeats");
@@ -115,6 +116,7 @@ function openRun(run, { lasso, report }, choose, fades = false) {
   byId("lasso").hidden = !lasso;
   byId("lasso").classList.toggle("stall", Boolean(lasso?.stall));
   byId("lasso").textContent = lasso ? lassoText(run.steps.length, lasso) : "";
+  byId("needs").textContent = report?.explanation.join("\n") ?? "";
   byId("notes").textContent = report?.notes.join("\n") ?? "";
   const faults = run.steps.flatMap((step, at) =>
     step.fault ? new Option(`${at + 1}: ${step.choice.slice(0, 60)}`, at + 1) : []);

@@ -28,6 +28,7 @@ from happysim.trace.changes import fields_of, is_adopted, raised
 from happysim.trace.render.captions import Look, captions, drawn_in, states_of
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.diagram import diagram
+from happysim.trace.render.explanation_text import explanation_lines
 from happysim.trace.render.field_edits import field_edits, texts_of
 from happysim.trace.render.folding import summary_of
 from happysim.trace.render.outline import outline_of
@@ -68,6 +69,7 @@ def reported(verdict: Verdict) -> tuple[Run, dict[str, Any]]:
     `folds` has the first and last step of each stretch that is left out, and a summary. `below` has
     the lines under each step, `notes` those under the run, and `fields` what the property reads.
     If it `is_brief`, the texts of steps are cut short. Steps after `at` continue a dead state.
+    `explanation` has the lines that say what the run needs, and `needed` the steps of those needs.
     """
     drafts: list[tuple[Run, dict[str, Any]]] = []
 
@@ -90,6 +92,8 @@ def reported(verdict: Verdict) -> tuple[Run, dict[str, Any]]:
         "is_brief": "brief" in look and bool(cluster_of(run) or not run.world.tables.has_programs),
         "fields": sorted(outline_of(run, verdict.of, look["dead"]).fields),
         "at": look["dead"],
+        "explanation": [*map(plain, explanation_lines(look["explanation"], run))],
+        "needed": sorted(look["explanation"].steps),
     }
 
 

@@ -15,10 +15,12 @@ from itertools import combinations
 from pathlib import Path
 from typing import ParamSpec
 
+from happysim.content.freeze import Frozen, freeze
 from happysim.errors import HappysimError
 from happysim.model.adopted import Saved
 from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.property import Property
+from happysim.spec.property_marks import ACCESSED
 from happysim.suites.crdts import equations
 from happysim.suites.crdts.data_type import DataType
 from happysim.suites.crdts.replicas import Operation, Replica
@@ -62,7 +64,16 @@ def _law(function: Callable[_P, bool | str]) -> Callable[_P, bool | str]:
             )
             return f"the CRDT raised {type(error).__name__}: {error} (in {place})"
 
+    ACCESSED.put(law, _value_of)
     return law
+
+
+def _value_of(replica: Replica) -> dict[str, Frozen]:
+    """Return the value of `replica` for a diagram, or nothing if it cannot be read or frozen."""
+    try:
+        return {"value": freeze(Saved.of(replica.crdt).read(replica.data_type.definition.value))}
+    except exception_or_panic():  # A law that reads the value reports its exception.
+        return {}
 
 
 def _states(world: World) -> tuple[DataType, dict[str, Saved]]:

@@ -10,7 +10,7 @@ from itertools import chain
 from typing import NamedTuple
 
 from happysim.content.snapshots.snapshot import displayed
-from happysim.content.styled_text import Span, cells
+from happysim.content.styled_text import Span, cells, clip
 from happysim.content.value_diff import Edit, How
 from happysim.model.choice import Choice, Kind
 from happysim.model.fault_steps import Degrade, Reset
@@ -21,10 +21,13 @@ from happysim.model.program_step import StepKind
 from happysim.search.schedule import Run
 from happysim.sim.runtime.event_queue import NS
 from happysim.trace.changes import reset_timers
+from happysim.trace.needs import Explanation
+from happysim.trace.render.accessor_edits import accessor_edits
 from happysim.trace.render.client_calls import call_notes
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.connection_losses import connection_losses
 from happysim.trace.render.draws import DrawTexts, draws_of, without_honest_picks
+from happysim.trace.render.explanation_text import named_steps
 from happysim.trace.render.field_edits import step_edits, timers_of
 from happysim.trace.render.folding import Observed, continues, with_origins
 from happysim.trace.render.narrator import Narrator
@@ -64,11 +67,12 @@ class Caption:
     notes: tuple[str, ...]  # the changes
     before: tuple[int, ...]  # the status of each column before the step
     states: tuple[int, ...]  # and after it
-    late: bool
+    late: bool  # whether the delay of its message is stressed
     details: tuple[Span, ...] = ()  # lines below it, each with its style
     is_whole: bool = False  # whether its texts must not be cut off, however long they are
     folded: int = 0  # how many steps before `number` it also stands for
     kept: int = 0  # how many of the first notes are of fields that the property reads
+    is_needed: bool = False  # whether the explanation names it, so its event keeps all values
 
     @property
     def label(self) -> str:
@@ -97,7 +101,8 @@ class Look(NamedTuple):
 
     If `shown` is None, all are. The steps in `apart` get a row of their own. If `brief`
     is not None, the texts of a step are cut short, and changes of those fields come first.
-    The steps in `detailed` are cut less.
+    The steps in `detailed` are cut less. With a complete `explanation`, only the delays that it
+    needs are stressed.
     """
 
     becomes: str = "→"
@@ -107,12 +112,16 @@ class Look(NamedTuple):
     apart: Container[int] = ()
     brief: Container[str] | None = None
     detailed: Container[int] = ()
+    explanation: Explanation | None = None
 
 
 def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
     """Yield the text for each row of a diagram of `run`, whose processes are `columns`."""
     programs = _Programs(run, columns, look)
     draw_texts = DrawTexts(look.dots, is_brief=look.brief is not None)
+    explanation = look.explanation or Explanation()
+    needed = named_steps(explanation, run)
+    needed_late = _needed_late(run, explanation)
     moved: dict[str, int] = {}  # the last step of each process
     facts, delays = facts_of(run), set[tuple[str, str, str]]()
     for number, (choice, sent) in enumerate(zip(run.schedule, senders_of(run), strict=True), 1):
@@ -120,6 +129,7 @@ def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
         late = sent is not None and sent < max(
             moved.get(choice.source, 0), moved.get(choice.node, 0)
         )
+        late |= number in needed_late
         if choice.kind not in STRAY:
             moved[choice.node] = number
         if look.shown is not None and number not in look.shown:
@@ -141,10 +151,23 @@ def captions(run: Run, columns: Sequence[str], look: Look) -> Iterator[Caption]:
             (*read, *others),
             states_of(before, columns),
             states_of(after or before, columns),
-            late,
+            number in needed_late or (late and not explanation.is_complete),
             kept=len(read),
+            is_needed=number in needed,
         )
         yield _under_timing(caption, facts, delays, look) if facts else caption
+
+
+def _needed_late(run: Run, explanation: Explanation) -> set[int]:
+    """Return the steps that deliver a message whose delay `run` needs, even after its failure."""
+    messages = [delay.message for delay in explanation.delays]
+    numbers = {message.arrives for message in messages if message.arrives}
+    missing = {(*e.link, e.delivery.what, e.sent) for e in messages if not e.arrives}
+    if missing:
+        for number, (choice, sent) in enumerate(zip(run.schedule, senders_of(run), strict=True), 1):
+            if (choice.source, choice.node, choice.what, sent) in missing:
+                numbers.add(number)
+    return numbers
 
 
 def drawn_in(choice: Choice, run: Run, is_brief: bool = False) -> str:
@@ -373,11 +396,15 @@ def states_of(world: World, columns: Sequence[str]) -> tuple[int, ...]:
 def _notes(run: Run, number: int, look: Look, is_timed: bool) -> tuple[list[str], list[str]]:
     """Return the changes of fields and timers in step `number`, except the obvious ones.
 
-    The first list has those of the history and of the fields in `look.brief`; the others then lack
-    their old values. If it `is_timed` by a `Timing`, omit the timers that it set.
+    The first list has those of the history, the accessors and the fields in `look.brief`; the
+    others then lack their old values. If it `is_timed`, omit the timers that it set.
     """
     choice, (before, after) = run.schedule[number - 1], run.worlds[number - 1 : number + 1]
     read, notes, found = [*call_notes(before, after)], list[str](), step_edits(run, number)
+    visible = {(edit.before, edit.after) for _, _, edit in found}
+    for edit in accessor_edits(run).get(number, ()):
+        if (edit.before, edit.after) not in visible:
+            read.append(clip(edit.text(look.becomes, look.dots), _CHANGE_MAX, look.dots))
     for slot, name in enumerate(before.tables.names):
         prefix = "" if name == choice.node else f"{name}."
         for _, field, edit in (each for each in found if each.node == name):

@@ -22,7 +22,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from itertools import count, pairwise
+from itertools import pairwise
 from math import inf, log2
 from types import FunctionType, ModuleType
 from typing import Any
@@ -46,16 +46,14 @@ from happysim.worlds.timed_world import TimedWorld, at_time
 from happysim.worlds.world import World
 
 # The length of an edge to the cause of a step, to the writer of a field that it reads, and to the
-# fate of its message. A lost message is that far from the violation even if no edge leads to it.
-_CAUSE, _DATA, _FATE, _LOSS = 1, 3, 1, 3
+# fate of its message.
+_CAUSE, _DATA, _FATE = 1, 3, 1
 # In a timed run: the distance of the steps of a node that the property reads, that of any step, and
 # how much further a step is if steps like it are twice as frequent.
 _MEANWHILE, _ANY, _FREQUENT = 1, 5, 1.5
 # More steps of one kind than the first number are routine. After the second number of them, a new
 # effect is a turning point.
 _ROUTINE, _HABIT = 4, 20
-# So many faults are ranked before all steps but the last.
-_FAULTS_FIRST = 10
 _ATTRIBUTES_MAX = 3
 # The most objects in the closures of a property that are searched for the names of attributes.
 _OBJECTS_MAX = 200
@@ -71,13 +69,13 @@ _Key = tuple[Any, ...]
 
 
 def dependencies_of(
-    run: Run, prop: Property, is_stuck: bool, dead: int
+    run: Run, prop: Property, is_stuck: bool, dead: int, kept: Iterable[int] = ()
 ) -> tuple[list[int], set[int], set[str], list[int]]:
     """Return the steps that the violation of `prop` in `run` depends on, the most important first.
 
     The other results are the routine steps, the paths that `prop` reads, and the steps that change
     those. `is_stuck` says that the run fails by missing a goal, and `dead` is the number of the
-    step at which it fails.
+    step at which it fails. The steps `kept` are known to matter, so their causes count too.
     """
     graph, keys = _Graph(run, is_stuck), _keys_read(run, prop)
     fields = {field for key in keys if key[0] == "field" for field in _field_of(run.world, key)}
@@ -90,6 +88,7 @@ def dependencies_of(
     is_stuck = graph.is_stuck = is_stuck or (is_late and not graph.facts)
     extra = graph.frequencies()
     roots = [(e + (extra[n] if e > 0 and is_timed else 0), n) for e, n in graph.roots(prop, keys)]
+    roots += [(0, number) for number in kept]
     if is_timed and not is_stuck:
         roots += [(distance + extra[number], number) for distance, number in graph.meanwhile(keys)]
     elif is_stuck:
@@ -212,7 +211,7 @@ class _Graph:
     def roots(self, prop: Property, keys: Iterable[_Key]) -> Iterator[_Edge]:
         """Yield the steps that the violation of `prop`, which reads `keys`, depends on directly."""
         schedule, names = self.run.schedule, self.run.world.tables.names
-        last, faults = len(schedule), count()
+        last = len(schedule)
         for number in range(last - (self.run.cycle or 0) + 1, last):
             yield 0, number
         yield -2, last
@@ -221,13 +220,6 @@ class _Graph:
             remembers = prop.sort is Sort.MONITOR or key[0] in ("past", "history")
             for writers in self._writers_of(key):
                 yield from enumerate(writers[::-1] if remembers else writers[-1:])
-        for number, choice in enumerate(schedule, 1):
-            if choice.kind.is_timed or (choice.is_fault and choice.kind is not Kind.DROP):
-                yield -1.5 if next(faults) < _FAULTS_FIRST else 0, number
-            elif choice.is_fault and choice.at is None:
-                yield _LOSS, number
-        if self.facts and self.facts.ages:
-            yield _DATA, max(self.facts.ages, key=self.facts.ages.__getitem__)
         if self.is_stuck:
             for name in names:
                 yield from ((_CAUSE, each[-1]) for each in self.writers[name].values())

@@ -3,8 +3,8 @@
 Lamport 1978 ("Time, Clocks, and the Ordering of Events in a Distributed System") draws processes as
 lines and messages as arrows between them. Here every choice is one row: the arrow of its message,
 or a mark where it happens; then what it is; then what it changed. A message that arrives after its
-sender or its receiver has moved on has a broken line and says which step sent it: that is where
-delay and reordering show.
+sender or its receiver has moved on says which step sent it. It has a broken line, unless the run's
+explanation shows that this delay does not matter.
 
       ●◄──┤   *<--+   a message arrives
       ●◄╌╌┤   *<..+   ... late
@@ -31,9 +31,11 @@ from happysim.content.styled_text import Span, cells, clip, in_ascii, painted, w
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
+from happysim.trace.needs import Explanation
 from happysim.trace.render.captions import STRAY, Caption, Detail, Look, captions, states_of
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.exception_steps import exceptions_in
+from happysim.trace.render.explanation_text import explanation_lines
 from happysim.trace.render.folding import summary_of
 from happysim.trace.render.glyphs import ASCII, UNICODE, Glyphs
 from happysim.trace.render.participants import names_in, participants_of
@@ -45,8 +47,10 @@ from happysim.trace.render.tracebacks import cause_lines, outcome_of
 _WIDTH = 100
 # Distances between columns: the minimum for an arrow, a readable one, and the preferred range.
 _PITCH_MIN, _PITCH_TIGHT, _PITCH_ROOMY, _PITCH_MAX = 3, 6, 9, 14
-# If there is less room than this beside the columns, texts go below the row of their step.
+# Texts get half of the width, within these limits. If the columns leave less, texts go below the
+# row of their step.
 _TEXT_MIN = 28
+_TEXT_ROOMY = 40
 # The rows that one message, and the changes of one step, may take.
 _EVENT_ROWS_MAX, _NOTE_ROWS_MAX = 4, 12
 _BRIEF_ROWS_MAX = 2
@@ -70,6 +74,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
     detailed: Container[int] = (),
     read: Container[str] = (),
     dead: int | None = None,
+    explanation: Explanation | None = None,
 ) -> str:
     """Draw `run` as a space-time diagram: a column for each process, and a row for each step.
 
@@ -88,6 +93,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         detailed: The steps that `brief` cuts less, or in programs not at all.
         read: The fields that the explanation of a stall lists first.
         dead: The number of the step that violates the property, if it is not the last.
+        explanation: What the run needs, which is printed below its message.
     """
     if width is None:
         width = shutil.get_terminal_size((_WIDTH, 24)).columns
@@ -98,7 +104,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
     if shown is not None:
         shown = {each for each in range(1, len(run.schedule) + 1) if each in shown or each in below}
     detail = Detail.FOLDED if fold else Detail.ACTIVITY
-    look = Look(glyphs.becomes, glyphs.dots, detail, shown, below, brief, detailed)
+    look = Look(glyphs.becomes, glyphs.dots, detail, shown, below, brief, detailed, explanation)
     rows = _Diagram(run, width, glyphs, ending, look).rows(title, below, read, dead)
     return painted(rows, width, color=color, ascii=ascii)
 
@@ -109,6 +115,7 @@ class _Diagram:
     def __init__(self, run: Run, width: int, glyphs: Glyphs, ending: str, look: Look) -> None:
         self.run, self.width, self.glyphs, self.ending = run, width, glyphs, ending
         self.columns, self.absent, self.nodes = participants_of(run, look.shown)
+        self.explanation = look.explanation or Explanation()
         self.is_brief, self.detailed = look.brief is not None, look.detailed
         self.shown, found = look.shown, captions(run, self.columns, look)
         self.captions = tuple(map(_ascii_caption, found) if glyphs is ASCII else found)
@@ -116,9 +123,12 @@ class _Diagram:
         self.last = len(run.schedule)
         self.digits = max([len(str(self.last)), *(len(each.label) for each in self.captions)])
         self.error = raised(run)
+        self.text_min = max(_TEXT_MIN, min(width // 2, _TEXT_ROOMY))
         self._place_columns()
         if self.is_brief:
-            self.captions = tuple(abridged(self.captions, max(self.room, _TEXT_MIN), glyphs.dots))
+            self.captions = tuple(
+                abridged(self.captions, max(self.room, self.text_min), glyphs.dots)
+            )
             self.lengths = sorted(each.lengths for each in self.captions)
             self._place_columns()
 
@@ -132,6 +142,10 @@ class _Diagram:
             most = min(
                 most, max(longest + 1, _PITCH_MIN + 1), max(_PITCH_TIGHT, _TEXT_MIN // count)
             )
+        self._place(most)
+        while most > _PITCH_MIN and self.room < self.text_min:
+            most -= 1
+            self._place(most)
         pitches = range(min(_PITCH_TIGHT, most), min(roomy, most) + 1)
         self._place(max(pitches, key=self._quality))
 
@@ -239,7 +253,7 @@ class _Diagram:
         ]
 
     def _margin(self, states: Sequence[int]) -> str:
-        if self.room < _TEXT_MIN:
+        if self.room < self.text_min:
             return " " * (self.digits + 3)
         return self._bare(self.glyphs.line, states).ljust(self.text)
 
@@ -287,14 +301,14 @@ class _Diagram:
         margin = self._margin(caption.states)
         lines = self._event_lines(caption, style, self.width - len(margin))
         event, notes = caption.lengths
-        if notes and self._fits(event, notes, self.note) and self.room >= _TEXT_MIN:
+        if notes and self._fits(event, notes, self.note) and self.room >= self.text_min:
             lines[0] += [(" " * (self.note - event), ""), (", ".join(caption.notes), "note")]
         elif notes:
             is_aligned = self.note + notes <= self.room and not caption.is_whole
             place = self.note if is_aligned else 2
             texts = self._note_lines(caption, self.width - len(margin) - place)
             lines += [[(" " * place, ""), (each, "note")] for each in texts]
-        first = [*row, *lines.pop(0)] if self.room >= _TEXT_MIN else [row[0], (drawn, style)]
+        first = [*row, *lines.pop(0)] if self.room >= self.text_min else [row[0], (drawn, style)]
         rows = [first, *([(margin, ""), *each] for each in lines)]
         return rows + self._beside(caption.details, caption.states)
 
@@ -306,7 +320,8 @@ class _Diagram:
         texts = self._wrapped(event, room)
         if not caption.is_whole:
             is_brief = self.is_brief and choice.kind is not Kind.ACT
-            texts = self._cut(texts, _BRIEF_ROWS_MAX if is_brief else _EVENT_ROWS_MAX, room)
+            rows_max = _BRIEF_ROWS_MAX if is_brief else _EVENT_ROWS_MAX
+            texts = self._cut(texts, _NOTE_ROWS_MAX if caption.is_needed else rows_max, room)
         lines: list[list[Span]] = [[(each, style)] for each in texts]
         style = "late" if caption.late and not style else style
         if cells(texts[-1] + caption.suffix) <= room:
@@ -443,7 +458,8 @@ class _Diagram:
         rows = [row for line in lines for row in self._paragraph(line, self._end_style)]
         causes = cause_lines(self.run, self.error or self.run.wrong or "")
         below = [*causes, *(self.run.stall.lines(read) if self.run.stall else ())]
-        return rows + [row for line in below for row in self._paragraph(f"  {line}", "")]
+        lines = [f"  {line}" for line in below] + explanation_lines(self.explanation, self.run)
+        return rows + [row for line in lines for row in self._paragraph(line, "")]
 
 
 def _ascii_caption(caption: Caption) -> Caption:

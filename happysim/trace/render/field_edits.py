@@ -44,7 +44,7 @@ def field_edits(before: World, after: World) -> Iterator[FieldEdit]:
         old, new = (fields_of(each, each.tables.slot_of[node]) for each in (before, after))
         holder, dot, path = field.partition(".")
         if field in old and field in new:
-            found = _edits(field, old[field], new[field])
+            found = value_edits(field, old[field], new[field])
         elif is_adopted(old.get(holder)) and is_adopted(new.get(holder)):
             texts = cached(old[holder]), cached(new[holder])
             found = _attribute_edits(Edit(field, was, now), dot + path, *texts)
@@ -99,7 +99,8 @@ def _seconds(clock: str) -> str:
     return f"{round(float(clock), _CLOCK_DIGITS):.15g} s"
 
 
-def _edits(field: str, old: Frozen, new: Frozen) -> list[Edit]:
+def value_edits(field: str, old: Frozen, new: Frozen) -> list[Edit]:
+    """Return the edits that turn the value `old` of `field` into `new`."""
     found = []
     for each in edits(field, old, new):
         was, now = displayed(each.before, old), displayed(each.after, new)

@@ -11,9 +11,12 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.program_step import ProgramStep, StepKind
 from happysim.search.schedule import Run
 from happysim.spec.property import Property
+from happysim.trace.needs import Explanation
+from happysim.trace.render.accessor_edits import accessor_edits
 from happysim.trace.render.cluster_steps import Cluster, cluster_of
 from happysim.trace.render.dependencies import dependencies_of
 from happysim.trace.render.folding import repetitions
+from happysim.trace.render.kept_steps import effects_of, kept_steps
 from happysim.trace.render.polls import is_fault, shape_of
 from happysim.trace.render.program_steps import steps_of
 from happysim.trace.render.timed_facts import facts_of, senders_of
@@ -34,17 +37,22 @@ class Outline(NamedTuple):
         ranked: Steps that the violation depends on, the most important first.
         routine: Steps that only pass the time or carry a message, such as heartbeats and polls.
         fields: The paths that the property reads in any node, such as `term` or `impl.log`.
+        kept: How many of the first of `ranked` are never folded.
     """
 
     ranked: list[int]
     routine: Collection[int]
     fields: Collection[str]
+    kept: int = 0
 
 
-def outline_of(run: Run, prop: Property, dead: int | None = None) -> Outline:
+def outline_of(
+    run: Run, prop: Property, dead: int | None = None, explanation: Explanation | None = None
+) -> Outline:
     """Rank the steps of `run`, a counterexample to `prop` or a witness of it.
 
     If `run` was continued after its violation, `dead` is the number of its original steps.
+    Without an `explanation`, only its faults are known to matter.
     """
     if not run.schedule:
         return Outline([], (), ())
@@ -59,11 +67,15 @@ def outline_of(run: Run, prop: Property, dead: int | None = None) -> Outline:
     if run.world.tables.has_programs and (is_stuck or not facts_of(run)):
         return _of_programs(run)
     end = len(run.schedule) if dead is None else dead
-    ranked, routine, fields, changing = dependencies_of(run, prop, is_stuck, end)
+    explanation = explanation or Explanation()
+    kept = kept_steps(run, explanation, is_stuck)
+    ranked, routine, fields, changing = dependencies_of(run, prop, is_stuck, end, kept)
     if not is_stuck:
         changing += [number for number, each in changes_read(run, None).items() if each]
         ranked = _cause_first(run, ranked, changing, routine)
-    return Outline(ranked, routine, fields)
+    accessed = sorted(accessor_edits(run), reverse=True)[:_CHANGES_KEPT]
+    first = [*kept, *accessed, *effects_of(run, explanation)]
+    return Outline([*dict.fromkeys([*first, *ranked])], routine - {*first}, fields, len(kept))
 
 
 def _cause_first(

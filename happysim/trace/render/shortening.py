@@ -13,7 +13,7 @@ from happysim.trace.render.timed_facts import readable
 
 # A field of a record or a dict. Its value is captured unless it has parts.
 _FIELD = re.compile(r"""(?<![\w'])(\w+=|'\w+': )(?:([\w.+-]+|'[^']*'|\(\))(?=[,)}]))?""")
-_EMPTY_OR_TIME = re.compile(r"None|\(\)|[TM][+-][\d.]+|\d{7,}")
+_TIME = re.compile(r"[TM][+-][\d.]+|\d{7,}")
 # The field at the start of a note on a change. A note on a timer has none.
 _CHANGED = re.compile(r"(?:impl\.)?([\w.]+)(?:\[.*)?(?:: | = )|")
 # The least occurrences of a constant field, and the least characters of a value that is left out.
@@ -39,7 +39,9 @@ def abridged(captions: Sequence[Caption], room: int, dots: str) -> Iterator[Capt
             short(readable(e).removeprefix("impl."), most=room - 2) for e in each.notes[each.kept :]
         ]
         others.sort(key=lambda note: (counts[_field_of(note)], len(note) > room // 2))
-        event = short(each.event, room=room - len(each.suffix), most=2 * room - 30)
+        event = each.event
+        if not each.is_needed:
+            event = short(event, room=room - len(each.suffix), most=2 * room - 30)
         yield each if each.is_whole else replace(each, event=event, notes=(*read, *others))
 
 
@@ -50,10 +52,10 @@ def _field_of(note: str) -> str:
 def _shortened(text: str, room: int, most: int, constants: Container[str], dots: str) -> str:
     """Try to shorten `text` to `room` characters, by writing `dots` for some of its parts.
 
-    The fields in `constants` go first, and then empty fields and timestamps. While it is longer
+    The fields in `constants` go first, and then timestamps. While it is longer
     than `most`, deeply nested values go too.
     """
-    for is_minor in (lambda e: e[1] in constants, lambda e: _EMPTY_OR_TIME.fullmatch(e[2])):
+    for is_minor in (lambda e: e[1] in constants, lambda e: _TIME.fullmatch(e[2])):
         for field in reversed([each for each in _FIELD.finditer(text) if each[2]]):
             if len(text) > room and is_minor(field):
                 rest = text[field.end() :].removeprefix(f", {dots}")

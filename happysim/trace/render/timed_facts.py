@@ -103,6 +103,11 @@ class TimedFacts:
             if each not in self._slow and (each.last < end or end - each.sent > _MISSING * end):
                 self.missing[each.step].append(each)
 
+    def sendings(self) -> list[tuple[Choice, int]]:
+        """Return the delivery of each message with its sending step, oldest first."""
+        sent = ((trip.content, trip.step) for trip in self._checked.sent)
+        return [(Choice(Kind.DELIVER, e.target, e.source, e.text), step) for e, step in sent]
+
     def _is(self, number: int, kind: Kind) -> bool:
         return self._run.schedule[number - 1].kind is kind
 

@@ -32,7 +32,7 @@ class GuidedReplay:
 
     `wrong` is the failure message, or None. `coming` are the deliveries of the messages in flight
     at the end. `has_raised` is true if an exception ended the run. `later_steps` counts the steps
-    of its overtime, which `schedule` lacks.
+    of its overtime, which `schedule` lacks. If it `is_too_long`, the limit on steps has ended it.
     """
 
     schedule: tuple[Choice, ...]
@@ -41,6 +41,7 @@ class GuidedReplay:
     coming: tuple[Choice, ...]
     has_raised: bool = False
     later_steps: int = 0
+    is_too_long: bool = False
 
 
 def guided_replay(  # noqa: PLR0913 - the last are keywords
@@ -66,6 +67,7 @@ def guided_replay(  # noqa: PLR0913 - the last are keywords
     kind = WithDrawnTimers if draws_timers else GuidedSimulation
     simulation = kind(world, guide, [prop], seed, steps_max)
     wrong, has_raised = None, False
+    is_too_long = False
     endings: tuple[type[Exception], ...] = (HandlerRaised, TooLong, *noted_errors(simulation))
     try:
         if prop.sort is Sort.EVENTUALLY:
@@ -80,9 +82,17 @@ def guided_replay(  # noqa: PLR0913 - the last are keywords
             if prop.sort is Sort.REACHABLE and prop in simulation.reached:
                 wrong = ""
     except endings as error:
-        has_raised = not isinstance(error, TooLong)
+        is_too_long = isinstance(error, TooLong)
+        has_raised = not is_too_long
     record_last_step(simulation)
-    made = GuidedReplay(simulation.schedule, wrong, simulation.now, simulation.coming(), has_raised)
+    made = GuidedReplay(
+        simulation.schedule,
+        wrong,
+        simulation.now,
+        simulation.coming(),
+        has_raised,
+        is_too_long=is_too_long,
+    )
     if wrong is None or not (decides and prop.sort is Sort.EVENTUALLY):
         return made
     handled, period = simulation.handled, (course.until - (course.calm or 0)) / NS

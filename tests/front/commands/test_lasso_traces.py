@@ -46,7 +46,7 @@ def saved(project: Project, name: str = "overtaken") -> str:
 
 def test_the_diagram_links_the_end_of_the_cycle_to_its_start() -> None:
     verdict = check(broken.answer_lost)
-    bars = [line[:3] for line in show(verdict, width=100).splitlines()[3:-2]]
+    bars = [line[:3] for line in show(verdict, width=100).splitlines()[3:9]]
     assert bars == ["  0", "  1", "  2", "╭►3", "│ 4", "╰─ "]
     assert ",>3" in show(verdict, ascii=True)
 

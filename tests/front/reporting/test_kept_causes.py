@@ -77,7 +77,7 @@ def test_a_short_run_is_not_folded(timing):
 @pytest.mark.parametrize("timing", [None, Timing(latency=(0.01, 0.1))], ids=["untimed", "timed"])
 def test_a_long_run_keeps_the_action_and_ten_changes(timing):
     text = report_of(12, timing)
-    assert len(text.splitlines()) <= 80
+    assert len(text.partition("\nthis run")[0].splitlines()) <= 80
     wanted = ["start('rally')", "Order(", *(f"score: {n - 1} → {n}" for n in range(3, 13))]
     assert [each for each in wanted if each not in text] == []
 

@@ -22,6 +22,7 @@ from happysim.trace.file.storage import read
 from tests.front.web.test_explorer import gets_to_three
 from tests.front.web.test_run_page import HOSTILE, elected, long_run
 from tests.support.project import LOCK, Project
+from tests.trace.explanation.test_needs import overtaken
 
 pytestmark = pytest.mark.slow
 ROOT = Path(__file__).resolve().parents[3]
@@ -104,6 +105,15 @@ def test_a_page_steps_through_a_run(lock: Project, page: Any) -> None:
     page.check("#changing")
     assert page.is_visible("th:text-is('writes')")
     assert not page.locator("th:text-is('fenced')").is_visible()
+
+
+def test_a_page_marks_the_steps_that_the_run_needs(page: Any, tmp_path: Path) -> None:
+    save_page(overtaken(), tmp_path / "run.html", title="overtaken")
+    page.goto((tmp_path / "run.html").as_uri())
+    assert page.inner_text("#needs") == "this run needs:\n  Put (3) to reach store after Delete (2)"
+    assert page.locator(".row.needed .number").all_inner_texts() == ["2", "3"]
+    shadows = "rows => rows.map(row => getComputedStyle(row).boxShadow !== 'none')"
+    assert page.locator(".row").evaluate_all(shadows) == [False, False, True, True]
 
 
 class Wordy(Node):

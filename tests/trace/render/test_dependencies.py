@@ -117,17 +117,17 @@ TIMING = Timing(latency=(0, 0.25))
 
 def test_steps_are_ranked_by_their_distance_from_the_violation():
     run = run_of(UNTIMED)
-    ranked, routine, fields, changing = dependencies_of(run, run.judged, False, 8)
-    # The last step and the crash; the step that set the timer, and its sender; the write that
-    # the last handler read; the loss, and the sender of the lost message.
-    assert ranked == [8, 7, 4, 2, 1, 6, 5]
+    ranked, routine, fields, changing = dependencies_of(run, run.judged, False, 8, kept=[6])
+    # The last step; the step that set its timer; the loss, which is kept; the sender of step 4;
+    # the write that the last handler read; the sender of the lost message.
+    assert ranked == [8, 4, 6, 2, 1, 5]
     assert (routine, fields, changing) == (set(), {"suspects"}, [8])
 
 
 def test_the_last_actions_come_right_after_the_faults():
     run = run_of(UNTIMED)
-    assert outline_of(run, run.judged).ranked == [8, 7, 6, 3, 1, 4, 2, 5]
-    assert outline_of(run_of([]), run.judged) == ([], (), ())
+    assert outline_of(run, run.judged).ranked == [8, 6, 7, 3, 1, 4, 2, 5]
+    assert outline_of(run_of([]), run.judged) == ([], (), (), 0)
 
 
 def test_the_values_that_the_property_and_the_last_handler_read_are_listed():
@@ -139,7 +139,7 @@ def test_the_values_that_the_property_and_the_last_handler_read_are_listed():
 @pytest.mark.parametrize("timing", [None, TIMING], ids=["simulated", "timing"])
 def test_a_long_timed_run_is_abridged_to_its_ends_and_its_faults(timing):
     run = run_of(silence_after(8), timing)
-    ranked, routine, fields = outline_of(run, run.judged)
+    ranked, routine, fields, _ = outline_of(run, run.judged)
     text = diagram(run, width=80, shown=set(ranked), brief=fields)
     name = "silence" if timing is None else "silence-timing"
     assert_golden(name, f"ranked: {ranked}\nroutine: {sorted(routine)}\n{text}")

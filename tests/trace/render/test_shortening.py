@@ -25,11 +25,10 @@ def events(room, *captions):
         (35, "Put(key=1, to=None, at=T+1.5, by=7)"),
         (34, "Put(key=1, to=None, at=T+1.5, ~)"),
         (31, "Put(key=1, to=None, ~)"),
-        (21, "Put(key=1, ~)"),
-        (5, "Put(key=1, ~)"),
+        (5, "Put(key=1, to=None, ~)"),
     ],
 )
-def test_constant_fields_go_first_and_then_times_and_empty_ones(room, shown):
+def test_constant_fields_go_first_and_then_times_but_a_rare_none_stays(room, shown):
     others = caption("Put(key=2, by=7)"), caption("Put(key=3, by=7)")
     assert events(room, caption("Put(key=1, to=None, at=T+1.5, by=7)"), *others)[0] == shown
 
@@ -67,7 +66,7 @@ def test_read_fields_stay_first_and_then_come_rare_and_short_changes():
     assert first.notes == (notes[0], "vote = 1", long, "clock = 0.123457", "tick set")
 
 
-@pytest.mark.parametrize(("room", "shown"), [(16, "x = P(to=None)"), (15, "x = P(~)")])
+@pytest.mark.parametrize(("room", "shown"), [(16, "x = P(at=T+15)"), (15, "x = P(~)")])
 def test_a_note_has_two_characters_less_room(room, shown):
-    (row,) = abridged([caption("fire", "x = P(to=None)", "x = P(to=None)", kept=1)], room, "~")
+    (row,) = abridged([caption("fire", "x = P(at=T+15)", "x = P(at=T+15)", kept=1)], room, "~")
     assert row.notes == (shown, shown)
