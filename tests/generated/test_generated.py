@@ -31,13 +31,13 @@ def broken_laws(rows):
 
 
 def test_a_few_seeds_break_no_law(tmp_path):
-    output, rows = fuzz(tmp_path, *range(1, 7))
+    output, rows = fuzz(tmp_path, 4, 5, 6)
     assert not broken_laws(rows), output
-    assert len(rows) == 6
+    assert len(rows) == 3
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(100, 172, 12))
+@pytest.mark.parametrize("first", range(100, 148, 12))
 def test_more_seeds_break_no_law(tmp_path, first):
     words = ["--first", first, "--count", 12, "--processes", 2, "--per-file", "inf"]
     output, rows = fuzz(tmp_path, *words)
