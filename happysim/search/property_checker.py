@@ -267,7 +267,8 @@ class PropertyChecker:
             if prop in self.findings:
                 continue
             answer = check.answer(world, is_sample)
-            if answer is Answer.FAILS and (wrong := prop.judge(world)) is not None:
+            may_fail = answer is Answer.FAILS and prop.applies_to(world)
+            if may_fail and (wrong := prop.judge(world)) is not None:
                 failures[prop] = wrong
             answers[prop.name, answer] += 1
         return failures

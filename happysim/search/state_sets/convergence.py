@@ -44,11 +44,7 @@ class AgreementCheck(Check):
         self.prop = prop
         graph = region.graph
         stopped = prop.divergence.stopped_in(graph.tables)
-        if prop not in graph.agreements:
-            graph.agreements[prop] = Agreement(
-                Replicas(graph.tables, prop.divergence.value, stopped)
-            )
-        self._agreement: Agreement = graph.agreements[prop]
+        self._agreement = _agreement_for(graph, prop)
         self._bound = region
         self._stopped_clients = {source.slot for source in stopped if source.kind == "client"}
         # The states that pass only within this bound.
@@ -113,6 +109,14 @@ class AgreementCheck(Check):
         # If a write beyond the bound counted as a repair, a small bound would prove most designs.
         run = PromptRun(replicas, point, is_barred=self.is_outside)
         return _Proof(self, self._inside, run, self._held_inside).passes()
+
+
+def _agreement_for(graph: LocalGraph, prop: Property) -> Agreement:
+    """Return the results for `prop` that all bounds over `graph` share."""
+    if prop not in graph.agreements:
+        stopped = prop.divergence.stopped_in(graph.tables)
+        graph.agreements[prop] = Agreement(Replicas(graph.tables, prop.divergence.value, stopped))
+    return graph.agreements[prop]
 
 
 class _Proof(Rounds):

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
-from happysim.spec.convergence.replicas import ReadValue
+from happysim.spec.convergence.replicas import AccessorError, ReadValue
 from happysim.spec.convergence.states import Continuations, LiveContinuations
 from happysim.spec.convergence.updates import Source, Updates
 from happysim.worlds.tables.tables import Tables
@@ -48,6 +49,17 @@ class Divergence:
         if isinstance(world, World):
             return self._of_class(Continuations, world.tables)
         return self._of_class(LiveContinuations, world.initial_tables)
+
+    def prepare(self, world: Any) -> bool:
+        """Cache the outcome for `world`, and return whether it has one.
+
+        That may take seconds, which inside a call of the property would look like a hang.
+        """
+        continuations = self.continuations(world)
+        if continuations is not None and isinstance(world, World):
+            with suppress(AccessorError):  # The property raises it again, with its own name.
+                continuations.outcome(world)
+        return continuations is not None
 
     def _of_class(self, kind: type[Continuations], tables: Tables) -> Continuations | None:
         if kind not in self._cached or self._cached[kind].source is not tables:

@@ -19,7 +19,7 @@ def is_final_for(prop: Judged, world: Any) -> bool:
     if FINDS_DEADLOCKS.of(prop.function):
         return bool(world.is_terminal)
     divergence = DIVERGENCE.of(prop.function)
-    if divergence is not None and divergence.continuations(world) is not None:
+    if divergence is not None and divergence.prepare(world):
         return True
     if ends_by_repeating(world):
         return world.is_quiescent and _is_constant(prop, world)
