@@ -14,7 +14,15 @@ from happysim.programs.schedulers.search.program_search import ProgramSearch
 from happysim.programs.schedulers.search.with_nodes import JointProgram, JointSearch
 from happysim.programs.schedulers.simulation.timed_program import TimedProgram
 from happysim.programs.states.simulated_steps import SimulatedSteps
+from happysim.programs.states.transition_cache import TransitionCache
+from happysim.programs.states.unhashed_cache import UnhashedCache
 from happysim.programs.states.views.program_view import startup_states
+
+
+class _SimulatedPrograms(ProgramSearch):
+    def _cache_of(self, config: ProgramConfig, renumbers: bool) -> TransitionCache:
+        # In the traces of an early release, fingerprints decide the order of equal events.
+        return TransitionCache(config) if config.orders_by_hash else UnhashedCache(config)
 
 
 def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:
@@ -28,7 +36,7 @@ def joint(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]
 
 def timed(configs: Sequence[ProgramConfig]) -> tuple[ProgramSearch, list[Member]]:
     """Return the state space of the programs `configs`, and a node for each, for a simulation."""
-    search = ProgramSearch(configs)
+    search = _SimulatedPrograms(configs)
     search.draws_by_site = not configs[0].orders_by_hash
     ports = functools.cache(functools.partial(_first_ports, search))
     held = {"_first_ports": ports, "happysim_control": search}

@@ -1,17 +1,25 @@
-"""A walk over the objects of a run, which is much cheaper than a fingerprint."""
+"""A walk over the objects of a run, which is much cheaper than a fingerprint.
+
+A fingerprint also reveals sets whose order depends on addresses, and weak references. In a run
+without fingerprints a walk looks for those, but only while the program is young or larger than
+ever, and then ever more rarely.
+"""
 
 from __future__ import annotations
 
 import gc
+import sys
 from contextlib import suppress
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 from weakref import WeakSet, ref
 
+from happysim.programs.errors import StartAgain
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.heap.places import Items
+from happysim.programs.heap.stable_hashes import unstable_in_sets
 from happysim.programs.loop import Future, Task
-from happysim.programs.states.fingerprinter import NOT_MISSED
+from happysim.programs.states.fingerprinter import FRAGILE, NOT_MISSED
 from happysim.programs.states.instance import Instance
 from happysim.programs.threads.fingerprint import paused, read_stack
 from happysim.sandbox.finalizers import FINALIZERS
@@ -20,6 +28,72 @@ from happysim.sandbox.intercept import sandboxed
 _OF_CODE = (type, ModuleType, FrameType, CodeType)
 # The runs that may have an object which only weak references reach.
 HOLD_WEAKLY: WeakSet[Instance] = WeakSet()
+# A program's objects are walked after each of its first steps.
+_YOUNG_STEPS = 32
+
+
+class RunWalks:
+    """Walks the unhashed runs of one program, and keeps the results that hold for all of them."""
+
+    def __init__(self) -> None:
+        # The most tasks, threads and sockets that a run has had.
+        self._largest = 0
+        # Whether one has had an object that only weak references reach.
+        self._holds_weakly = False
+        # Ids of changed containers, with counts of references at which no loop was over them.
+        self._unlooped: set[tuple[int, int]] = set()
+
+    def after_step(self, instance: Instance, count: int, is_due: bool = False) -> int:
+        """Walk `instance` if that `is_due`, or is worthwhile after its program's `count` steps.
+
+        Return the number of walked objects. Raises `StartAgain` if a set is unstable.
+        """
+        loop = instance.loop
+        size = len(loop.tasks) + len(loop.threads.all) + len(loop.network.ends)
+        walked = 0
+        if is_due or count <= _YOUNG_STEPS or size > self._largest or not count & (count - 1):
+            self._largest = max(size, self._largest)
+            walked = self._walk(instance)
+        if self._holds_weakly:
+            HOLD_WEAKLY.add(instance)
+        return walked
+
+    def _walk(self, instance: Instance) -> int:
+        old = instance.isolation.reachable.names
+        found = objects_of(instance)
+        targets = {*map(id, keep_weak_targets(instance, found))}.difference(old)
+        if targets and not self._holds_weakly:
+            self._holds_weakly = not targets.issubset(map(id, found))
+        if kinds := unstable_in_sets(found, old):
+            instance.isolation.stabilize(kinds)
+            raise StartAgain
+        return len(found)
+
+    def has_disturbed_loop(self, instance: Instance) -> bool:
+        """Return whether `instance` was iterating over a container when that was swapped out.
+
+        An iterator holds a reference, so the search for one is repeated only for a new count.
+        """
+        held = [e.owner for e in instance.changed if type(e) is Items or not e.is_namespace]
+        if not held:
+            return False
+        counts = {id(e): sys.getrefcount(e) for e in held if not issubclass(type(e), list)}
+        if counts.items() <= self._unlooped:
+            return False
+        found = sandboxed(None, objects_of, instance)
+        loops = [
+            e for e in found if type(e) in FRAGILE and counts.keys() & map(id, gc.get_referents(e))
+        ]
+        self._unlooped.update(() if loops else counts.items())
+        return not all(instance.call_inside(_has_kept_its_place, each) for each in loops)
+
+
+def _has_kept_its_place(iterator: Any) -> bool:
+    """Return whether `iterator` is of a plain dict, from which no earlier key was deleted."""
+    with suppress(RuntimeError):
+        is_plain = type(iterator).__name__.startswith("dict_")
+        return is_plain and len(iterator.__reduce__()[1][0]) == iterator.__length_hint__()
+    return False
 
 
 def objects_of(instance: Instance) -> list[Any]:

@@ -1,32 +1,19 @@
-"""The steps of a program in one simulation: one instance runs on, and no state is fingerprinted.
-
-A fingerprint also reveals sets whose order depends on addresses, and weak references. Here a walk
-over the program's objects looks for those, but only while the program is young or larger than
-ever, and then ever more rarely.
-"""
+"""The steps of a program in one simulation: one instance runs on, and no state is fingerprinted."""
 
 from __future__ import annotations
 
-import gc
-import sys
 from collections.abc import Callable
-from contextlib import suppress
 from typing import Any, TypeVar
 from weakref import WeakMethod
 
-from happysim.programs.errors import StartAgain
-from happysim.programs.heap.places import Items
-from happysim.programs.heap.stable_hashes import unstable_in_sets
 from happysim.programs.packets import LETTER
 from happysim.programs.scheduler import Scheduler
 from happysim.programs.shims.files.virtual_disk import Disk
-from happysim.programs.states.fingerprinter import FRAGILE
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.lingering import LINGERING
 from happysim.programs.states.live_steps import LiveLocal, LiveSteps
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import Step
-from happysim.programs.states.run_objects import HOLD_WEAKLY, keep_weak_targets, objects_of
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.states.views.program_view import ProgramView
 from happysim.sandbox.intercept import sandboxed
@@ -35,8 +22,7 @@ from happysim.sandbox.panics import exception_or_panic
 _T = TypeVar("_T")
 # A simulation has no end, so the instances of all but this many are closed. A replay rebuilds them.
 _RUNS_MAX = 3
-# A program's objects are walked after each of its first steps. Shared objects in C are compared
-# then too, and later after one step in as many.
+# Shared objects in C are compared after each of so many steps, and later after one in as many.
 _YOUNG_STEPS = 32
 # Determinism check: the run is replayed after these of a program's steps that send something.
 _REPEATED = frozenset({1, 2, 3, 4, 8, 32})
@@ -108,26 +94,8 @@ class SimulatedSteps(LiveSteps):
                 sandboxed(None, instance.call_inside, self._evaluate_accessors, last, instance)
         if first is not None and not self._has_changed:
             self._has_changed = not self._looks_alike(first, last)
-        if instance is not None and self._disturbs_a_loop(instance):
+        if instance is not None and self._cache.walks.has_disturbed_loop(instance):
             self.close_instances()
-
-    def _disturbs_a_loop(self, instance: Instance) -> bool:
-        """Return whether `instance` was iterating over a container when that was swapped out.
-
-        An iterator holds a reference, so the search for one is repeated only for a new count.
-        """
-        held = [e.owner for e in instance.changed if type(e) is Items or not e.is_namespace]
-        if not held:
-            return False
-        counts = {id(e): sys.getrefcount(e) for e in held if not issubclass(type(e), list)}
-        if counts.items() <= self._cache.unlooped:
-            return False
-        found = sandboxed(None, objects_of, instance)
-        loops = [
-            e for e in found if type(e) in FRAGILE and counts.keys() & map(id, gc.get_referents(e))
-        ]
-        self._cache.unlooped.update(() if loops else counts.items())
-        return not all(instance.call_inside(_has_kept_its_place, each) for each in loops)
 
     def _new_instance(self) -> Instance:
         runs = self._cache.simulated
@@ -172,35 +140,10 @@ class SimulatedSteps(LiveSteps):
     def _name(self, instance: Instance) -> str:
         cache, loop = self._cache, instance.loop
         cache.has_threads |= bool(loop.threads.all)
-        count = cache.live_count = cache.live_count + 1
-        size = len(loop.tasks) + len(loop.threads.all) + len(loop.network.ends)
-        if count <= _YOUNG_STEPS or size > cache.largest or not count & (count - 1):
-            cache.largest = max(size, cache.largest)
-            self._walk(instance)
-        if cache.holds_weakly:
-            HOLD_WEAKLY.add(instance)
+        cache.live_count += 1
+        cache.walks.after_step(instance, cache.live_count)
         return f"live {len(self.known)}"
-
-    def _walk(self, instance: Instance) -> None:
-        """Look for weak references in `instance`. Raises `StartAgain` if a set is unstable."""
-        isolation = self._cache.isolation
-        old = isolation.reachable.names
-        found = objects_of(instance)
-        targets = {*map(id, keep_weak_targets(instance, found))}.difference(old)
-        if targets and not self._cache.holds_weakly:
-            self._cache.holds_weakly = not targets.issubset(map(id, found))
-        if kinds := unstable_in_sets(found, old):
-            isolation.stabilize(kinds)
-            raise StartAgain
 
 
 def _is_running(local: LocalState) -> bool:
     return type(local) is LiveLocal and local.is_up and not local.is_done
-
-
-def _has_kept_its_place(iterator: Any) -> bool:
-    """Return whether `iterator` is of a plain dict, from which no earlier key was deleted."""
-    with suppress(RuntimeError):
-        is_plain = type(iterator).__name__.startswith("dict_")
-        return is_plain and len(iterator.__reduce__()[1][0]) == iterator.__length_hint__()
-    return False

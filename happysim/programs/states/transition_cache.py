@@ -41,6 +41,7 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
+from happysim.programs.states.run_objects import RunWalks
 from happysim.programs.states.state_size import size_of_state
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
@@ -92,16 +93,13 @@ class TransitionCache:
         # The uncached steps of the latest random run, and the number of states in all such runs.
         self.live: LiveSteps | None = None
         self.live_count = 0
-        # For `simulated_steps.py`: the simulations that have instances, the most tasks, threads
-        # and sockets that one has had, and how many steps have sent something.
+        # For `simulated_steps.py`: the simulations that have instances, and how many steps have
+        # sent something.
         self.simulated: list[LiveSteps] = []
-        self.largest = self.sending_steps = 0
-        # Whether one has had an object that only weak references reach.
-        self.holds_weakly = False
+        self.sending_steps = 0
+        self.walks = RunWalks()
         # Whether code outside a check got a view. It may keep that for longer than the world.
         self.has_outside_views = False
-        # Ids of changed containers, with counts of references at which no loop was over them.
-        self.unlooped: set[tuple[int, int]] = set()
         self._paused = PausedInstances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
 
     @cached_property
@@ -160,7 +158,7 @@ class TransitionCache:
     def _attempt(
         self, local: LocalState, step_input: tuple[Any, ...], answers: list[Answer], live: Scheduler
     ) -> Step:
-        spare, path = self._paused.nearest(local)
+        spare, path = self._nearest(local)
         count, is_kept = self._named, False
         with spare or Instance(self.isolation) as instance:
             try:
@@ -186,7 +184,7 @@ class TransitionCache:
                     instance.close()
         after = move.after
         if is_kept:
-            self._paused.spare.keep(after, instance)
+            self._keep(after, instance)
         is_first_end = after.is_done and not self._has_ended
         self._has_ended |= after.is_done
         if is_first_end or (
@@ -195,6 +193,13 @@ class TransitionCache:
             self._check(after)
         outputs = move.sent, move.records, None, instance.is_polling, move.numbering
         return Step(after, move, origins, *outputs)
+
+    def _nearest(self, local: LocalState) -> tuple[Instance | None, list[Move]]:
+        """Return an instance for a step from `local`, or None, and the steps to replay first."""
+        return self._paused.nearest(local)
+
+    def _keep(self, local: LocalState, instance: Instance) -> None:
+        self._paused.spare.keep(local, instance)
 
     def _record(
         self,
@@ -227,13 +232,7 @@ class TransitionCache:
                 self._paused.limit(most)
             self._named += name not in self.known
             after = self.known.get(name) or LocalState(name, may_pause=fingerprinter.may_pause)
-        self._count_effort(fingerprinter)
-        order = list(map(instance.keys.index, fingerprinter.keys))
-        move = Recorded(before, after, step_input, tuple(answers), order, fingerprinter.numbering)
-        if instance.loop.network.sent or instance.sandbox.records:
-            move.sent = (*instance.loop.network.sent,)
-            move.records = (*instance.sandbox.records,)
-        put_in_order(instance, move)
+        move = self._move(fingerprinter, before, after, step_input, answers)
         if not after.incoming:
             fingerprinter.fill(after, None if instance.has_turned else before.tasks)
             self.known[after.name] = after
@@ -247,6 +246,25 @@ class TransitionCache:
                 self.merges.append(move)
         after.incoming.append(move)
         return move, after.is_up and after.may_pause
+
+    def _move(
+        self,
+        fingerprinter: Fingerprinter,
+        before: LocalState,
+        after: LocalState,
+        step_input: tuple[Any, ...],
+        answers: list[Answer],
+    ) -> Recorded:
+        """Return the step that the instance of `fingerprinter` has taken, and sort its events."""
+        instance = fingerprinter.instance
+        self._count_effort(fingerprinter)
+        order = list(map(instance.keys.index, fingerprinter.keys))
+        move = Recorded(before, after, step_input, tuple(answers), order, fingerprinter.numbering)
+        if instance.loop.network.sent or instance.sandbox.records:
+            move.sent = (*instance.loop.network.sent,)
+            move.records = (*instance.sandbox.records,)
+        put_in_order(instance, move)
+        return move
 
     def _count_effort(self, fingerprinter: Fingerprinter) -> None:
         """Add a step to `effort`. `fingerprinter` has the state after it, hashed or not."""

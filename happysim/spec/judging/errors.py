@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, NoReturn
 
 from happysim.errors import HappysimError, reads_clock
+from happysim.model.program_control import RunsDiffer
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.panics import is_panic
 from happysim.sandbox.watchdog import end_if_out_of_memory
@@ -57,6 +58,8 @@ def raise_as_property_error(prop: Judged, error: BaseException) -> NoReturn:
     if isinstance(error, PropertyError):
         error.of = prop
         raise error  # From a part of `together`. Its message already names that part.
+    if isinstance(error, RunsDiffer):  # A read has replayed a program, which is the one to blame.
+        raise error
     if isinstance(error, HappysimError):
         raise PropertyError(f"property {prop.name}: {error}", of=prop) from error
     detail = f": {error}" if str(error) else ""

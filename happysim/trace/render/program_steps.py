@@ -40,7 +40,10 @@ def step_of(choice: Choice, before: World, after: World | None) -> ProgramStep |
 
 def steps_of(run: Run) -> Iterator[ProgramStep | None]:
     """Yield the program event of each step of `run`, or None for a step of an ordinary node."""
-    return map(step_of, run.schedule, run.worlds, [*run.worlds[1:], None])
+    if "program_steps" not in vars(run):  # A run is drawn many times.
+        later = [*run.worlds[1:], None]
+        vars(run)["program_steps"] = list(map(step_of, run.schedule, run.worlds, later))
+    return iter(vars(run)["program_steps"])
 
 
 def _node(world: World | None, name: str) -> Any:

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from contextvars import ContextVar
+from functools import partial
 from typing import Any, NamedTuple
+from weakref import ref
 
 from happysim.content.search_variables import search_variable
 from happysim.model.program_control import ValuesRead
@@ -37,7 +39,8 @@ class ReadLog:
     def note(self, source: Source, value: Any) -> None:
         """Record that the expression `source` evaluated to `value`."""
         if issubclass(type(value), View):
-            self._sources.setdefault(id(value), (source, value))
+            if id(value) not in self._sources:
+                self._sources[id(value)] = source, self._reference(value)
             return
         try:
             text = _text(plain_copy(value))
@@ -47,6 +50,12 @@ class ReadLog:
         else:
             self.count += 1
             self.values.setdefault(source[:2], {})[source.text.removeprefix(".")] = text
+
+    def _reference(self, view: View) -> object:
+        """Return a weak reference if `view` allows one, because a proxy holds its instance back."""
+        if not type(view).__weakrefoffset__:
+            return view
+        return ref(view, partial(self._sources.pop, id(view)))
 
     def note_use(self, proxy: Any, operation: str, arguments: tuple[Any, ...], value: Any) -> None:
         """Record that `operation`, such as "getattr" or "len", gave `value` for `proxy`."""
