@@ -7,7 +7,9 @@ from copy import deepcopy
 from functools import partial
 from typing import Any, TypeVar
 
-from happysim.errors import HappysimError, ScenarioError
+from happysim.content.describe import describe
+from happysim.content.freeze import freeze
+from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.accessors import Accessors, check_value, follow
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode, is_program
@@ -74,6 +76,17 @@ class Subjects(Accessors):
             return super().has(role, node)
         view = _view(node)
         return view.happysim_local().is_up and self._has_value(role, view)
+
+    def texts(self, program: Any) -> dict[str, str]:
+        """Return the value of each role that `program` has now, as text for a diagram."""
+        texts = {}
+        for role, accessor in self._given.items():
+            try:
+                if accessor is not None and self.has(role, program):
+                    texts[role] = describe(freeze(self.read(role, program)))
+            except (ScenarioError, FreezeError):  # The property need not have read it there.
+                texts[role] = "(unreadable)"
+        return texts
 
     def _has_value(self, role: str, view: Any) -> bool:
         if hasattr(type(view), "happysim_lacks") and view.happysim_lacks(self._key(role)):

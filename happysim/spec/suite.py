@@ -22,6 +22,10 @@ PREFLIGHT: FunctionMark[Callable[[], None] | None] = FunctionMark(
 DURATION: FunctionMark[float] = FunctionMark("happysim_duration", default=0.0)
 SEED: FunctionMark[int] = FunctionMark("happysim_seed", default=0)
 STARTUP: FunctionMark[Startup | None] = FunctionMark("happysim_startup", default=None)
+# On the same function: returns the text of each accessor's value for a server that is a program.
+SERVER_VALUES: FunctionMark[Callable[[Any], dict[str, str]] | None] = FunctionMark(
+    "happysim_server_values", default=None
+)
 
 # The `detail` of the note on a proof that a suite has given up.
 PROOF_LEFT_OUT = "happysim_left_out"

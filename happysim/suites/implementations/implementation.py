@@ -47,6 +47,8 @@ class Implementation:
         self._extend: Callable[[Node], Node] = lambda node: node
         self._submission: Submission | None = None
         self._founders: Founders | None = None
+        # The reader of the servers, if they are programs.
+        self.subjects: Subjects | None = None
         # A bad factory is reported here, and not by each member.
         self._first = make_servers(self.title, self.factory, server_names(self.env.size))
         self.has_programs = any(isinstance(each, ProgramNode) for each in self._first)
@@ -80,7 +82,10 @@ class Implementation:
 
     def reader(self, **given: Accessor | None) -> Accessors:
         """Return a reader of the servers, for those of the `given` accessors that are not None."""
-        return (Subjects if self.has_programs else Accessors)(self.title, Node, **given)
+        if not self.has_programs:
+            return Accessors(self.title, Node, **given)
+        self.subjects = Subjects(self.title, Node, **given)
+        return self.subjects
 
     def founders(self, leads: Callable[[Any, Any], bool]) -> Founders:
         """Return the `Founders` of servers for which `leads(world, node)` says if they lead."""

@@ -7,6 +7,7 @@ from dataclasses import KW_ONLY, dataclass, replace
 from functools import partial
 from zlib import crc32
 
+from happysim.spec.suite import SERVER_VALUES
 from happysim.suites.implementations import lost_replies, searches, simulations
 from happysim.suites.implementations.implementation import Implementation
 from happysim.suites.implementations.openings.cases import failovers, openings, possible
@@ -308,7 +309,11 @@ def suite_for(tested: Implementation, spec: Specification) -> Suite:
     ]
     if tested.has_programs:
         steps = _PROGRAM_STEPS // (3 if tested.has_threads else 1)
-        return tested.env.suite_of(cases, steps, timed_runs=_ADVERSARIAL_RUNS)
+        suite = tested.env.suite_of(cases, steps, timed_runs=_ADVERSARIAL_RUNS)
+        if tested.subjects is not None:
+            for member in suite:
+                SERVER_VALUES.put(member.scenario.function, tested.subjects.texts)
+        return suite
     return tested.env.suite_of(cases, _TIMED_STEPS // (4 if spec.retrying(1) else 1))
 
 

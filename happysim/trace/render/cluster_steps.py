@@ -1,7 +1,9 @@
-"""Ranks the steps of a simulated cluster of programs by their share in its violation.
+"""Chooses the steps of a simulated cluster of programs that its diagram shows.
 
-A program has no fields whose reads can be followed, as `dependencies.py` does for nodes. So the
-rank of a step is its distance from the last changes of the values that the property reads, along
+These are its faults, the changes of what its suite's accessors or its property read, and its
+*news*: the messages that are new on their link or late, the rare timers, and the stores.
+
+If they do not all fit, the news nearest to the last changes come first. That distance is along
 messages and along the steps of each program. Steps that only carry a message, or that hand it to a
 thread, are not ranked: the last ranked step of their program stands for them. A step is the further
 away the more often steps like it occur. A timeout acts on the replies that came before it, so it
@@ -13,7 +15,7 @@ from __future__ import annotations
 import heapq
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from itertools import groupby
 from math import log2
@@ -21,11 +23,12 @@ from statistics import median
 from typing import Any
 
 from happysim.content.value_diff import Edit, How
-from happysim.model.choice import Kind
+from happysim.model.choice import Choice, Kind
 from happysim.model.program_node import ProgramNode
 from happysim.model.program_step import Activity, Ending, ProgramStep, StepKind
 from happysim.search.schedule import Run
 from happysim.trace.render.program_steps import activities_of, steps_of
+from happysim.trace.render.server_values import accessor_changes
 from happysim.trace.render.timed_facts import senders_of
 from happysim.trace.render.values_read import changes_read
 
@@ -42,6 +45,8 @@ _ROUTINE = 3
 _LATE = 2
 # A longer run is not repeated for the changes of its variables.
 EDITS_STEPS_MAX = 300
+# The same limit if accessors have changed.
+_ACCESSED_STEPS_MAX = 100
 _NUMBER = re.compile(r"\d[\d.]*")
 _EMPTY = ("''", "b''", "[]", "{}", "set()")
 _MINOR = (StepKind.TRANSPORT, StepKind.CONNECT, StepKind.THREAD, StepKind.CONTINUE)
@@ -54,6 +59,34 @@ def cluster_of(run: Run) -> Cluster | None:
         is_cluster = nodes[1:] and not nodes[0].happysim_is_searched and run.schedule
         vars(run)["cluster"] = Cluster(run) if is_cluster else None
     return vars(run)["cluster"]  # type: ignore[no-any-return]
+
+
+def _is_fault(choice: Choice) -> bool:
+    """Return whether `choice` begins or ends a fault of a node or a link, not of one message."""
+    if choice.kind in (Kind.DROP, Kind.DUPLICATE, Kind.WAIT):
+        return False
+    return choice.is_fault or choice.kind.is_timed
+
+
+def _length_prefixes(steps: Iterable[ProgramStep | None]) -> set[Any]:
+    """Return the packets that only give the size of the next one, on connections where all do."""
+    streams = defaultdict[Any, list[Any]](list)
+    for step in filter(None, steps):
+        for part in step.arrivals:
+            packet: Any = part.packet
+            if part.kind is StepKind.DELIVER and type(packet.data) is bytes:
+                streams[packet.end].append(packet)
+    prefixes = set()
+    for packets in streams.values():
+        pairs = list(zip(packets[::2], packets[1::2], strict=False))
+        if pairs and all(_is_size(head.data, len(body.data)) for head, body in pairs):
+            prefixes.update(packets[::2])
+    return prefixes
+
+
+def _is_size(data: bytes, size: int) -> bool:
+    is_decimal = data.strip().lstrip(b"0") == b"%d" % size
+    return is_decimal or size in (int.from_bytes(data, "big"), int.from_bytes(data, "little"))
 
 
 def _begins_work(step: ProgramStep) -> bool:
@@ -92,7 +125,13 @@ class Cluster:
     """
 
     def __init__(self, run: Run) -> None:
-        self.steps, self.changes = dict(enumerate(steps_of(run), 1)), changes_read(run, None)
+        self.steps = dict(enumerate(steps_of(run), 1))
+        accessed = accessor_changes(run)
+        self.changes = accessed or changes_read(run, None)
+        # Accessors say more in fewer lines than variables do.
+        self.has_edits = len(self.steps) <= (_ACCESSED_STEPS_MAX if accessed else EDITS_STEPS_MAX)
+        self.faults = [n for n, choice in enumerate(run.schedule, 1) if _is_fault(choice)]
+        lengths = _length_prefixes(self.steps.values())
         self.texts, self._edges = dict[int, str](), defaultdict[int, list[tuple[float, int]]](list)
         pairs = zip(self.steps.values(), run.schedule, strict=True)
         shapes = [(e.program, _NUMBER.sub("", e.detail)) if e else of.kind for e, of in pairs]
@@ -108,6 +147,8 @@ class Cluster:
             texts, is_idle = [], self._alike[number] > _ROUTINE and number not in senders
             for part in step.arrivals if step.packet else (step, *step.arrivals):
                 end = getattr(part.packet, "end", None)
+                if part.packet in lengths:
+                    continue
                 if part.kind is StepKind.HEAD:
                     heads[end] = f"{part.detail} "
                 elif part.kind not in _MINOR and not (part.kind is StepKind.TIMER and is_idle):
@@ -135,6 +176,13 @@ class Cluster:
         self.late = {n: f", {age / 1e9:.3g} s in flight" for n, age in ages.items() if age > limit}
         self._run, self._stands_for = run, stands_for
         self._follow_replies(run, requests)
+        changing = [number for number in self.texts if self.changes.get(number)]
+        self._causes = {
+            other
+            for number in (*changing, len(self.steps))
+            for length, other in self._edges[number]
+            if length == _REPLY or (length == _SENDER and other not in timers)
+        }
         self.ranked = self._ranked(run)
 
     @cached_property
@@ -144,7 +192,7 @@ class Cluster:
         Those of attributes and items come first. Of a plain variable, a row has only the last.
         """
         found = defaultdict[int, list[Edit]](list)
-        if len(self.steps) > EDITS_STEPS_MAX:
+        if not self.has_edits:
             return found
         # The rows after which a timer without a row has fired, or the next message has begun to
         # arrive. Later changes are not theirs.
@@ -160,6 +208,29 @@ class Cluster:
             plain = {e.path: e for e in visible if e.path.isidentifier()}
             found[row] = [*(e for e in edits if not e.path.isidentifier()), *plain.values()]
         return found
+
+    @cached_property
+    def repeats(self) -> set[int]:
+        """The steps with a text that are no news, and change nothing that is read."""
+        repeats = set()
+        seen = defaultdict[str, set[tuple[str, str]]](set)  # By receiver: senders and texts.
+        for number, text in self.texts.items():
+            choice = self._run.schedule[number - 1]
+            step = self.steps[number]
+            if choice.kind is Kind.RESTART:
+                seen[choice.node].clear()
+            if step is None or choice.kind not in (Kind.DELIVER, Kind.FIRE):
+                continue
+            if step.kind is StepKind.TIMER:
+                is_repeat = self._alike[number] > _ROUTINE
+            else:
+                is_repeat = step.kind is StepKind.START or (step.peer, text) in seen[choice.node]
+                seen[choice.node].add((step.peer, text))
+            stores = any(not edit.path.isidentifier() for edit in self.edits.get(number, ()))
+            if is_repeat and not (stores or self.changes.get(number) or number in self.late):
+                repeats.add(number)
+        # A change may follow from a message that has often come before.
+        return repeats - self._causes - {len(self.steps)}
 
     def _follow_replies(self, run: Run, requests: dict[int, int]) -> None:
         """Link timers to the replies before them. `requests` has the step that each one answers."""
@@ -180,7 +251,7 @@ class Cluster:
         waiting, later = [(-1.0, -len(self.steps))], Counter[str]()
         for number in reversed(self.texts):
             choice, step = run.schedule[number - 1], self.steps[number]
-            is_fault = choice.kind.is_timed or (choice.is_fault and not choice.source)
+            is_fault = _is_fault(choice)
             distance = _FAULT if is_fault else _ANY if step and not choice.is_fault else _CLIENT
             waiting.append((distance + 2 * log2(self._alike[number]), -number))
             if self.changes.get(number) and not (step and step.kind is StepKind.START):

@@ -26,6 +26,8 @@ from happysim.trace.render.values_read import changes_read
 _PROGRAM_STEPS_MAX, _PROGRAM_FAULTS_MAX = 200, 10
 # So many changes of what the property reads, actions and faults are folded last.
 _CHANGES_KEPT, _ACTIONS_KEPT, _FAULTS_KEPT = 10, 5, 10
+# In a cluster of programs, so many changes come before its messages.
+_CLUSTER_CHANGES_KEPT = 20
 # The event of such a step does not say what happens in it.
 _ALL_ALIKE = (StepKind.THREAD, StepKind.CONTINUE)
 
@@ -58,12 +60,7 @@ def outline_of(
         return Outline([], (), ())
     is_stuck = prop.is_of_liveness or run.stall is not None
     if cluster := cluster_of(run):
-        carrying = {n for n, e in cluster.steps.items() if e and e.kind is StepKind.TRANSPORT}
-        changing = [number for number in cluster.ranked if cluster.changes.get(number)]
-        ranked = _cause_first(run, cluster.ranked, changing, ())
-        if not changing:  # A property of the history reads no variable, so any may be the cause.
-            ranked = _for_history(run, cluster)
-        return Outline(ranked, carrying - {*ranked}, ())
+        return _of_cluster(run, cluster)
     if run.world.tables.has_programs and (is_stuck or not facts_of(run)):
         return _of_programs(run)
     end = len(run.schedule) if dead is None else dead
@@ -94,6 +91,20 @@ def _cause_first(
     last = sorted({*changing}, reverse=True)[:_CHANGES_KEPT]
     kept = chain(ranked[:1], faults, last, *actions[::-1][:_ACTIONS_KEPT], ranked)
     return [*dict.fromkeys(kept)]
+
+
+def _of_cluster(run: Run, cluster: Cluster) -> Outline:
+    """Rank the last step, every fault, the changes of what is read, and then the news."""
+    changing = [number for number in cluster.ranked if cluster.changes.get(number)]
+    if changing:
+        news = [number for number in cluster.ranked if number not in cluster.repeats]
+        latest = sorted(changing, reverse=True)[:_CLUSTER_CHANGES_KEPT]
+        others = [*latest, *_cause_first(run, news, (), ())]
+    else:  # A property of the history reads no variable, so any may be the cause.
+        others = _for_history(run, cluster)
+    ranked = list(dict.fromkeys([len(run.schedule), *reversed(cluster.faults), *others]))
+    carrying = {n for n, step in cluster.steps.items() if step and step.kind is StepKind.TRANSPORT}
+    return Outline(ranked, carrying - {*ranked}, ())
 
 
 def _for_history(run: Run, cluster: Cluster) -> list[int]:

@@ -82,7 +82,8 @@ def _polls(run: Run) -> frozenset[int]:
     if len(shapes) - len({*shapes.values()}) < _POLLS_MIN:
         return frozenset()
 
-    if len(steps) <= EDITS_STEPS_MAX:
+    has_edits = cluster.has_edits if cluster else len(steps) <= EDITS_STEPS_MAX
+    if has_edits:
         activities, _ = activities_of(run, None)
     elif cluster is not None:  # Its rows show no variables, so equal ones would say nothing new.
         activities = dict.fromkeys(steps, Activity())
@@ -119,7 +120,8 @@ def _stretches(
     run: Run, steps: Mapping[int, ProgramStep | None], activities: Mapping[int, Activity]
 ) -> Iterator[list[int]]:
     """Yield the numbers of each series of `steps` without a fault or a known change."""
-    read = changes_read(run, None)
+    cluster = cluster_of(run)
+    read = cluster.changes if cluster else changes_read(run, None)
     programs = programs_in(run.worlds[0])
     stretch: list[int] = []
     for number in range(1, len(run.schedule)):

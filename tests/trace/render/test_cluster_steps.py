@@ -27,13 +27,15 @@ from happysim import (
     rpc,
     show,
     simulated,
+    suites,
 )
-from happysim.faults import Degrade
+from happysim.faults import Clog, Degrade
 from happysim.invariants import single_leader_per_term
 from happysim.search.liveness.lassos import run_of
 from happysim.trace.render import cluster_steps
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import outline_of
+from happysim.trace.render.server_values import _new_part
 from tests.support.golden import assert_golden
 
 NAMES = ("a", "b")
@@ -208,3 +210,56 @@ def test_a_degraded_link_and_the_signals_between_programs_are_named():
 
 def test_equal_arrivals_in_one_step_are_counted() -> None:
     assert cluster_steps._joined(["is back", "is back", "ping"]) == "is back (2 times); ping"
+
+
+class Beater:
+    term = 0
+    leads = False
+
+    async def run(self, peer):
+        rpc.serve(self)
+        for beat in range(24):
+            await asyncio.sleep(0.25)
+            rpc.send(peer, "hear", "rare" if beat == 5 else "usual")
+        self.leads = True
+        await asyncio.Event().wait()
+
+    def hear(self, word): ...
+
+
+@pytest.mark.slow
+def test_every_fault_is_drawn_and_a_message_only_if_it_is_new_on_its_link():
+    @always(lambda: World.of(program("a", Beater(), "b"), program("b", Beater(), "a")))
+    def never_leads(world):
+        return not world["a"].app.leads
+
+    faults = [at(0.1 + number / 4, Clog("a", "b"), lasting=0.01) for number in range(14)]
+    text = show(check(never_leads, by=simulated(until=8, faults=faults, runs=1)), width=80)
+    assert len(re.findall(r"\d clog a -> b", text)) == 14
+    assert len(re.findall(r"\d hear\('rare'\)", text)) == 2
+    assert len(re.findall(r"\d hear\('usual'\)", text)) == 2
+
+
+class Usurper(Beater):
+    async def run(self, peer):
+        await asyncio.sleep(0.1)
+        self.term = 7
+        await asyncio.sleep(0.1)
+        self.term = 8
+        self.leads = True
+        await asyncio.Event().wait()
+
+
+@pytest.mark.slow
+def test_an_accessor_of_a_suite_is_drawn_also_where_the_property_does_not_read_it():
+    suite = suites.leader_election(
+        lambda name, peers: program(name, Usurper(), peers[0]), leads="app.leads", term="app.term"
+    )
+    prop = next(member for member in suite if "per_term[random_faults]" in member.name)
+    changes = cluster_steps.cluster_of(run_of(check(prop))).changes
+    assert ("term", "7") in [change[1:] for step in changes.values() for change in step]
+
+
+def test_a_long_log_shows_its_end():
+    log = [("put", number) for number in range(9)]
+    assert _new_part(repr(log[:-1]), repr(log)) == "[..., ('put', 7), ('put', 8)]"
