@@ -26,7 +26,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.choice import FAULT_KINDS, Choice, Kind
 from happysim.model.clock import is_clock_start
-from happysim.model.draws import Pace
+from happysim.model.draws import PACE, Pace, draws_in
 from happysim.model.external_control import children_stopped
 from happysim.model.note import info
 from happysim.model.program_node import is_program
@@ -70,6 +70,8 @@ _PROGRAM_STEP = 16
 _QUICK_PATIENCE, _QUICK_RUNS = 300, 6
 # That many runs for the programs of a suite, where most edits of a pass fail.
 _SERVERS_QUICK_RUNS = 14
+# Quick shrinking needs the effort for so many candidates, which is about two for each pass.
+_CANDIDATES_MIN = 32
 # The untimed shrinker proposes an order for a run of so many steps, and replays at most that many.
 _PROPOSES_FOR, _PROPOSAL_EFFORT = range(12, 150), 20_000
 # After the faults of a stuck run, so many steps are searched for their effect.
@@ -176,6 +178,8 @@ class _Shrinker:
     def run(self) -> Broken:
         if not self.faults.are_known:
             return self.unshrunk("it has a slow disk, and not exactly one SlowDisk gives its speed")
+        if self.deadline.is_quick and self.affords_few_candidates():
+            return self.unshrunk("each attempt is costly; `happysim shrink TRACE` tries")
         first = next(filter(None, self.repetitions()), None)
         if first is None:
             why = "its failure did not recur when its steps were simulated again"
@@ -196,6 +200,16 @@ class _Shrinker:
         is_better = best.cost < self.first_cost or (self.slack and best.faults < first.faults)
         is_better = is_better or (best.cost == self.first_cost and _has_other_draws(best, first))
         return self.verdict(best) if best.schedule and is_better else self.broken
+
+    def affords_few_candidates(self) -> bool:
+        """Return whether the run is a long one of programs, whose steps are merged already.
+
+        Merging them takes one candidate and gains much. Most other edits fail.
+        """
+        if not self.programs or self.effort_max >= _CANDIDATES_MIN * len(self.schedule):
+            return False
+        draws = (draw for choice in self.schedule for draw in draws_in(choice.drawing))
+        return any(draw.site == PACE.site and draw.value == Pace.MERGED for draw in draws)
 
     def unshrunk(self, why: str) -> Broken:
         note = info(f"this run was not shrunk, because {why}")
