@@ -6,6 +6,9 @@ The first search ends at the exception. Two more, with the same strategy, get a 
 - The other is of a copy of the scenario in which a step that raises crashes its node
   (`AfterRaise`). It checks only safety, because a protocol need not be live without that node.
 
+The user is waiting to see the exception. So they also get only a few times the work that found it,
+unless they belong to a suite, or to a long check that has reported it already.
+
 Only a run is taken from these searches: a witness, or a counterexample in which
 `flaw_past_exception` finds no flaw. Nothing else holds.
 """
@@ -15,15 +18,15 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import fields, is_dataclass, replace
-from math import ceil
-from typing import Any
+from math import ceil, inf
+from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind
 from happysim.model.raised import AfterRaise
 from happysim.search.engines import Subject, subject_of
 from happysim.search.validation import flaw_past_exception, run_with
-from happysim.spec.budget import CAP_FACTOR, SECONDS, SLOW_MODELS, FinalBudget
+from happysim.spec.budget import CAP_FACTOR, SECOND, SECONDS, SLOW_MODELS, FinalBudget
 from happysim.spec.exception_rule import ExceptionRule
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
@@ -35,8 +38,16 @@ from happysim.spec.verdict import Broken, Unknown, Verdict
 
 Search = Callable[[Scenario, Sequence[Property], Bounds], Report]
 
-# The part of its limits that an ordinary check spends after an exception.
+# The largest part of its limits that an ordinary check spends after an exception.
 _SHARE = 0.1
+# It also spends at most so many times what it took to find the exception.
+_FACTOR = 2
+# That counts as at least so many nominal CPU seconds, wall-clock seconds, and states or runs of
+# nodes. Those of programs are far more costly, so only the minimums below apply to them.
+_FOUND_BUDGET = 0.1
+_FOUND_SECONDS = 1.0
+_FOUND_STATES = 5_000
+_FOUND_RUNS = 50
 # Limits are not cut below these, which take little time.
 _STATES_MIN, _RUNS_MIN, _CPU_SECONDS_MIN = 500, 10, 3.0
 # The states of a search that has no limit of which to take a part: of nodes, and of programs.
@@ -70,14 +81,40 @@ def without_proofs(report: Report) -> Report:
     return replace(report, verdicts=verdicts)
 
 
+class _Amounts(NamedTuple):
+    """An amount of search in the unit of each limit. A `budget` is in nominal CPU seconds."""
+
+    budget: float
+    seconds: float
+    states: float
+    runs: float
+
+
+def _allowed_after(report: Report, bounds: Bounds, work: int) -> _Amounts:
+    """Return the most that may follow a search with `bounds` that gave `report` for `work`."""
+    least = _Amounts(_FOUND_BUDGET, _FOUND_SECONDS, _FOUND_STATES, _FOUND_RUNS)
+    if report.scenario.tables.has_programs:
+        least = least._replace(states=0, runs=0)
+    if bounds.budget is not None:  # Not every engine takes turns.
+        work = max(work, bounds.budget.work)
+    spent = _Amounts(work / SECOND, report.seconds, report.worlds, report.runs)
+    return _Amounts(*(_FACTOR * max(pair) for pair in zip(least, spent, strict=True)))
+
+
 class FurtherSearches:
     """The searches for `properties` after the one with `bounds` that has given `report`.
 
-    That one has reported an exception, or else has skipped one. `search` makes a single search.
+    That one has reported an exception, or else has skipped one, and has done `work`. `search` makes
+    a single search.
     """
 
     def __init__(
-        self, report: Report, properties: Sequence[Property], bounds: Bounds, search: Search
+        self,
+        report: Report,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        search: Search,
+        work: int = 0,
     ) -> None:
         self._report, self._properties, self._bounds = report, properties, bounds
         self._search, self._scenario = search, report.scenario
@@ -85,6 +122,9 @@ class FurtherSearches:
         self._began = time.perf_counter() - report.seconds
         is_whole = self._exception is None or is_of_suite(self._scenario)
         self._share = 1.0 if is_whole else _SHARE
+        self._allowed = (
+            _Amounts(inf, inf, inf, inf) if is_whole else _allowed_after(report, bounds, work)
+        )
 
     def joined_report(self) -> Report:
         """Make the searches, and return the first report with their findings."""
@@ -194,19 +234,23 @@ class FurtherSearches:
     def _limits(self, share: float) -> Bounds:
         """Return the bounds of a search that gets a `share` of the limits."""
         bounds, can = self._bounds, capabilities(self._bounds.by)
-        states = bounds.max_worlds and _part(bounds.max_worlds, share, _STATES_MIN)
-        budget = bounds.budget and _small_budget(share * bounds.budget.seconds)
+        most = _Amounts(*(amount * share / self._share for amount in self._allowed))
+        states = bounds.max_worlds and _part(bounds.max_worlds, share, _STATES_MIN, most.states)
+        budget = bounds.budget and _small_budget(min(share * bounds.budget.seconds, most.budget))
         if not (states or budget or bounds.has_time_limit or can.is_sampling or can.is_simulated):
             if can.has_all_searches:
-                budget = _small_budget(share * SECONDS)
+                budget = _small_budget(min(share * SECONDS, most.budget))
             else:
                 states = _STATES_OF_PROGRAMS if self._scenario.tables.has_programs else _STATES
+                states = _part(states, 1, _STATES_MIN, most.states)
         seconds = bounds.seconds
         if seconds is not None:
             left = max(1e-9, seconds - (time.perf_counter() - self._began))
-            seconds = min(left, share * seconds) if bounds.has_time_limit else Turn(left)
+            seconds = (
+                min(left, share * seconds, most.seconds) if bounds.has_time_limit else Turn(left)
+            )
         limits: dict[str, Any] = {"max_worlds": states, "seconds": seconds, "budget": budget}
-        return replace(bounds, by=_smaller(bounds.by, share), coverage=False, **limits)
+        return replace(bounds, by=_smaller(bounds.by, share, most.runs), coverage=False, **limits)
 
     def _join(self, first: Report, more: Report, verdicts: dict[Property, Verdict]) -> None:
         """Add to `first` the runs among `verdicts`, which are from the search of `more`."""
@@ -256,15 +300,15 @@ def _can_repeat(policy: Policy) -> bool:
     return is_ours and has_runs and is_dataclass(policy) and not (can.has_schedule or has_file)
 
 
-def _part(limit: int, share: float, least: int) -> int:
-    return max(ceil(share * limit), min(int(limit), least))
+def _part(limit: int, share: float, least: int, most: float) -> int:
+    return max(ceil(min(share * limit, most)), min(int(limit), least))
 
 
-def _smaller(policy: Any, share: float) -> Any:
-    """Return `policy` with a `share` of its runs."""
+def _smaller(policy: Any, share: float, most: float) -> Any:
+    """Return `policy` with a `share` of its runs, and at `most` so many."""
     changes: dict[str, Any] = {}
     if isinstance(runs := getattr(policy, "runs", None), int):
-        changes["runs"] = _part(runs, share, _RUNS_MIN)
+        changes["runs"] = _part(runs, share, _RUNS_MIN, most)
     if not capabilities(policy).is_simulated:  # Its workers would not know the `ExceptionRule`.
         changes |= {"workers": 1, "executor": None}
     names = {each.name for each in fields(policy)}

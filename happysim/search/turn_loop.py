@@ -27,6 +27,7 @@ from happysim.kernel.memory import default_budget_mib, used_mib
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Announcements, CheckedSearch, Progress
 from happysim.spec.budget import Decision, Outlook
+from happysim.spec.exception_rule import note_work
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
@@ -136,6 +137,7 @@ class TurnLoop(ABC):
                 self.take_last_findings()
         except KeyboardInterrupt:
             self.stopped = "interrupt"
+        note_work(self.budget_work)
         return self.conclude()
 
     def pause(self) -> None:

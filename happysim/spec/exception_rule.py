@@ -23,11 +23,13 @@ class ExceptionRule:
         ends_search: Whether an exception ends the search, because others follow it.
         ignores_all: Whether each exception only ends its run. A skipped one always does.
         has_ignored: Set once an exception has been ignored in this process.
+        work: The work of the search, as a budget counts it, also if it has none.
     """
 
     ends_search: bool = False
     ignores_all: bool = False
     has_ignored: bool = False
+    work: int = 0
 
     @contextmanager
     def in_force(self) -> Iterator[None]:
@@ -40,6 +42,12 @@ class ExceptionRule:
 
 
 _RULE: ContextVar[ExceptionRule | None] = search_variable("exception rule")
+
+
+def note_work(work: int) -> None:
+    """Record the `work` of an engine, by which the searches after an exception are limited."""
+    if (rule := _RULE.get()) is not None:
+        rule.work = max(rule.work, work)
 
 
 def ends_at_exception() -> bool:

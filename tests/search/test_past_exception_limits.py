@@ -11,6 +11,7 @@ from happysim.model.raised import AfterRaise
 from happysim.search.past_exceptions import FurtherSearches, ends_early, without_proofs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.validation import _restarts_without_crash
+from happysim.spec.budget import SECOND, Budget
 from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
@@ -35,7 +36,9 @@ class Live(Safe):
         return False
 
 
-def further(prop=SAFE, stopped=None, complete=False, verdict=Holds, later_stop=None, **bounds):
+def further(
+    prop=SAFE, stopped=None, complete=False, verdict=Holds, later_stop=None, size=1, **bounds
+):
     """Return the joined report, and the bounds of each further search by what follows a raise."""
     calls = {}
 
@@ -45,7 +48,9 @@ def further(prop=SAFE, stopped=None, complete=False, verdict=Holds, later_stop=N
         return Report(scenario, verdicts, 50, 60, 7, 2.0, later_stop is None, later_stop, runs=4)
 
     verdicts = {prop: Unknown(prop), NO_RAISE: Broken(NO_RAISE, schedule=())}
-    first = Report(prop.scenario, verdicts, 5, 6, 2, 1.0, complete, stopped, runs=1)
+    first = Report(
+        prop.scenario, verdicts, 5 * size, 6, 2, 1.0 * size, complete, stopped, runs=size
+    )
     searches = FurtherSearches(first, [*verdicts], Bounds(**{"by": bfs(), **bounds}), search)
     return searches.joined_report(), calls
 
@@ -90,16 +95,34 @@ def test_a_search_is_left_out_if_it_is_needless_or_too_late(options, searches):
     [(None, [100_000, 100_000]), (40_000, [4_000, 1_000]), (600, [500, 500]), (30, [30, 30])],
 )
 def test_a_tenth_and_a_fortieth_of_the_states_are_spent_but_not_too_few(limit, parts):
-    assert [bounds.max_worlds for bounds in further(max_worlds=limit)[1].values()] == parts
+    assert [
+        bounds.max_worlds for bounds in further(max_worlds=limit, size=10**5)[1].values()
+    ] == parts
 
 
 def test_time_and_runs_are_shared_likewise():
-    calls = further(seconds=4000, coverage=True)[1].values()
+    calls = further(seconds=4000, coverage=True, size=1000)[1].values()
     limits = [(bounds.seconds, bounds.max_worlds, bounds.coverage) for bounds in calls]
     assert limits == [(400, None, False), (100, None, False)]
     for runs, part in (5, 5), (20, 10), (1000, 100):
         [bounds] = further(by=uniform(seed=1, runs=runs, workers=2))[1].values()
         assert (bounds.by.runs, bounds.by.workers, bounds.max_worlds) == (part, 1, None)
+
+
+@pytest.mark.parametrize(
+    ("size", "states", "seconds", "runs"), [(1, 10_000, 2, 100), (2_000, 20_000, 4_000, 4_000)]
+)
+def test_twice_the_search_so_far_is_spent_above_a_floor(size, states, seconds, runs):
+    bounds = further(size=size, max_worlds=10**9, seconds=10**6)[1][AROUND]
+    assert (bounds.max_worlds, bounds.seconds) == (states, seconds)
+    assert further(size=size, by=uniform(seed=1, runs=10**6))[1][CRASHES].by.runs == runs
+
+
+@pytest.mark.parametrize(("spent", "left"), [(0, 0.2), (0.5, 1), (15, 2)])
+def test_twice_the_spent_budget_is_left_above_a_floor_and_below_a_tenth(spent, left):
+    budget = Budget(20)
+    budget.work = int(spent * SECOND)
+    assert further(budget=budget)[1][AROUND].budget.seconds == pytest.approx(left)
 
 
 def test_states_are_counted_once_and_runs_are_added():

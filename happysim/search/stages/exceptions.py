@@ -65,4 +65,5 @@ class ExceptionStage:
         def search(scenario: Scenario, undecided: Sequence[Property], smaller: Bounds) -> Report:
             return search_once(scenario, undecided, smaller, progress)
 
-        return FurtherSearches(report, self._properties, self._bounds, search).joined_report()
+        further = FurtherSearches(report, self._properties, self._bounds, search, self._rule.work)
+        return further.joined_report()
