@@ -138,8 +138,11 @@ LIKELY_BUG = "likely bug set aside"
 EXCLUDED_HANDLERS = "excluded handlers"
 # The `detail` of a note that names the simulated run of a counterexample, before any shrinking.
 FOUND_IN = "found in"
+# The `detail` of a note that says which search has found a counterexample. Only -v prints it.
+ORIGIN = "origin"
 
 info = partial(Note, NoteKind.INFO)
+origin = partial(info, detail=ORIGIN)
 hint = partial(Note, NoteKind.HINT)
 assumption = partial(Note, NoteKind.ASSUMPTION)
 approximation = partial(Note, NoteKind.APPROXIMATION)

@@ -6,11 +6,13 @@ A row applies only if its limit can hide a violation of a property that has pass
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
+from happysim.model.faults import DISK_BUDGETS
 from happysim.model.note import assumption
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, Sort
@@ -127,6 +129,19 @@ def _unplanned(run: _Pass) -> list[str]:
     return [budget for budget in declared if _SIMULATED_AS[budget] not in names]
 
 
+def _excess_budgets(run: _Pass) -> list[str]:
+    """Describe each budget of disk faults that exceeds the crashes or restarts which it uses up."""
+    texts = []
+    for name, base in DISK_BUDGETS.items():
+        wanted = getattr(run.faults, name)
+        possible = getattr(run.faults, base)
+        if possible < wanted < math.inf and not run.is_simulated:
+            texts.append(
+                f"only {possible} of {name}={wanted} can happen, because {base}={possible}"
+            )
+    return texts
+
+
 def _upgrades_are_final(run: _Pass) -> bool:
     upgrades = run.faults.upgrades
     return bool(upgrades) and not any((node.name, node.kind) in upgrades for node in run.nodes)
@@ -136,6 +151,7 @@ class _Limit(NamedTuple):
     """The `text` of a note, and whether it `matters`.
 
     `{syncs}` is how far a disk can go back, and `{unplanned}` the faults that a simulation lacks.
+    `{excess}` names the budgets that no run can use up.
 
     A suite chooses its own faults, so it names a limit only if that `is_of_network`, which its user
     has chosen.
@@ -153,6 +169,7 @@ _LIMITS = (
         "a crash discards the node's messages in flight (on tcp() they can arrive late)",
         is_of_network=True,
     ),
+    _Limit(_excess_budgets, "{excess}"),
     _Limit(_no_connection_resets, "no connection is refused, reset or timed out (see resets=1)"),
     _Limit(_unplanned, "the simulation has no {unplanned} (add the fault to its faults= or menu=)"),
     _Limit(
@@ -208,8 +225,11 @@ def with_fault_limits(report: Report, policy: object) -> Report:
     run = _Pass(report, passed, policy)
     syncs = count_of(run.faults.images_kept, "sync")
     unplanned = " or ".join(_unplanned(run))
+    excess = "; ".join(_excess_budgets(run))
     notes = [
-        assumption(limit.text.format(syncs=syncs, unplanned=unplanned), detail=FAULT_LIMIT)
+        assumption(
+            limit.text.format(syncs=syncs, unplanned=unplanned, excess=excess), detail=FAULT_LIMIT
+        )
         for limit in _LIMITS
         if (limit.is_of_network or not is_of_suite(report.scenario)) and limit.matters(run)
     ]

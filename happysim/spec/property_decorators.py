@@ -189,8 +189,13 @@ def together(
         arguments: Keyword arguments for the scenario.
 
     Raises:
-        PropertyError: If the properties are not of one of these two kinds.
+        PropertyError: If the scenario is missing, or the properties are not of one such kind.
     """
+    if isinstance(scenario, Property):
+        raise PropertyError(
+            f"together({scenario.name}, ...): the first argument is a property; pass the scenario "
+            "first, as in together(scenario, one, other)"
+        )
     sorts = {each.sort if isinstance(each, Property) else None for each in props}
     if sorts not in ({Sort.ALWAYS}, {Sort.STEP_ALWAYS}):
         raise PropertyError(

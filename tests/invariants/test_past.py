@@ -236,3 +236,8 @@ def test_a_copy_of_a_global_past_serves_on_a_worker():
     assert scenario.pasts[0] is not highest
     world = next(iter(scenario.worlds.values())).after("act a turn", "crash a")
     assert highest.of(world, "a") == 1
+
+
+def test_together_asks_for_its_missing_scenario():
+    with pytest.raises(PropertyError, match="pass the scenario first"):
+        together(is_an_upper_bound, never_falls)

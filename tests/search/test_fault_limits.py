@@ -267,3 +267,12 @@ def test_a_swarm_names_a_declared_fault_that_its_menu_lacks():
 
     assert says_so()
     assert not says_so(menu=[("restores", Restore())])
+
+
+@pytest.mark.parametrize(("crashes", "is_noted"), [(1, True), (2, False)])
+def test_a_budget_that_exceeds_the_restarts_is_named(crashes, is_noted):
+    def alone():
+        return World.of(Node("n"), faults=Faults(crashes=crashes, restores=2))
+
+    text = "of restores=2 can happen, because restarts="
+    assert passes_with(text, always(alone)(lambda world: True)) == is_noted

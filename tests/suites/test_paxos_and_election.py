@@ -81,7 +81,7 @@ def test_an_unlearned_value_still_binds_higher_ballots() -> None:
 def test_a_majority_of_votes_in_different_ballots_chooses_nothing() -> None:
     accepted = {"a": Vote(ONE, "x"), "b": Vote(TWO, "y"), "c": Vote(THREE, "x")}
     assert "a, b would report 'y'" in not_chosen(ABC, accepted, "x")
-    assert not_chosen(ABC, accepted, "y") == "only b accepted it"
+    assert not_chosen(ABC, accepted, "y") == "no quorum still holds it: it is the last vote of b"
     assert not_chosen(ABC, {**accepted, "a": Vote(THREE, "x")}, "x") == ""
 
 

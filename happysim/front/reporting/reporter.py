@@ -21,9 +21,10 @@ from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.trace_commands import Origin, Saved, is_long, saved_trace
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
-from happysim.model.note import FOUND_IN, Note, NoteKind
+from happysim.model.note import FOUND_IN, ORIGIN, Note, NoteKind
 from happysim.sandbox.signals import deferred_interrupt
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
+from happysim.search.programs.run_script import RunScript
 from happysim.search.shrinking.deadline import heartbeat
 from happysim.search.timing.early_timers import without_timer_note
 from happysim.spec.failure_kinds import kind_of_verdict
@@ -271,6 +272,8 @@ class Reporter:
             remedy = "; `happysim show TRACE` draws it" if path else ""
             lines += screen.wrapped(f"not drawn: interrupted{remedy}")
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
+            if _is_origin(note) and not self.is_verbose:
+                continue
             if note.detail == FOUND_IN:
                 lines += screen.wrapped(f"note: found in {note}")
             elif note.kind is not NoteKind.IGNORED:
@@ -325,6 +328,11 @@ class Reporter:
     def totals(self, outcomes: Iterable[Outcome], *more: str) -> None:
         """Print the last line of a command: the counts of `outcomes`, then the texts in `more`."""
         self.write(self.screen.wrapped(totals(outcomes, *more)))
+
+
+def _is_origin(note: Note) -> bool:
+    """Return whether `note` says which search has found a counterexample."""
+    return note.detail == ORIGIN or isinstance(note.detail, RunScript)
 
 
 def _key_of(verdict: Broken | Holds) -> Hashable:

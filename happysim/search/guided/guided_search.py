@@ -30,7 +30,7 @@ from happysim.cluster.runs import results_on
 from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.kernel.contract import Exploration
-from happysim.model.note import info
+from happysim.model.note import origin
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.batches import Batch, Slices, whole_episode
 from happysim.search.guided.checker import Novelty
@@ -404,7 +404,7 @@ class GuidedSearch:
             raise NotReproduced.of(prop.name)
         verdict = search.verdict(prop, Finding(0, run.wrong), run.schedule, start)
         verdict = found_after(verdict, self.runs, Unit.RUNS)
-        return replace(verdict, notes=(info(f"found in guided run {self.runs:,}"),))
+        return replace(verdict, notes=(origin(f"found in guided run {self.runs:,}"),))
 
 
 def explored_by(tally: Tally, limits: Limits) -> Exploration:

@@ -82,7 +82,7 @@ _TIMED_GROWTH = 1.25
 _NEAR_END = 1 / 4
 _CUT_SHORT = "seconds", "memory", "interrupt", "budget"
 _SAMPLE_STEPS = 200
-_NO_SHORTER = "found by the portfolio, and shortest among the runs in which {}"
+_NO_SHORTER = "this run is the shortest among the runs in which {}"
 _ONE_VALUE = "each draw and clock read has one value"
 _RUNS_WITHOUT = {
     PickKind.VALUE: _ONE_VALUE,

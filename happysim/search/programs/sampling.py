@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
-from happysim.model.note import NoteKind, info, kind_of, sampled
+from happysim.model.note import NoteKind, kind_of, origin, sampled
 from happysim.search.checked_search import Progress
 from happysim.search.runs.work import BUDGET_PROGRAM_CALL, budget_of_programs
 from happysim.search.strategies.bfs import Bfs
@@ -81,7 +81,7 @@ class Samples:
             if getattr(verdict, "schedule", None) is not None and prop not in self.found:
                 if isinstance(verdict, Broken):
                     verdict = replace(verdict, shortest=False)  # noqa: PLW2901
-                noted = replace(verdict, notes=(info("found by sampling random draws"),))
+                noted = replace(verdict, notes=(origin("found by sampling random draws"),))
                 self.found[prop] = found_after(noted, self.count, Unit.RUNS)
         return report.stopped
 

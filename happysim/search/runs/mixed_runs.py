@@ -15,7 +15,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.kernel.contract import Exploration
 from happysim.model.external_control import raise_if_external
-from happysim.model.note import info
+from happysim.model.note import origin
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
 from happysim.search.runs.random_runs import RandomRuns
@@ -193,7 +193,7 @@ class MixedRuns:
     def _note(self, prop: Property, verdict: Verdict, strategy: str) -> None:
         how = f"found in random run {self.runs + 1:,} of the portfolio, by {strategy}"
         verdict = found_after(verdict, self.runs + 1, Unit.RUNS)
-        self.found[prop] = replace(verdict, notes=(info(how),))
+        self.found[prop] = replace(verdict, notes=(origin(how),))
 
 
 def _length(number: int) -> int:

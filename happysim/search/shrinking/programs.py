@@ -13,7 +13,7 @@ from dataclasses import replace
 from itertools import pairwise
 
 from happysim.model.choice import Choice
-from happysim.model.note import Note, info
+from happysim.model.note import Note, origin
 from happysim.model.program_runs import Offer, OfferKind, PickKind
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.programs.live_walk import LiveWalker, Suspect
@@ -69,7 +69,7 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
 
 
 def _without_script(note: Note) -> Note:
-    return info(note.text) if type(note.detail) is RunScript else note
+    return origin(note.text) if type(note.detail) is RunScript else note
 
 
 class _Simplifier:

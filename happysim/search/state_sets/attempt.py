@@ -21,7 +21,7 @@ from happysim.kernel.state_sets.contract import (
 )
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
-from happysim.model.note import Note, info
+from happysim.model.note import Note, origin
 from happysim.search import outside_bound
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import Finding
@@ -51,7 +51,7 @@ _FIRST_TEST, _TEST_GROWTH = 256, 3
 # With fewer waiting boxes than this for each expanded one, a pass is near its end. It skips a test,
 # because its last boxes may refute more, and one new pass can then make up for all.
 _WAITING_NEAR_END = 1 / 3
-_ORIGIN = info("found by the search over sets of local states")
+_ORIGIN = origin("found by the search over sets of local states")
 
 
 @dataclass

@@ -43,7 +43,7 @@ def notes_on_bound(proof: BoundedProof, lacks: Sequence[Lack]) -> tuple[Note, ..
         start = f"proved only for a bound that is too small ({proof.text}), in which "
         return (no_proof(start + missing, start + lacks[0].text),)
     proof = proof._replace(text=f"{proof.text}, but {missing} within that bound")
-    return proof.note, no_proof("that bound is not offered, because it excludes a handler", "")
+    return proof.note, no_proof("as within=, that bound would leave a handler untested", "")
 
 
 def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:

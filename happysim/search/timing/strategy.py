@@ -25,7 +25,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import ProtocolError, reads_clock
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
-from happysim.model.note import info
+from happysim.model.note import origin
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.engines import TIMED_RUNS
 from happysim.search.liveness.stalls import Violation, shortest
@@ -307,7 +307,7 @@ class TimedCheck(TurnLoop):
 
     def _decide(self, prop: Property, verdict: Verdict, by: str) -> bool:
         if isinstance(verdict, Broken) and verdict.schedule:
-            notes = (info(f"found by {by}"),) if by else ()
+            notes = (origin(f"found by {by}"),) if by else ()
             verdict = replace(verdict, course=Course(verdict.schedule[-1].at or 0), notes=notes)
         self.verdicts[prop] = self.found[prop] = self._with_size(verdict, by)
         self.take_findings()

@@ -79,7 +79,7 @@ def not_chosen(phases: Phases, accepted: Mapping[str, Vote], value: Any) -> str:
     """
     holders = [name for name, vote in accepted.items() if vote.value == value]
     if not phases.choosing.holds(holders):
-        return f"only {_listed(holders)} accepted it"
+        return f"no quorum still holds it: it is the last vote of {_listed(holders)}"
     if len(holders) == len(accepted):
         return ""
     for quorum in _minimal_quorums(phases.names, phases.electing):

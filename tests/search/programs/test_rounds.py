@@ -149,7 +149,7 @@ def test_a_counterexample_of_a_narrowed_search_is_shortest_only_among_its_runs()
     rounds._note_narrowed({FINE: broken(shortest=True)})
     assert not rounds.found[FINE].shortest
     assert rounds.found[FINE].notes == (
-        "found by the portfolio, and shortest among the runs in which each draw and clock read has "
+        "this run is the shortest among the runs in which each draw and clock read has "
         "one value and nothing overlaps",
     )
     proved = rounds.found[FINE] = broken(shortest=True)
