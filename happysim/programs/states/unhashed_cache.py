@@ -55,7 +55,8 @@ class UnhashedCache(TransitionCache):
         step_input: tuple[Any, ...],
         answers: list[Answer],
     ) -> tuple[Recorded, bool]:
-        self.isolation.check()
+        # The simulation has compared the shared objects in C, so that is seldom done here.
+        self.isolation.check(is_thorough=self._steps_to_walk <= 0)
         self.has_threads |= bool(instance.loop.threads.all)
         self._steps_to_walk -= 1
         if size := self.walks.after_step(instance, len(self.known), self._steps_to_walk < 0):

@@ -246,7 +246,8 @@ class _Programs:
             edits = (_new_value(each, self._look) for each in cluster.edits.get(number, ()))
             notes = [*dict.fromkeys([*values, *edits])]
             made = self._caption(number, number, cluster.texts.get(number, ""), notes)
-            yield replace(made, suffix=late, late=bool(late), is_whole=False, kept=len(values))
+            is_whole = cluster.is_decisive(number) and len(notes) == len(values)
+            yield replace(made, suffix=late, late=bool(late), is_whole=is_whole, kept=len(values))
             return
         if number not in self._observed:
             yield self._unobserved(number)

@@ -43,6 +43,8 @@ _REPLY = 0
 _ROUTINE = 3
 # A message is late if it takes this many times as long as the median, and as 1% of the run.
 _LATE = 2
+# The most characters of a message that is never cut off: three lines at 80 columns.
+_SHORT = 150
 # A longer run is not repeated for the changes of its variables.
 EDITS_STEPS_MAX = 300
 # The same limit if accessors have changed.
@@ -222,15 +224,23 @@ class Cluster:
             if step is None or choice.kind not in (Kind.DELIVER, Kind.FIRE):
                 continue
             if step.kind is StepKind.TIMER:
-                is_repeat = self._alike[number] > _ROUTINE
+                key = "", _NUMBER.sub("", step.detail)
+                is_repeat = self._alike[number] > _ROUTINE and key in seen[choice.node]
             else:
-                is_repeat = step.kind is StepKind.START or (step.peer, text) in seen[choice.node]
-                seen[choice.node].add((step.peer, text))
+                key = step.peer, text
+                is_repeat = key in seen[choice.node]
+            seen[choice.node].add(key)
             stores = any(not edit.path.isidentifier() for edit in self.edits.get(number, ()))
             if is_repeat and not (stores or self.changes.get(number) or number in self.late):
                 repeats.add(number)
         # A change may follow from a message that has often come before.
         return repeats - self._causes - {len(self.steps)}
+
+    def is_decisive(self, number: int) -> bool:
+        """Return whether step `number` has a short message that changes what is read."""
+        step = self.steps[number]
+        is_message = step is not None and step.kind is StepKind.DELIVER
+        return is_message and bool(self.changes.get(number)) and len(self.texts[number]) <= _SHORT
 
     def _follow_replies(self, run: Run, requests: dict[int, int]) -> None:
         """Link timers to the replies before them. `requests` has the step that each one answers."""

@@ -50,7 +50,8 @@ def are_polls(run: Run, numbers: Sequence[int]) -> bool:
     """Return whether all that `run` would draw of the steps `numbers` are repetitions."""
     cluster = cluster_of(run)
     rows = [number for number in numbers if cluster is None or number in cluster.texts]
-    return len(rows) > 1 and polls_of(run).issuperset(rows)
+    repeats = cluster.repeats if cluster else ()
+    return len(rows) > 1 and polls_of(run).union(repeats).issuperset(rows)
 
 
 def shape_of(step: ProgramStep) -> Hashable:
