@@ -6,7 +6,7 @@ The first search ends at the exception. Two more, with the same strategy, get a 
 - The other is of a copy of the scenario in which a step that raises crashes its node
   (`AfterRaise`). It checks only safety, because a protocol need not be live without that node.
 
-The user is waiting to see the exception. So they also get only a few times the work that found it,
+The user is waiting to see the exception. So they also get only a part of the work that found it,
 unless they belong to a suite, or to a long check that has reported it already.
 
 Only a run is taken from these searches: a witness, or a counterexample in which
@@ -40,14 +40,14 @@ Search = Callable[[Scenario, Sequence[Property], Bounds], Report]
 
 # The largest part of its limits that an ordinary check spends after an exception.
 _SHARE = 0.1
-# It also spends at most so many times what it took to find the exception.
-_FACTOR = 2
-# That counts as at least so many nominal CPU seconds, wall-clock seconds, and states or runs of
-# nodes. Those of programs are far more costly, so only the minimums below apply to them.
-_FOUND_BUDGET = 0.1
-_FOUND_SECONDS = 1.0
-_FOUND_STATES = 5_000
-_FOUND_RUNS = 50
+# It also adds at most this part to the wait for the exception.
+_WAIT_SHARE = 0.25
+# The floors of that rule: nominal CPU seconds, wall-clock seconds, and states or runs of nodes.
+# Those of programs are far more costly, so only the minimums below apply to them.
+_FLOOR_BUDGET = 0.2
+_FLOOR_SECONDS = 2.0
+_FLOOR_STATES = 10_000
+_FLOOR_RUNS = 100
 # Limits are not cut below these, which take little time.
 _STATES_MIN, _RUNS_MIN, _CPU_SECONDS_MIN = 500, 10, 3.0
 # The states of a search that has no limit of which to take a part: of nodes, and of programs.
@@ -92,13 +92,14 @@ class _Amounts(NamedTuple):
 
 def _allowed_after(report: Report, bounds: Bounds, work: int) -> _Amounts:
     """Return the most that may follow a search with `bounds` that gave `report` for `work`."""
-    least = _Amounts(_FOUND_BUDGET, _FOUND_SECONDS, _FOUND_STATES, _FOUND_RUNS)
+    least = _Amounts(_FLOOR_BUDGET, _FLOOR_SECONDS, _FLOOR_STATES, _FLOOR_RUNS)
     if report.scenario.tables.has_programs:
         least = least._replace(states=0, runs=0)
     if bounds.budget is not None:  # Not every engine takes turns.
         work = max(work, bounds.budget.work)
     spent = _Amounts(work / SECOND, report.seconds, report.worlds, report.runs)
-    return _Amounts(*(_FACTOR * max(pair) for pair in zip(least, spent, strict=True)))
+    pairs = zip(least, spent, strict=True)
+    return _Amounts(*(max(floor, _WAIT_SHARE * amount) for floor, amount in pairs))
 
 
 class FurtherSearches:

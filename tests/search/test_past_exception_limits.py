@@ -96,12 +96,12 @@ def test_a_search_is_left_out_if_it_is_needless_or_too_late(options, searches):
 )
 def test_a_tenth_and_a_fortieth_of_the_states_are_spent_but_not_too_few(limit, parts):
     assert [
-        bounds.max_worlds for bounds in further(max_worlds=limit, size=10**5)[1].values()
+        bounds.max_worlds for bounds in further(max_worlds=limit, size=10**6)[1].values()
     ] == parts
 
 
 def test_time_and_runs_are_shared_likewise():
-    calls = further(seconds=4000, coverage=True, size=1000)[1].values()
+    calls = further(seconds=4000, coverage=True, size=2000)[1].values()
     limits = [(bounds.seconds, bounds.max_worlds, bounds.coverage) for bounds in calls]
     assert limits == [(400, None, False), (100, None, False)]
     for runs, part in (5, 5), (20, 10), (1000, 100):
@@ -110,16 +110,16 @@ def test_time_and_runs_are_shared_likewise():
 
 
 @pytest.mark.parametrize(
-    ("size", "states", "seconds", "runs"), [(1, 10_000, 2, 100), (2_000, 20_000, 4_000, 4_000)]
+    ("size", "states", "seconds", "runs"), [(1, 10_000, 2, 100), (16_000, 20_000, 4_000, 4_000)]
 )
-def test_twice_the_search_so_far_is_spent_above_a_floor(size, states, seconds, runs):
+def test_a_quarter_of_the_search_so_far_is_spent_above_a_floor(size, states, seconds, runs):
     bounds = further(size=size, max_worlds=10**9, seconds=10**6)[1][AROUND]
     assert (bounds.max_worlds, bounds.seconds) == (states, seconds)
     assert further(size=size, by=uniform(seed=1, runs=10**6))[1][CRASHES].by.runs == runs
 
 
-@pytest.mark.parametrize(("spent", "left"), [(0, 0.2), (0.5, 1), (15, 2)])
-def test_twice_the_spent_budget_is_left_above_a_floor_and_below_a_tenth(spent, left):
+@pytest.mark.parametrize(("spent", "left"), [(0, 0.2), (4, 1), (15, 2)])
+def test_a_quarter_of_the_spent_budget_is_left_above_a_floor_and_below_a_tenth(spent, left):
     budget = Budget(20)
     budget.work = int(spent * SECOND)
     assert further(budget=budget)[1][AROUND].budget.seconds == pytest.approx(left)
