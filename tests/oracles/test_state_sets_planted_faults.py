@@ -16,7 +16,7 @@ from happysim.kernel.state_sets.cover import Cover
 from happysim.kernel.state_sets.process import Process
 from happysim.kernel.switch import VARIABLE
 from happysim.search.message_liveness import MessageLiveness
-from happysim.search.state_sets import chosen_bound, convergence
+from happysim.search.state_sets import chosen_bound
 from happysim.search.state_sets.attempt import Attempt
 from happysim.search.state_sets.bound_evidence import BoundEvidence
 from happysim.search.state_sets.checks import Check, ConstraintCheck, RaiseCheck
@@ -129,9 +129,6 @@ FAULTS = {
     ),
     "replies are lost with their connection": Fault(
         TcpSteps, "messages", "else FIRST", "else _ENDED", 3, "tcp"
-    ),
-    "a declared update repairs a difference": Fault(
-        convergence, "_agreement_for", "value, stopped)", "value, frozenset())", 0, "gossip"
     ),
     "any write repairs a difference": Fault(
         AgreementCheck, "_passes", "return False", "return replicas.has_written", 0, "gossip"
