@@ -29,6 +29,7 @@ _STATES_MAX = 150
 _SEARCHED_STATES_MAX = 1500
 _AIMED_MAX = 2
 _FIELDS = ("value", "flag", "log", "turns", "done", "boots", "busy")
+_STATUSES = "sorted((n.is_up, n.timers) for n in world.nodes(Peer))"
 # The properties of a file that are functions of one state or step, and what they are checked on.
 _OWN = {
     "my_always": always,
@@ -135,15 +136,16 @@ def _never(wanted: str) -> Callable[[str], bool]:
     return lambda values: values != wanted
 
 
-def _wrong_proofs(scenario: Any, walk: Walk, view: View, prover: str) -> Iterator[str]:
+def _wrong_proofs(
+    scenario: Any, walk: Walk, view: View, prover: str, kinds: list[Decorator]
+) -> Iterator[str]:
     options: dict[str, Any] = {"max_worlds": _SEARCHED_STATES_MAX}
     options["beyond_bound"] = False
     options["past_exceptions"] = False
-    kinds = [always, step_always, quiescent]
     if prover == "state_sets":
         options["by"] = state_sets()
         options["max_worlds"] = _STATES_MAX
-        kinds.remove(quiescent)
+        kinds = [kind for kind in kinds if kind is not quiescent]
     else:
         options["by"] = getattr(happysim, prover)()
         options["max_depth"] = walk.cut_at
@@ -220,6 +222,8 @@ def main(words: list[str]) -> int:
         else:
             walk = walk_by_hand(scenario)
             wrong = list(_refuted(module, walk, proved))
-            wrong += _wrong_proofs(scenario, walk, view, prover)
+            wrong += _wrong_proofs(scenario, walk, view, prover, [always, step_always, quiescent])
+            # The kernels cache most for an invariant that reads only nodes, so each file gets one.
+            wrong += _wrong_proofs(scenario, walk, _view(module, _STATUSES), "bfs", [always])
     json.dump({"results": [{"text": text} for text in wrong]}, sys.stdout)
     return 0

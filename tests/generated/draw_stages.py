@@ -22,7 +22,7 @@ def draw_stages(dice: Dice, model: Model) -> None:
             model.stages[stage] = list(arguments)
 
     prover = dice.choice(["bfs", "bfs", "portfolio", "portfolio", "dfs", "state_sets"])
-    maybe(0.5 if model.timing else 1, "by_hand", prover, dice.choice(_READS))
+    maybe(1, "by_hand", prover, dice.choice(_READS))
     if model.timing:
         maybe(0.15, "timed_proofs")
     rivals = [text for text in strategies(dice, model) if text != model.strategy]

@@ -38,7 +38,7 @@ from tests.generated.trial import BUDGET, Trial, finding, has_run
 def try_model(model: Model, folder: Path, cpu_seconds: float = math.inf) -> Trial:
     """Check `model` in `folder`, replay its traces, and run its stages until a law is broken.
 
-    No stage begins once the commands have taken `cpu_seconds`.
+    Only the stage "by_hand" begins once the commands have taken `cpu_seconds`.
     """
     trial = Trial(model, folder)
     has_answered = trial.check("own", model)
@@ -54,7 +54,7 @@ def try_model(model: Model, folder: Path, cpu_seconds: float = math.inf) -> Tria
     for stage, arguments in model.stages.items():
         if trial.breaches:
             break
-        if trial.cpu_seconds > cpu_seconds:
+        if trial.cpu_seconds > cpu_seconds and stage != "by_hand":
             trial.has_skipped_stages = True
             break
         trial.stage = stage
@@ -89,13 +89,19 @@ def _searched(trial: Trial) -> Model:
 
 def _by_hand(trial: Trial, prover: str, reads: str) -> None:
     model = trial.model
-    if model.mentions("now_seconds"):
-        return
     proved = [name for name, seen in trial.findings("own").items() if seen == "proved"]
     if model.timing:  # Steps by hand ignore the timing, so only the untimed model is compared.
         faults = {name: value for name, value in model.faults.items() if "pause" not in name}
         model = replace(model, timing={}, faults=faults)
         proved = []
+    if not proved:  # An exception or a clock would rule out every proof.
+        handlers = {
+            name: [
+                statement for statement in body if not re.search("raise |now_seconds", statement)
+            ]
+            for name, body in model.handlers.items()
+        }
+        model = replace(model, handlers=handlers)
     _report_wrong_proofs(trial, model, prover, reads, *proved)
 
 
