@@ -76,7 +76,7 @@ def test_two_leaders_converge_in_an_exhaustive_search():
 @pytest.mark.parametrize(
     ("kind", "member"),
     [
-        (wrong_stores.GossipsOnce, "converges[3_stores]"),
+        (wrong_stores.GossipsOnce, "converges[3_stores_counters]"),
         (wrong_stores.StoreOfTiedRegisters, "commutative[register_type]"),
         (StoreOfLazySets, "updates_take_effect[3_stores_sets]"),
         (ReadsNothing, "read_your_writes[3_stores_simulated]"),
