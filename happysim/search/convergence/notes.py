@@ -32,7 +32,7 @@ def limits_of_convergence(
                 f"a simulation checks {name} only while no client waits and no fault is about to "
                 "end, and the run to an agreement may ignore the timers' delays"
             )
-            yield assumption(text, "only states without faults", name)
+            yield assumption(text, "replicas compared only between faults", name)
         elif tables.declared.timing is not None and report[prop].unknown:
             text = f"for {name}, the run to an agreement may ignore the timing"
             yield assumption(text, "agreement without the timing", name)

@@ -16,13 +16,16 @@ class Answer(enum.Enum):
     HELD = "the replicas were equal for many rounds, but may not stay so"
     FAILS = "the run reaches a dead state"
     SKIPPED = "a fault or a client's call remained"
-    READS_CLOCK = "a handler that updates= does not name reads its clock"
+    READS_CLOCK = (
+        "a handler that updates= does not name reads its clock; "
+        "@leads_to(..., fair=eventual_synchrony()) can check such replicas"
+    )
     KEEPS_CHANGING = (
         "the values kept changing; name each action, timer or client that writes with updates="
     )
     RAISES = "a handler raised an exception on the way"
     RULED_OUT = "they diverge in a run that `assuming` rules out"
-    NOT_YET = "they diverge if messages arrive at once, but no run in virtual time has shown that"
+    NOT_YET = "they diverge in a run that ignores all delays, which virtual time may rule out"
     UNCLEAR = "they still differed after many rounds, but may yet agree"
 
     @property
