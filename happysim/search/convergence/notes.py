@@ -35,7 +35,7 @@ def limits_of_convergence(
             yield assumption(text, "replicas compared only between faults", name)
         elif tables.declared.timing is not None and report[prop].unknown:
             text = f"for {name}, the run to an agreement may ignore the timing"
-            yield assumption(text, "agreement without the timing", name)
+            yield assumption(text, "the run to an agreement may ignore the timing", name)
 
 
 def _may_stay_busy(prop: Property, tables: Tables) -> bool:
