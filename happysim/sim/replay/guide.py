@@ -15,7 +15,7 @@ from functools import cached_property
 from itertools import pairwise
 
 from happysim.model import fault_steps as steps
-from happysim.model.choice import FAULT_KINDS, Choice, Kind
+from happysim.model.choice import FAULT_KINDS, OF_HANDLERS, Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.draws import Draw
 from happysim.model.message_class import message_class
@@ -67,6 +67,8 @@ class Guide:
     renamed_sites: Mapping[Site, Site] = field(default_factory=dict)
     _firings: dict[tuple[str, str], list[int]] = field(default_factory=dict)
     _fired: Counter[tuple[str, str, int]] = field(default_factory=Counter)
+    # By node and time: the steps that the replay has taken.
+    _taken: Counter[tuple[str, int]] = field(default_factory=Counter)
     _picks: dict[tuple[str, int], list[str]] = field(default_factory=dict)
     _late: dict[tuple[str, str, str], list[Trip]] = field(default_factory=dict)
     _copies: Counter[tuple[str, str, str, int]] = field(default_factory=Counter)
@@ -143,6 +145,8 @@ class Guide:
     def note_step(self, node: str, now: int) -> None:
         """Note that the process `node` takes a step at the time `now`."""
         self.is_on_track = self.is_on_track and (not now or (node, now) in self._step_times)
+        if self.is_on_track:
+            self._taken[node, now] += 1
 
     def repeats_step(self, node: str, now: int) -> bool:
         """Return whether all steps so far were recorded, and one of `node` at the time `now`."""
@@ -154,11 +158,22 @@ class Guide:
 
     def runs_handler(self, node: str, at: int) -> bool:
         """Return whether `node` has a recorded step at the time `at` that is not a fault."""
-        return (node, at) in self._handler_times
+        return (node, at) in self._handler_steps
+
+    def has_step_before(self, node: str, action: str, now: int) -> bool:
+        """Return whether `node` has another recorded step to take at `now`, before `action`."""
+        if not (self.is_on_track and self.runs_handler(node, now)):
+            return False
+        left = self._handler_steps[node, now][self._taken[node, now] :]
+        return bool(left) and (left[0].kind, left[0].what) != (Kind.ACT, action)
 
     @cached_property
-    def _handler_times(self) -> set[tuple[str, int | None]]:
-        return {(step.node, step.at) for step in self.schedule if step.kind not in FAULT_KINDS}
+    def _handler_steps(self) -> dict[tuple[str, int | None], list[Choice]]:
+        steps: dict[tuple[str, int | None], list[Choice]] = {}
+        for step in self.schedule:
+            if step.kind in OF_HANDLERS and step.kind not in FAULT_KINDS:
+                steps.setdefault((step.node, step.at), []).append(step)
+        return steps
 
     def crashes_inside(self, node: str, now: int) -> list[tuple[Choice, Choice]]:
         """Return each recorded step at time `now` inside which `node` crashed, with its crash."""

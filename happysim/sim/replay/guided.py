@@ -48,7 +48,7 @@ from happysim.step.script_process import ScriptProcess
 from happysim.worlds.world import World
 
 _T = TypeVar("_T")
-# The most steps of the same nanosecond that a fault waits for, to keep its recorded order.
+# The most steps of the same nanosecond that a fault or an action waits for, to keep its order.
 _STEPS_AHEAD_MAX = 8
 # Code may rely on draws to differ if they have this many outcomes for each recorded value.
 _SPARSE = 100
@@ -147,14 +147,14 @@ class GuidedNode(LiveNode):
 
     timers: GuidedTimers
 
-    __slots__ = ("_due", "_goes_last")
+    __slots__ = ("_due", "_waits")
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
         # The time for which each action was last scheduled.
         self._due: dict[str, int] = {}
-        # The unrecorded actions that are due at the time of a recorded step, with that time.
-        self._goes_last: set[tuple[str, int]] = set()
+        # How often each action has let other steps of its nanosecond go first.
+        self._waits: dict[str, int] = {}
 
     def _time_of(self, step: str) -> int:
         now, guide = self.event_queue.now, self.timers.guide
@@ -165,8 +165,8 @@ class GuidedNode(LiveNode):
             # Shrinking puts steps at the very end of that second.
             if guide.is_on_track and guide.runs_handler(self.name, now + NS):
                 then = now + NS
-                self._goes_last.add((step, then))
         self._due[step] = then
+        self._waits[step] = 0
         return then
 
     def _plan_actions(self) -> None:
@@ -189,10 +189,13 @@ class GuidedNode(LiveNode):
     def act(self, step: str, life: int, _: None) -> None:
         """Take the scheduled action `step`, unless it has been given another time since."""
         now = self.event_queue.now
-        if (step, now) in self._goes_last:
-            self._goes_last.remove((step, now))
+        if self._due[step] != now:
+            return
+        is_early = self.timers.guide.has_step_before(self.name, step, now)
+        if is_early and self._waits[step] < _STEPS_AHEAD_MAX:
+            self._waits[step] += 1
             self.event_queue.at(now, self.act, step, life)
-        elif self._due[step] == now:
+        else:
             super().act(step, life, None)
 
 
