@@ -28,6 +28,7 @@ from happysim import (
     unordered,
 )
 from happysim.model.byzantine import byzantine
+from happysim.worlds.step_lookup import searching
 from happysim.worlds.tables.rows import is_ignored
 from properties.support.sizes import sized
 
@@ -152,7 +153,8 @@ def counted_once(network: Any, faults: str, histories: bool) -> tuple[int, int, 
     declared, depth = FAULTS[faults]
     world = start(network, declared)
     world.tables.include_all_crashes()  # As for any `quiescent` property.
-    return naive(world, histories, depth, uses_up=True)
+    with searching():
+        return naive(world, histories, depth, uses_up=True)
 
 
 @pytest.mark.parametrize(

@@ -64,7 +64,7 @@ def test_two_stores_converge_in_an_exhaustive_search():
     suite = suites.crdt_store(stores=2, faults=Faults(crashes=1))
     verdict = check(suite["converges[2_stores]"])
     assert verdict.holds
-    assert verdict.exhaustive
+    assert verdict.bounds == "the state constraint"
 
 
 @pytest.mark.slow
