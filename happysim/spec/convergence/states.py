@@ -23,6 +23,7 @@ from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.renumber import with_faults
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.timed_world import TimedWorld
 from happysim.worlds.world import World
@@ -32,6 +33,9 @@ _CALLS_MAX = 100_000
 # The work of reading a state, and of ending one of its faults; see `search/runs/work.py`.
 _STATE_WORK = 10
 _REPAIR_WORK = 30
+
+# A step as `World.enabled` lists it.
+_Repair = tuple[Choice, int, Move | int]
 
 
 class _Cell(NamedTuple):
@@ -85,6 +89,7 @@ class Continuations:
         self._tables = self.agreement.replicas.tables
         self._tables.pasts = None
         self._tables.uses_up = True
+        self._repairs: dict[tuple[object, ...], _Repair | None] = {}
         self._cell = cache(self._imported_cell)
         self._state = cache(self._imported_state)
         self._message = cache(self._imported_message)
@@ -119,9 +124,7 @@ class Continuations:
             return world, steps
         stays_down = self._stays_down(world)
         while self._has_fault(world):
-            ways = [way for way in repairs(world) if not (stays_down and way.kind is Kind.RESTART)]
-            # A way with a text, such as a crash that loses writes, is a further fault.
-            found = ways and find(world, min(ways, key=lambda way: bool(way.what)))
+            found = self._next_repair(world, stays_down)
             if not found:
                 break
             self._other_work += _REPAIR_WORK
@@ -130,6 +133,17 @@ class Continuations:
         if self._is_cut(world):
             raise GivenUp(Answer.SKIPPED)
         return world, steps
+
+    def _next_repair(self, world: World, stays_down: bool) -> _Repair | None:
+        """Return a step that ends a fault of `world`, or None. Many states share their faults."""
+        faulty = [place for place in enumerate(world.cells) if self._cell(*place).has_fault]
+        key = world.ledger, stays_down, *faulty
+        if key not in self._repairs:
+            ways = [way for way in repairs(world) if not (stays_down and way.kind is Kind.RESTART)]
+            # A way with a text, such as a crash that loses writes, is a further fault.
+            plainest = min(ways, key=lambda way: bool(way.what), default=None)
+            self._repairs[key] = None if plainest is None else find(world, plainest)
+        return self._repairs[key]
 
     def _stays_down(self, world: Any) -> bool:
         """Return whether no node of `world` will restart, although a simulation has no budgets."""
