@@ -93,7 +93,8 @@ def test_the_diagram_has_the_relevant_fault_and_the_timer_reset(
 ) -> None:
     project.write("yard.py", WATCHDOG)
     lines = project.run("check", "yard.py").out.splitlines()
-    (pause,) = (line for line in lines if "pause" in line)
+    pause, need = (line for line in lines if "pause" in line)
+    assert lines[lines.index(need) - 1] == "this run needs:"
     assert "4.000000 pause" in pause
     assert not any("crash" in line or "clog" in line for line in lines)
     (last,) = (line for line in lines if "Alive()" in line and " 3.000" in line)
