@@ -18,6 +18,7 @@ from pathlib import Path
 import happysimulator
 
 import happysim
+from happysim.front.plugin.ci import CI_VARIABLES
 
 ROOT = Path(__file__).resolve().parents[1]
 SOURCE = ROOT / "happysim"
@@ -53,7 +54,8 @@ def run_tests(options: list[str]) -> int:
         # Without the patches of conftest.py, the package runs as it does for a user.
         command = [sys.executable, "-m", "pytest", "-q", "-m", "", *options, *TESTS]
         environment = os.environ | {"HAPPYSIM_SAMPLES": "full", "HAPPYSIM_CACHE": "false"}
-        environment.pop("CI", None)  # It changes the output that the manual shows.
+        for name in CI_VARIABLES:  # They change the output that the manual shows.
+            environment.pop(name, None)
         return subprocess.run(command, cwd=copy, env=environment, check=False).returncode
 
 

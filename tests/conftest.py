@@ -15,6 +15,7 @@ from hypothesis.internal.conjecture import providers
 
 import happysim
 from happysim.cluster import forked_workers
+from happysim.front.plugin.ci import CI_VARIABLES
 from happysim.front.policy_options import load_policies
 from happysim.search import beyond_bound
 from happysim.trace import pass_doubts
@@ -150,8 +151,8 @@ def pytest_collection_finish() -> None:
 def _outside_ci() -> Iterator[None]:
     """Hide the variables by which pytest and the plugin detect CI and change their output."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.delenv("CI", raising=False)
-        patch.delenv("BUILD_NUMBER", raising=False)
+        for name in CI_VARIABLES:
+            patch.delenv(name, raising=False)
         yield
 
 

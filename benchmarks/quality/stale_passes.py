@@ -31,6 +31,7 @@ from happysim import Property, explore, uniform
 from happysim.front.commands.mutate.forking import Job, run_forked
 from happysim.front.commands.mutate.loading import substitute
 from happysim.front.commands.mutate.mutants import Mutant, mutants, shuffled
+from happysim.front.plugin.ci import CI_VARIABLES
 from happysim.search.search_key import CannotKey, key_of
 from happysim.spec.declarations.discovery import stated_in
 
@@ -260,7 +261,7 @@ def is_cached(folder: Path, values: dict[str, int]) -> bool:
         if not file.exists() or file.read_text() != text:
             file.parent.mkdir(parents=True, exist_ok=True)
             file.write_text(text)
-    environment = {name: value for name, value in os.environ.items() if name != "CI"}
+    environment = {name: value for name, value in os.environ.items() if name not in CI_VARIABLES}
     environment.update(pair.split("=") for pair in (folder / "environment").read_text().split())
     command = [sys.executable, "-B", "-m", "pytest", "-q", "test_counter.py"]
     done = subprocess.run(

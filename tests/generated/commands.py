@@ -10,6 +10,7 @@ import json
 import os
 import pkgutil
 import resource
+import runpy
 import select
 import signal
 import sys
@@ -87,8 +88,10 @@ def preload(checkout: Path | None, full_effort: bool) -> None:
         import_module("happysim")
         sys.path.remove(str(checkout))
         os.environ["PYTHONPATH"] = str(checkout)
+    # An import would take the file from `checkout`, which may lack it.
+    ci = runpy.run_path(str(Path(__file__).parents[2] / "happysim/front/plugin/ci.py"))
     for name in list(os.environ):
-        if name == "CI" or name.startswith(("HAPPYSIM_", "PYTEST_")):
+        if name in ci["CI_VARIABLES"] or name.startswith(("HAPPYSIM_", "PYTEST_")):
             del os.environ[name]
     os.environ["PYTEST_DISABLE_PLUGIN_AUTOLOAD"] = "1"
     os.environ["PYTEST_PLUGINS"] = "happysim.front.pytest_plugin"

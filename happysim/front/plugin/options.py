@@ -127,7 +127,7 @@ def add_options(parser: pytest.Parser) -> None:
     )
     parser.addini(
         "happysim_ci",
-        "settings that apply if the variable CI is set, one per line, such as: seconds = 600",
+        "settings that apply in CI, one per line, such as: seconds = 600",
         type="linelist",
         default=[],
     )

@@ -12,6 +12,7 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
+from happysim.front.plugin.ci import ci_variable
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.options import SETTINGS, lines_of, setting_of
 from happysim.front.policy_options import PolicyOptions, add_budget, add_search, limits_of
@@ -34,7 +35,7 @@ def search_settings(config: pytest.Config) -> tuple[PolicyOptions, dict[str, Any
     Raises `pytest.UsageError` for an invalid setting.
     """
     given = {name: setting_of(config, f"happysim_{name}") for name in SETTINGS}
-    if os.environ.get("CI"):
+    if ci_variable():
         given.update(map(_name_and_value, lines_of(config, "happysim_ci")))
     for name in ("seed", "budget"):
         if (value := config.getoption(f"happysim_{name}")) is not None:

@@ -25,11 +25,6 @@ over = small.over(generous)
 """
 
 
-@pytest.fixture(autouse=True)
-def _not_in_ci(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delenv("CI", raising=False)
-
-
 def test_every_setting_is_an_option_of_check() -> None:
     options = vars(parser().parse_args(["check"]))
     assert set(SETTINGS) <= set(options)
@@ -90,7 +85,7 @@ def test_ci_has_settings_of_its_own(
 def test_an_invalid_setting_is_rejected(
     project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch, setting: str, said: str
 ) -> None:
-    monkeypatch.setenv("CI", "true")
+    monkeypatch.setenv("__TOX_ENVIRONMENT_VARIABLE_ORIGINAL_CI", "true")
     project.count("properties/p.py", PROPERTIES)
     result = run("-o", setting)
     result.assert_outcomes(failed=2)

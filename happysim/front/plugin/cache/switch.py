@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import os
-
 import pytest
 
 from happysim.front.plugin.cache.entries import Entries
+from happysim.front.plugin.ci import ci_variable
 from happysim.front.plugin.coverage_tools import is_traced
 from happysim.front.plugin.keys import WHY_SEARCHED
 from happysim.front.plugin.options import setting_of
@@ -40,8 +39,8 @@ def _is_wanted(config: pytest.Config) -> bool:
 def _obstacle(config: pytest.Config) -> str:
     """Return the words that complete "the cache is off", or "" if nothing turns it off."""
     option = config.option
-    if os.environ.get("CI"):
-        return "because the variable CI is set"
+    if variable := ci_variable():
+        return f"because the variable {variable} is set"
     if option.happysim_strict:
         return "in strict mode"
     if option.happysim_for or option.happysim_job:

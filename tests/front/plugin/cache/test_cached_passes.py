@@ -134,8 +134,8 @@ def test_nothing_is_stored_in_ci_or_under_a_tracer(project, session, monkeypatch
         assert "the cache is off under coverage" in session()
     finally:
         sys.settrace(None)
-    monkeypatch.setenv("CI", "1")
-    assert "the cache is off because the variable CI is set" in session()
+    monkeypatch.setenv("TF_BUILD", "True")
+    assert "the cache is off because the variable TF_BUILD is set" in session()
     assert not stored()
 
 
