@@ -44,9 +44,12 @@ def call_innermost(listeners: Listeners) -> None:
         return
     # A search that traces the conditions of libraries would be guided by those of the listener.
     trace = sys.gettrace()
-    try:
-        if trace is not None:
+    if trace is not None:
+        try:
             sys.settrace(None)
+        except RuntimeError:  # The poll has interrupted an audit hook inside another `settrace`.
+            return
+    try:
         with suppress(Exception):  # The user's code would get it, and seem to have raised it.
             listeners[-1]()
     finally:
