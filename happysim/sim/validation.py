@@ -283,7 +283,7 @@ class _CheckedRun(ScriptedSimulation):
         """Take the step `choice`. Raises `Impossible` or `ScheduleError` if it is forbidden."""
         self._check_deadlines(choice.at or 0)
         has_failed = getattr(self.processes.get(choice.node), "status", "") == FAILING
-        down = sum(not each.is_up for each in self.nodes) if choice.is_crash else 0
+        down = self._down_beside(choice.node) if choice.is_crash else 0
         if is_clock_start(choice) and (timing := self.cluster.declared.timing):
             if choice not in clocks_within(timing, [choice]):
                 raise Impossible(f"this clock is outside {timing}")
@@ -300,6 +300,11 @@ class _CheckedRun(ScriptedSimulation):
             for route in self._routes():
                 for message in route.in_flight:
                     self._excuse(route, message)
+
+    def _down_beside(self, name: str) -> int:
+        """Return how many nodes other than `name` have crashed. A `NEW` one has not."""
+        others = (live for live in self.nodes if live.name != name)
+        return sum(not live.is_up and live.status != NEW for live in others)
 
     def _routes(self) -> Iterator[_Route]:
         return (each for each in self.routes() if isinstance(each, _Route))
