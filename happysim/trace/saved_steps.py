@@ -5,7 +5,6 @@ The trace of a liveness violation ends in a cycle or in a stuck state, which mus
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -33,8 +32,7 @@ def take_saved_steps(trace: Trace, prop: Property, world: World) -> Run:
         rules = rules_of(trace, prop, world)
         if trace.cycle is not None:
             return _follow_liveness(trace, rules, prop, world, trace.cycle)
-        run = _follow_steps(trace, rules.beyond_bound(), world, prop)
-        return _with_times(run, trace, rules.kind)
+        return _follow_steps(trace, rules.beyond_bound(), world, prop)
 
 
 def stuttering_step_of(trace: Trace, prop: Property, world: World, run: Run) -> Choice | None:
@@ -93,22 +91,7 @@ def followed_run(trace: Trace, world: World) -> Run:
 
 
 def _follow_steps(trace: Trace, rules: RunRules, world: World, prop: Property | None) -> Run:
-    """Take the enabled steps of `trace`, with their times if it records every delivery."""
-    choices: Sequence[Choice | str]
-    if trace.course is None and trace.steps:
-        choices = trace.schedule
-        rules = rules.without_times()
-    else:
-        choices = [Choice.parse(step.choice, step.at) or step.choice for step in trace.steps]
+    """Take the enabled steps of `trace`."""
+    choices = [Choice.parse(step.choice, step.at) or step.choice for step in trace.steps]
     take = partial(follow_under, rules, world, choices, skip_missing=True)
     return to_its_end(take(prop), take)
-
-
-def _with_times(run: Run, trace: Trace, kind: RunKind) -> Run:
-    """Return `run` with the times that `trace` recorded for its choices."""
-    steps = iter(trace.steps)
-    timed = []
-    for choice in run.schedule:
-        saved = next((step for step in steps if step.choice == str(choice)), None)
-        timed.append(choice if saved is None else replace(choice, at=saved.at))
-    return replace(run, schedule=tuple(timed), kind=kind)
