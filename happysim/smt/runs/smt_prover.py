@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from happysim.content.plain_text import count_of
-from happysim.model.note import Note, info
+from happysim.model.note import Note, info, origin
 from happysim.search.property_checker import bound
 from happysim.search.schedule import Run
 from happysim.smt.errors import NotCoveredError, TooLargeError
@@ -241,7 +241,7 @@ class SmtProver:
     # -- verdicts --------------------------------------------------------------------------------
 
     def _verdict_on_run(self, prop: Property, name: str, answer: Answer, run: Run) -> Verdict:
-        notes = (info("; ".join(filter(None, (answer.note, answer.faults)))),)
+        notes = tuple(note for note in (info(answer.faults), origin(answer.note)) if note)
         start = name if answer.start is None else answer.start
         if prop.sort is Sort.REACHABLE:
             return Holds(prop, schedule=run.schedule, start=start, notes=notes, run_kind=run.kind)
