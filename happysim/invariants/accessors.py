@@ -98,8 +98,10 @@ class Accessors:
 
     def values(self, node: Any) -> dict[str, Frozen]:
         """Return the value of each role on `node`, for a diagram."""
+        if not (self.covers(node.__class__) and node.is_up):
+            return {}
         values = {}
-        for role in self._given if self.covers(node.__class__) and node.is_up else ():
+        for role in self._given:
             # An invariant need not read each role in each state: a term only of a leader, say.
             with suppress(ScenarioError, FreezeError):
                 value = self.read(role, node)

@@ -47,7 +47,9 @@ from happysim.worlds.world import World
 
 # The length of an edge to the cause of a step, to the writer of a field that it reads, and to the
 # fate of its message.
-_CAUSE, _DATA, _FATE = 1, 3, 1
+_CAUSE = 1
+_DATA = 3
+_FATE = 1
 # In a timed run: the distance of the steps of a node that the property reads, that of any step, and
 # how much further a step is if steps like it are twice as frequent.
 _MEANWHILE, _ANY, _FREQUENT = 1, 5, 1.5
