@@ -26,6 +26,8 @@ from happysim.trace.render.values_read import changes_read
 _PROGRAM_STEPS_MAX, _PROGRAM_FAULTS_MAX = 200, 10
 # So many changes of what the property reads, actions and faults are folded last.
 _CHANGES_KEPT, _ACTIONS_KEPT, _FAULTS_KEPT = 10, 5, 10
+# So many of the last changes of what accessors read from nodes are never folded.
+_ACCESSED_KEPT = 20
 # In a cluster of programs, so many changes come before its messages.
 _CLUSTER_CHANGES_KEPT = 20
 # Faults beyond so many steps must not push out the last changes.
@@ -72,8 +74,9 @@ def outline_of(
     if not is_stuck:
         changing += [number for number, each in changes_read(run, None).items() if each]
         ranked = _cause_first(run, ranked, changing, routine)
-    accessed = sorted(accessor_edits(run), reverse=True)[:_CHANGES_KEPT]
-    first = [*kept, *accessed, *effects_of(run, explanation)]
+    accessed = sorted(accessor_edits(run), reverse=True)[:_ACCESSED_KEPT]
+    kept = list(dict.fromkeys([*kept, *accessed]))
+    first = [*kept, *effects_of(run, explanation)]
     return Outline([*dict.fromkeys([*first, *ranked])], routine - {*first}, fields, len(kept))
 
 
