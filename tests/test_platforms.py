@@ -260,3 +260,45 @@ def test_two_workers_run_in_other_processes():
 
 def test_the_memory_is_known():
     assert 1 < used_mib() < machine_mib() < float("inf")
+
+
+CACHED_DESIGN = """
+import os
+from happysim import Node, World, action, always
+
+class Switch(Node):
+    is_on: bool = False
+
+    @action
+    def turn(self, host):
+        self.is_on = {value}
+
+@always(lambda: World.of(Switch("a")))
+def stays_off(world):
+    return not world["a"].is_on
+"""
+
+
+@pytest.mark.slow
+def test_pytest_caches_a_pass_until_its_code_or_data_changes(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("cached")
+    designs = {"same": "False", "edited": "False", "reading": "os.path.exists('on')"}
+    for name, value in designs.items():
+        (folder / f"test_{name}.py").write_text(CACHED_DESIGN.format(value=value))
+    # Without the variables that turn the cache off, such as those of CI.
+    kept = ("PATH", "PYTHON", "SYSTEM", "TEMP", "TMP", "USER", "HOME", "WINE", "LD_")
+    environment = {name: text for name, text in os.environ.items() if name.startswith(kept)}
+
+    def session():
+        command = [sys.executable, "-m", "pytest", "-v"]
+        done = subprocess.run(
+            command, cwd=folder, env=environment, capture_output=True, check=False
+        )
+        return " ".join(done.stdout.decode(errors="replace").split())
+
+    assert "test_reading.Switch.turn has used" in session()
+    (folder / "test_edited.py").write_text(CACHED_DESIGN.format(value="True"))
+    (folder / "on").touch()
+    said = session()
+    assert "2 failed, 1 passed" in said
+    assert "1 cached" in said

@@ -11,6 +11,7 @@ from typing import Any
 
 from happysim.cluster.executor_workers import History, Workers
 from happysim.errors import ScenarioError
+from happysim.sandbox.outside_reads import record_read
 
 # By the address of a scheduler, or by the `id` of an executor, which need not be hashable.
 _HISTORIES: dict[str | int, History] = {}
@@ -54,6 +55,7 @@ def workers_of(executor: Any, needs_their_memory: bool = False) -> Iterator[Work
 
     With `needs_their_memory`, tasks wait for Dask's workers instead of running in this process.
     """
+    record_read("the reads of an executor's workers cannot be observed")
     on_dask = executor if isinstance(executor, str) else _client_of(executor)
     if on_dask is None:
         with closing(Workers(executor, _history_of(executor))) as workers:

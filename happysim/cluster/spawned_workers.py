@@ -16,12 +16,20 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Any, BinaryIO, NamedTuple
 
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.module_digests import digests, modules_under_test
 from happysim.cluster.shipping import Shipment, packed
 from happysim.cluster.worker import Ended, Raised, work
+from happysim.sandbox.outside_reads import (
+    FirstRead,
+    Keyed,
+    ReadObserver,
+    current_observer,
+    record_read,
+)
 from happysim.sandbox.watchdog import budget_left
 
 _START = f"import sys; sys.path[:] = sys.argv[1:]; from {__name__} import main; main()"
@@ -40,6 +48,19 @@ class _Loaded(NamedTuple):
     modules: dict[str, bytes]
 
 
+class _WithRead(NamedTuple):
+    """The `result` of a job that has made a `read` of outside data."""
+
+    result: Any
+    read: str
+
+
+def _run_observed(job: Callable[[int], Any], keyed: Keyed, number: int) -> Any:
+    read = FirstRead()
+    result = ReadObserver(keyed, read).run(job, number)
+    return _WithRead(result, str(read)) if read else result
+
+
 def sendable(job: Callable[[int], Any], without: Any = None) -> bytes:
     """Return `job` serialized for a `SpawnedWorker`, as by `packed`, or raise `ClusterError`."""
     if not sys.executable or getattr(sys, "frozen", False):
@@ -47,6 +68,8 @@ def sendable(job: Callable[[int], Any], without: Any = None) -> bytes:
     for name in modules_under_test():
         if getattr(sys.modules[name].__spec__, "_initializing", False):
             raise ClusterError(f"a worker would start the search again when it imports {name}")
+    if (observer := current_observer()) is not None:
+        job = partial(_run_observed, job, observer.keyed)
     return packed(job, without=without)
 
 
@@ -97,6 +120,9 @@ class SpawnedWorker:
                 if digest != message.modules[name]:
                     raise ClusterError(f"{name} has changed since it was imported")
             return self.receive(seconds)
+        if isinstance(message, _WithRead):
+            record_read(message.read)
+            return message.result
         if message is _CLOSED and (self._has_begun or self._process.wait() < 0):
             raise EOFError
         if message is _CLOSED or (isinstance(message, Raised) and not self._has_loaded):

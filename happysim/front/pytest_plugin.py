@@ -39,6 +39,7 @@ from happysim.front.discovery.source_files import (
 from happysim.front.plugin.checked_tests import is_checked, is_users_test
 from happysim.front.plugin.collection import is_among_properties, is_test_file, may_hold_property
 from happysim.front.plugin.keys import (
+    BEFORE_IMPORTS_NS,
     BEGAN,
     DECLARED,
     FAILURE,
@@ -190,6 +191,7 @@ def pytest_load_initial_conftests(early_config: pytest.Config) -> None:
     This has to happen before `conftest.py` imports the drivers, or the rest of happysim.
     """
     _skip_assertion_rewriting(early_config)
+    early_config.stash[BEFORE_IMPORTS_NS] = time.time_ns()  # noqa: TID251 - for the times of files
     given = early_config.known_args_namespace
     if getattr(given, "every_order", False):
         lines = [*lines_of(early_config, "every_order_options"), *given.every_order_option]

@@ -126,8 +126,6 @@ LATE_POLLS = "late polls"
 FIRST_START = "first start"
 # The `detail` of a warning that a fault budget was never used.
 UNUSED_BUDGET = "unused budget"
-# The `detail` of a note that a cap on time or memory has ended the runs beyond a bound.
-CAPPED_RUNS = "capped runs"
 # The `detail` of the assumption that some actions keep coming, without which a goal is missed.
 ENDLESS_ACTIONS = "endless actions"
 # The `detail` of a note on an exception of the user's code that is not a violation.

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from typing import TYPE_CHECKING, Any, Protocol
 
+from happysim.sandbox.outside_reads import ReadObserver
 from happysim.search.checked_search import Progress
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -69,6 +70,10 @@ class Observer:
     def suits_workers(self, queued: Any, /) -> bool:
         """Return whether a worker may make the search `queued`, even before it is due."""
         return False
+
+    def reads_of(self, queued: Any, /) -> ReadObserver | None:
+        """Return the observer of outside data under which a worker must make `queued`, if any."""
+        return None
 
     def on_turn(self, queued: Any, report: Report, scenario: Scenario, /) -> None:
         """Take the `report` of a turn in the copy `scenario`. It may have `stopped == "turn"`."""

@@ -275,7 +275,10 @@ class Runner:
 
         self._ahead.tick = tick
         self._ahead.deadline = inf if self.long is None else self.long.deadline
-        return self._ahead.report(later, lambda e: TurnJob.of(e.search, self._limits_of(e)))
+        return self._ahead.report(later, self._job_of)
+
+    def _job_of(self, queued: QueuedSearch) -> TurnJob:
+        return TurnJob.of(queued.search, self._limits_of(queued), self.observer.reads_of(queued))
 
     def _searches_done(self) -> str:
         """Say how many searches of the queue have ended, here or on a worker."""

@@ -1,4 +1,4 @@
-"""A top-up: a fraction of a second of new runs, for a sample that an earlier session has made.
+"""A top-up: a fraction of a second of new runs, for a pass that an earlier session has made.
 
 It is the start of a job like those of a long check. Its seed decides its runs, and the clock only
 how many of them are made. So the whole job repeats any top-up with that seed.
@@ -8,14 +8,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from happysim.errors import HappysimError
 from happysim.model.note import NoteKind, RunBeyondBound, as_notes, info
 from happysim.runner.seeded_jobs import Job, JobResult, open_in, with_job
 from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search
+from happysim.search.explore import explore
 from happysim.search.strategies.guided import Guided
+from happysim.search.strategies.uniform import uniform
 from happysim.spec.budget import FinalBudget
 from happysim.spec.policy import capabilities
+from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobOutcome, Report
+from happysim.spec.scenario import Turn
 from happysim.spec.verdict import Broken, Verdict
 
 # The wall-clock seconds of a top-up: too few for a user to notice.
@@ -30,6 +35,42 @@ _SECONDS_MIN = 0.02
 _JOB_SECONDS = 10.0
 # The size of a whole job for a liveness property: more runs than most top-ups have time for.
 _LIVENESS_RUNS = 200
+# A proof gets one run for so many of its states, so that a small one stays cheap.
+_STATES_PER_RUN = 25
+
+
+class StaleProof(Exception):
+    """A new run contradicts a proof from an earlier session."""
+
+
+def recheck_proofs(search: Search, report: Report, seed: int) -> None:
+    """Make a few runs from `seed`. Raises `StaleProof` if one contradicts a proof in `report`."""
+    proved = [prop for prop in search.properties if _is_proved(prop, report)]
+    if not proved:
+        return
+    search = replace(search, properties=proved).alone()
+    seconds = min(_SECONDS, max(_SECONDS_MIN, _SUITE_SHARE * report.seconds))
+    policy = search.policy
+    if search.limit("max_depth") is not None:  # Runs would not keep to it.
+        if not capabilities(policy).can_pause:
+            return
+    elif sample := capabilities(policy).sample_beyond_bound:
+        policy = replace(sample(), seed=seed)
+    else:
+        policy = uniform(seed, runs=1 + report.worlds // _STATES_PER_RUN, workers=1)
+    options = {**search.options, "by": policy, "seconds": Turn(seconds), "beyond_bound": False}
+    try:
+        more = explore(search.scenario.afresh(), *proved, **options)
+    except HappysimError as error:
+        raise StaleProof from error
+    if more.stopped == "interrupt":
+        raise KeyboardInterrupt
+    if any(verdict.broken and not _is_long_wait(verdict) for verdict in more.verdicts.values()):
+        raise StaleProof
+
+
+def _is_proved(prop: Property, report: Report) -> bool:
+    return report[prop].holds and prop.sort is not Sort.REACHABLE
 
 
 def takes_top_up(search: Search, report: Report) -> bool:
@@ -47,13 +88,19 @@ def top_up_seconds(search: Search, report: Report) -> float:
 
 
 def topped_up(search: Search, report: Report, seed: int, seconds: float) -> Report:
-    """Return the `report` of `search` with about `seconds` of new runs from `seed`."""
+    """Return the `report` of `search` with about `seconds` of new runs from `seed`.
+
+    Raises `StaleProof` if one violates a property that `report` has proved.
+    """
     for limit in (seconds, _SECONDS_MAX):
         more = _run(_job(search, seed, limit)).report
         if more.has_hung:
             return with_whole_job(search, report, seed)
         if more.runs or more.has_failure:
             break
+    for prop in set(search.properties).difference(open_in(report)):
+        if _is_proved(prop, report) and more[prop].broken and not _is_long_wait(more[prop]):
+            raise StaleProof
     return _joined(search, report, more, seed)
 
 
@@ -108,6 +155,8 @@ def _joined(search: Search, report: Report, more: Report, seed: int) -> Report:
 
 def _is_unproved(search: Search, verdict: Verdict) -> bool:
     """Return whether `verdict` shows only a long wait, although `search` asks for a cycle."""
-    if not isinstance(verdict, Broken) or not verdict.hot or verdict.stall is not None:
-        return False
-    return capabilities(search.alone().policy).has_all_searches
+    return _is_long_wait(verdict) and capabilities(search.alone().policy).has_all_searches
+
+
+def _is_long_wait(verdict: Verdict) -> bool:
+    return isinstance(verdict, Broken) and bool(verdict.hot) and verdict.stall is None

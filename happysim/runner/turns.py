@@ -16,6 +16,7 @@ from happysim.kernel.contract import Exploration
 from happysim.runner.finished_turns import collect_if_grown
 from happysim.runner.samples import as_sample
 from happysim.runner.worker_searches import Search
+from happysim.sandbox.outside_reads import ReadObserver
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
 from happysim.search.interleaved.unknown import has_run
@@ -48,22 +49,29 @@ class TurnLimits(NamedTuple):
 
 @dataclass(frozen=True, eq=False)
 class TurnJob:
-    """A turn of `search` within `limits`, as a job of a `JobPool`. It ends after `seconds`."""
+    """A turn of `search` within `limits`, as a job of a `JobPool`. It ends after `seconds`.
+
+    `reads` observes it, which needs a forked worker.
+    """
 
     search: Search
     limits: TurnLimits
     seconds: float
+    reads: ReadObserver | None = None
 
     @classmethod
-    def of(cls, search: Search, limits: TurnLimits) -> TurnJob:
+    def of(cls, search: Search, limits: TurnLimits, reads: ReadObserver | None = None) -> TurnJob:
         """Return the job that makes `search` in one process."""
         own_limit = (search.limit("seconds") or inf) * (1 if search.then is None else 2)
-        return cls(search.alone(), limits, min(own_limit, limits.seconds_left))
+        return cls(search.alone(), limits, min(own_limit, limits.seconds_left), reads)
 
     def __call__(self) -> Report:
         """Take the turn."""
         collect_if_grown()  # A worker takes the turns of many searches.
-        return take_turn(self.search, self.limits._replace(seconds_left=self.seconds))
+        limits = self.limits._replace(seconds_left=self.seconds)
+        if self.reads is None:
+            return take_turn(self.search, limits)
+        return self.reads.run(take_turn, self.search, limits)
 
 
 class _PausingProgress:

@@ -59,6 +59,10 @@ class Sandbox:
     logs_clocks = False
     # Whether the code was written for Python's own sets, which must not change during a loop.
     expects_builtin_sets = False
+    # Whether the code gets the real time, although nobody has declared that to be harmless.
+    has_real_clocks = False
+    # If the code is a scenario's function: that function and its arguments.
+    scenario_call: tuple[object, dict[str, Any]] | None = None
 
     def answer(
         self, reach: InterceptedCall, real: Callable[..., Any], *args: Any, **kwargs: Any
@@ -190,6 +194,10 @@ LOGGED = clock_log.CLOCKS | {entropy_log.CALL}
 EARLY_CALLS = LOGGED | {exits.EXIT}
 # By audit event: a function that is called first, with the sandbox and the event's arguments.
 LISTENERS: dict[str, Callable[[Sandbox, tuple[Any, ...]], None]] = {}
+# Likewise, but with the event's name, and also outside a sandbox; see `outside_reads.py`.
+OBSERVERS: dict[str, Callable[[str, tuple[Any, ...]], None]] = {}
+# The event in `OBSERVERS` for a reading of the real time.
+REAL_CLOCK = "the real clock"
 # Called before Python's sockets send anything or look a name up. They may raise.
 BEFORE_NETWORK: list[Callable[[], None]] = []
 # Called before a real file or another process is changed. They may raise.
@@ -250,6 +258,8 @@ class _Interceptor:
 
     def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
         sandbox = here.sandbox
+        if (observe := OBSERVERS.get(REAL_CLOCK)) and _reads_real_clock(self._reach, args):
+            observe(REAL_CLOCK, ())
         if self._reach.kind == "files" and _is_about_file(args):
             permit_change(self._reach.name)
         if self._is_clock and (sandbox is None or sandbox.logs_clocks):
@@ -314,6 +324,8 @@ def _method_interceptor(method: Any, reach: InterceptedCall, is_of_class: bool) 
     def interceptor(owner: Any, /, *args: Any, **kwargs: Any) -> Any:
         for each in checks:
             each()
+        if (observe := OBSERVERS.get(REAL_CLOCK)) and _reads_real_clock(reach, args):
+            observe(REAL_CLOCK, ())
         real = method.__get__(None, owner) if is_of_class else method.__get__(owner)
         if is_of_class and (here.sandbox is None or here.sandbox.logs_clocks):
             return _logged(reach, real(*args, **kwargs))
@@ -334,6 +346,12 @@ def _logged(reach: InterceptedCall, value: _T) -> _T:
 
 
 _is_exempt = lru_cache(maxsize=1024)(is_exempt)
+
+
+def _reads_real_clock(reach: InterceptedCall, args: tuple[Any, ...]) -> bool:
+    if reach.kind != "time" or reach.name == "time.sleep" or _has_time_or_seed(reach, args):
+        return False
+    return here.sandbox is None or here.sandbox.has_real_clocks
 
 
 def _has_time_or_seed(reach: InterceptedCall, args: tuple[Any, ...]) -> bool:
@@ -508,9 +526,15 @@ def _import_tool(name: str) -> None:
 
 
 def _audit_hook(
-    event: str, args: tuple[Any, ...], listeners: Any = LISTENERS, guarded: Any = EVENTS
+    event: str,
+    args: tuple[Any, ...],
+    listeners: Any = LISTENERS,
+    guarded: Any = EVENTS,
+    observers: Any = OBSERVERS,
 ) -> None:
     # The tables are defaults because Python's last events come after it has cleared the globals.
+    if event in observers:
+        observers[event](event, args)
     if event in listeners and here.sandbox is not None:
         listeners[event](here.sandbox, args)
     if event == "import":

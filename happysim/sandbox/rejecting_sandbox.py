@@ -145,9 +145,11 @@ def how_to_allow(reach: InterceptedCall) -> str:
 
 def property_sandbox() -> RejectingSandbox:
     """Return the sandbox for properties and state constraints, which rejects only randomness."""
-    return RejectingSandbox(
+    sandbox = RejectingSandbox(
         "it", _ALLOWED_IN_PROPERTIES, "it may depend only on the states that it is given"
     )
+    sandbox.has_real_clocks = True
+    return sandbox
 
 
 def without_randomness(function: Callable[..., _T]) -> Callable[..., _T]:

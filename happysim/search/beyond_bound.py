@@ -22,7 +22,7 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.external_control import children_stopped
-from happysim.model.note import CAPPED_RUNS, Note, NoteKind, RunBeyondBound, info
+from happysim.model.note import Note, NoteKind, RunBeyondBound, info
 from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
 from happysim.search import outside_bound
@@ -281,7 +281,7 @@ def _gap_note(error: BaseException) -> Note:
     why = str(error) if isinstance(error, _Stopped) else f"of {type(error).__name__}: {error}"
     text = f"the sample beyond the bound ended early, because {_first_line(why)}"
     if isinstance(error, _Stopped):
-        return info(text, detail=CAPPED_RUNS)
+        return info(text)
     return set_aside(text)
 
 

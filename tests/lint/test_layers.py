@@ -103,7 +103,7 @@ ORDERS = {
         "log_files open_files",
         "real_files saved_values",
         "current_handler early_bindings hidden_state output reachable_code stacks",
-        "logged_imports rejecting_sandbox virtual_system",
+        "logged_imports outside_reads rejecting_sandbox virtual_system",
         "type_calls watchdog signals",
     ],
     "programs": [

@@ -162,6 +162,36 @@ def step(): return size(0, "a")
 def settings(name): return {}
 settings("a")["size"] = $N
 def step(): return settings("a")["size"]
+--- memoized read
+@functools.cache
+def size(name): return os.getenv(name)
+patch.setenv("KEYED_STEP", "$N")
+size("KEYED_STEP")
+patch.delenv("KEYED_STEP")
+def step(): return size("KEYED_STEP")
+--- memoized reads that have changed places
+size = functools.cache(os.getenv)
+patch.setenv("KEYED_$N", "1")
+size("KEYED_1", 0), size("KEYED_2", 0)
+patch.delenv("KEYED_$N")
+def step(): return size("KEYED_1", 0)
+--- class in a quoted annotation
+class Sized:
+    size = $N
+class Batch:
+    items: list["Sized"]
+def step(): return typing.get_type_hints(Batch)["items"].__args__[0].size
+--- alias in a quoted annotation
+Size = typing.Literal[$N]
+class Batch:
+    items: list["Size"]
+def step(): return typing.get_type_hints(Batch)["items"].__args__[0].__args__[0]
+--- class in a pickle
+import pickle
+class Sized:
+    size = $N
+DATA = pickle.dumps(Sized())
+def step(): return pickle.loads(DATA).size
 --- module attribute
 def step(): return keyed_helpers.STEP
 --- computed module attribute
@@ -340,7 +370,7 @@ def loaded(design, number=1):
     files = {**_OTHER_FILES, "keyed_design.py": source}
     with tempfile.TemporaryDirectory() as folder:
         for name, text in files.items():
-            # Without `__file__`, the folder's name cannot be what makes two keys differ.
+            # Without `__file__`, only values make two keys differ, and not the file or its name.
             Path(folder, name).write_text(text.replace("$N", str(number)) + "\ndel __file__\n")
         patch.syspath_prepend(folder)
         try:

@@ -26,6 +26,8 @@ ROW = pytest.StashKey[str]()
 WHY_SEARCHED = pytest.StashKey[str]()
 # Stashed on the configuration: the `time.perf_counter()` at the start of pytest.
 BEGAN = pytest.StashKey[float]()
+# Likewise: the `time.time_ns()` before the user's code was imported.
+BEFORE_IMPORTS_NS = pytest.StashKey[int]()
 # Stashed on the configuration: the properties that were not collected, because tests use them.
 LEFT_TO_TESTS = pytest.StashKey[list[str]]()
 # The name under which the hooks of `trace_folders.py` are registered.

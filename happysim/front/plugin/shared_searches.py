@@ -41,6 +41,7 @@ from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
+from happysim.sandbox.outside_reads import ReadObserver
 from happysim.search.vacuity.required import missing_in, peers_of, with_inconclusive
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property
@@ -306,6 +307,12 @@ class SharedSearches(Observer):
     def suits_workers(self, queued: TestsSearch) -> bool:
         """See `Observer`."""
         return queued in self._for_workers and not (queued.cached and queued.cached.has_pass())
+
+    def reads_of(self, queued: TestsSearch) -> ReadObserver | None:
+        """See `Observer`."""
+        if queued.cached is None:
+            return None
+        return queued.cached.observer_for_worker(self.chosen.given.get("executor") is None)
 
     def on_turn(self, queued: TestsSearch, report: Report, scenario: Scenario) -> None:
         """See `Observer`."""

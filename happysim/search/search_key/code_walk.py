@@ -4,6 +4,7 @@
 - A class reaches all its members and bases, so dynamic dispatch needs no analysis.
 - A module reaches the attributes whose names occur in any reached code or string. It reaches all
   of them if some code can compute a name, as with `getattr`, or if it is held as data.
+- A string reaches the user's classes that it names, as in a quoted annotation or a pickle.
 - Trusted code (`installed.py`) is not followed, except to what its closures hold.
 """
 
@@ -15,22 +16,30 @@ import re
 import sys
 from builtins import id
 from collections.abc import Callable, Iterable, Mapping
+from datetime import date
 from functools import partial
 from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.util import resolve_name
 from operator import attrgetter
-from types import BuiltinFunctionType, FunctionType, ModuleType
-from typing import Any, cast
+from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
+from typing import Any, cast, get_origin
 
 from happysim.model.node import Node
 from happysim.sandbox.annotations import annotations_of
 from happysim.sandbox.cpython import ATOMS, closure_of, imports_in, is_in_c, names_in
 from happysim.sandbox.name_uses import name_uses
 from happysim.sandbox.other_tools import namespace_of
+from happysim.sandbox.outside_reads import ENVIRONMENT, UNAUDITED
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.search.search_key import installed, outside_data
 from happysim.search.search_key.installed import is_trusted, module_owner, package_name
-from happysim.search.search_key.object_state import VOLATILE_VARIABLES, Unordered, log_levels
+from happysim.search.search_key.object_state import (
+    VOLATILE_VARIABLES,
+    CachedResults,
+    Unordered,
+    is_global,
+    log_levels,
+)
 from happysim.search.search_key.outside_data import CannotKey
 from happysim.search.search_key.value_walk import ValueWalk
 
@@ -40,6 +49,8 @@ _REFLECTION = frozenset(
     | {"attrgetter", "methodcaller", "getmembers"}
 )
 _ANNOTATION_READS = ("__annotations__", "get_annotations", "get_type_hints", "annotation")
+# With these, the whole environment is in the key. Any other read of it is observed.
+_ENVIRONMENT_READS = ("_Environ", "getenv", "getenvb", "expandvars", "expanduser", "getuser")
 # The members of a class that are positions in its file, caches, or derived from other members.
 _DERIVED_MEMBERS = frozenset(
     {"__dict__", "__weakref__", "__doc__", "__firstlineno__", "__slotnames__", "__signature__"}
@@ -53,6 +64,8 @@ _MODULE_RECORDS = frozenset(
     {"__builtins__", "__cached__", "__loader__", "__spec__", "__path__", "__warningregistry__"}
     | {"__annotations__", "__annotate__", "__conditional_annotations__"}
 )
+# The parts of happysim and pytest with which users read files.
+_OWN_READERS = ("happysim.histories", "happysim.trace", "happysim.conformance", "_pytest._py")
 # Plugins patch these packages in ways that no search depends on.
 _NOT_SCANNED = frozenset({"_pytest", "pytest", "pluggy", "unittest"})
 
@@ -62,13 +75,15 @@ class CodeWalk:
 
     Attributes:
         modules: The names of the modules that define anything that was reached.
-        has_real_clocks: Whether the code that is added from now on runs with the real clocks.
+        extensions: The names of the compiled ones that are not trusted.
     """
 
     def __init__(self) -> None:
         self.values = ValueWalk(self._refer)
         self.modules: set[str] = set()
-        self.has_real_clocks = False
+        self.extensions: set[str] = set()
+        # Whether a library may get a module or a variable by a name that it is given.
+        self._has_lookups = False
         # By address: what stands for a definition, and the definition, to keep that address.
         self._references: dict[int, tuple[Any, object]] = {}
         # The globals and attributes that the code of the user and of libraries names.
@@ -83,25 +98,51 @@ class CodeWalk:
         self._scanned = set(_NOT_SCANNED)
 
     def add(self, name: str, value: object) -> None:
-        """Add `value` as the part `name`, and all that it reaches."""
+        """Add `value` as the part `name`, and what it refers to. Call `finish` at last."""
         self._add_value(name, value)
-        while not self.values.is_finished:
-            self.values.finish()
+        self.values.finish()
+
+    def finish(self) -> None:
+        """Add all that the added code can reach by a name."""
+        while True:
             self._add_module_attributes()
+            self._add_named_in_strings()
             self._add_rarely_read()
             self._add_patches()
-        self._reject_reading_methods()
+            if self.values.is_finished:
+                return
+            self.values.finish()
 
-    def _reject_reading_methods(self) -> None:
-        """Raise `CannotKey` if any code names a method by which a reached class reads the disk."""
-        packages = set(map(package_name, self.modules))
-        has_reflection = "operator" in packages or not self._names.isdisjoint(_REFLECTION)
-        for package, (kind, methods) in outside_data.READING_METHODS.items():
-            reads = methods & self._names
-            if has_reflection:
-                reads |= methods & self.values.strings
-            if reads and package in packages:
-                raise CannotKey(f"its code may use {kind}.{min(reads)}")
+    def _add_named_in_strings(self) -> None:
+        """Add the user's classes that a reached string names, or any such variable for a lookup."""
+        dotted = set(re.findall(r"[\w.]+", " ".join(self.values.strings), flags=re.ASCII))
+        words = set(".".join(dotted).split(".")) - _MODULE_RECORDS
+        modules = self.modules | dotted | {name.rpartition(".")[0] for name in dotted}
+        for module in sorted(modules & sys.modules.keys()):
+            if module_owner(module) is Owner.USER:
+                namespace = getattr(sys.modules[module], "__dict__", {})
+                named = namespace.keys() & words
+                wanted = [name for name in named if self._may_be_looked_up(namespace[name])]
+                self._variables(namespace, wanted, frozenset())
+
+    def _may_be_looked_up(self, value: object) -> bool:
+        if issubclass(type(value), type):
+            return module_owner(str(value.__module__)) is Owner.USER
+        if get_origin(value) is not None or type(value).__module__ == "typing":
+            return True  # an alias of a type
+        is_data = not issubclass(type(value), ModuleType)
+        return self._has_lookups and is_data and package_name(type(value).__module__) != "happysim"
+
+    @property
+    def _is_pure(self) -> bool:
+        """Whether nothing that was reached has a way to read outside data."""
+        trusted = {package_name(module) for module in self.modules if is_trusted(module)}
+        if self.extensions or self._has_lookups:
+            return False
+        # Each rewritten `assert` reaches pytest.
+        packages = trusted - {"happysim", "_pytest"}
+        has_readers = any(module.startswith(_OWN_READERS) for module in self.modules)
+        return not has_readers and outside_data.are_pure(packages, self._names)
 
     def _add_value(self, name: str, value: object) -> None:
         self.values.add_part(name, name, lambda: value)
@@ -111,16 +152,19 @@ class CodeWalk:
         if not self._shared_modules:
             return
         words = self._names | self._names_in_protocols | {"__getattr__"}
+        if self._has_lookups:
+            words |= outside_data.MODULE_LOOKUPS
         words.update(re.findall(r"\w+", " ".join(self.values.strings)))
         has_reflection = not self._names.isdisjoint(_REFLECTION)
+        names = frozenset(self._names)
         waiting = list(self._shared_modules)
         for module in waiting:
             if is_trusted(module.__name__):
-                self._module(module, frozenset(self._names))
+                self._module(module, names)
             else:
                 namespace = namespace_of(module)
                 wanted = namespace.keys() if has_reflection else words
-                found = self._variables(namespace, wanted, frozenset(self._names))
+                found = self._variables(namespace, wanted, names)
                 # An attribute that is a module has no part of its own.
                 for name, reference in found:
                     if issubclass(type(namespace[name]), ModuleType):
@@ -137,6 +181,8 @@ class CodeWalk:
             self._add_for_each(self._functions, "__annotations__", self._annotations)
         if not self._names.isdisjoint(("isEnabledFor", "getEffectiveLevel")):
             self._add_value("a level of logging", log_levels())
+        if "today" in self._names:  # From Python 3.14 on, `date.today` calls no patched clock.
+            self._add_value("the date", str(date.today()))
         if "os" in self.modules:
             for variable in sorted(VOLATILE_VARIABLES & self.values.strings):
                 self._add_value(f"${variable}", os.environ.get(variable))
@@ -161,6 +207,9 @@ class CodeWalk:
         return self._references[id(definition)][0]
 
     def _new_reference(self, definition: Any) -> Any:
+        if isinstance(definition, CachedResults):
+            read = partial(self._cached_results, definition)
+            return self.values.add_part((id(definition.wrapper), "cache"), definition.name, read)
         if isinstance(definition, ModuleType):
             return self._module_reference(definition)
         if isinstance(definition, BuiltinFunctionType):
@@ -170,6 +219,16 @@ class CodeWalk:
             name = self._note_use(module, definition.__qualname__)
             return self.values.add_part(id(definition), name, partial(self._function, definition))
         return self._class_reference(definition)
+
+    def _cached_results(self, results: CachedResults) -> Any:
+        """Return all `results` if one may be a memoized read, which no search would repeat."""
+        if results.wrapper.cache_info().currsize:
+            behind = _ReachWalk()
+            behind.add(results.name, (results.wrapper.__wrapped__, results.values))
+            behind.finish()
+            if not behind._is_pure:
+                return tuple(results.values)
+        return results.unrepeatable
 
     def _module_reference(self, module: ModuleType) -> Any:
         """Add a `module` that is held as data. Trusted code may read any of its attributes."""
@@ -185,6 +244,9 @@ class CodeWalk:
         if owner is not None and not isinstance(owner, ModuleType):
             return owner, function.__name__
         module = function.__module__ or getattr(owner, "__name__", "builtins")
+        if outside_data.is_unaudited(function):
+            name = function.__name__
+            raise CannotKey(f"holds {name}, whose reads are observed only via its module")
         self._add_extension(module)
         return self._note_use(module, function.__qualname__)
 
@@ -193,7 +255,7 @@ class CodeWalk:
         name = f"{module}.{kind.__qualname__}"
         if not issubclass(kind, BaseException):
             self._note_use(module, kind.__qualname__)
-        if is_trusted(module) and _is_global(kind):
+        if is_trusted(module) and is_global(kind):
             return name + _class_constants(kind)
         if is_in_c(kind) and not any(
             type(member) is FunctionType for member in vars(kind).values()
@@ -206,17 +268,16 @@ class CodeWalk:
     def _note_use(self, module: str, name: str) -> str:
         """Record that the definition `name` of `module` is reached, and return its full name."""
         self.modules.add(module)
-        if outside_data.reads_outside_data(module, name) and module_owner(module) is not Owner.USER:
+        if outside_data.is_unobservable(module, name) and module_owner(module) is not Owner.USER:
             raise CannotKey(f"uses {module.lstrip('_')}.{name}")
-        if name in outside_data.ENVIRONMENT_READS:
-            self._add_value("os.environ", os.environ)
+        if name in _ENVIRONMENT_READS:
+            self._add_value(ENVIRONMENT, os.environ)
         return f"{module}.{name}"
 
     def _add_extension(self, module: str) -> None:
-        """Add the files of the compiled `module`, which need not be installed."""
+        """Record that compiled code of `module` is reached."""
         if not is_trusted(module):
-            package = package_name(module)
-            self._add_value(f"the package {package}", installed.files_digest(package))
+            self.extensions.add(module)
 
     # -- functions -------------------------------------------------------------------------------
 
@@ -236,20 +297,21 @@ class CodeWalk:
 
     def _globals(self, function: FunctionType) -> Any:
         code = function.__code__
-        names = names_in(code) | name_uses(code).attributes
-        if reads := names & outside_data.FRAME_READS:
+        names = _followed_names(code)
+        used = name_uses(code).globals & names
+        owner = owner_of_file(code.co_filename)
+        if owner is Owner.LIBRARY:
+            lookups = outside_data.FRAME_READS | outside_data.MODULE_LOOKUPS
+            self._has_lookups |= not lookups.isdisjoint(names_in(code))
+        elif reads := names & outside_data.FRAME_READS:
             raise CannotKey(f"uses {min(reads)}")
-        is_shipped = owner_of_file(code.co_filename) is Owner.PROTOCOL
-        if is_shipped:
+        if owner is Owner.PROTOCOL:
             self._names_in_protocols |= names
         else:
             self._names |= names
         namespace = function.__globals__
-        used = name_uses(code).globals
         if "globals" in used:
             used = used | namespace.keys()
-        if self.has_real_clocks and not is_shipped:  # A suite only measures its own time.
-            _reject_clocks(function, used)
         builtins = cast("Any", function).__builtins__
         # A search redirects calls of `type` to a builtin of ours; see `type_calls.py`.
         others = sorted(filter(str.isidentifier, used - namespace.keys() - {"type"}))
@@ -270,10 +332,12 @@ class CodeWalk:
             value = namespace[name]
             if issubclass(type(value), ModuleType):
                 found.append((name, self._module(value, attributes)))
+            elif (module, name) in UNAUDITED and value is UNAUDITED[module, name]:
+                found.append((name, "observed"))
             else:
                 read = partial(namespace.get, name)
                 part = self.values.add_part((id(namespace), name), f"{module}.{name}", read)
-                if is_trusted(module) or outside_data.reads_outside_data(module, name):
+                if is_trusted(module) or outside_data.is_unobservable(module, name):
                     self.values.report_at_use(part)
                 found.append((name, part))
         return tuple(found)
@@ -307,7 +371,7 @@ class CodeWalk:
             except Exception as error:  # The function gets this error too, and may handle it.
                 found.append(type(error).__name__)
                 continue
-            names = names_in(code).union(name.split("."))
+            names = _followed_names(code).union(name.split("."))
             found.append(self._module(module, names) if isinstance(module, ModuleType) else module)
         return tuple(found)
 
@@ -320,6 +384,7 @@ class CodeWalk:
         registered = []
         if "_abc_impl" in vars(kind):
             registered = list(vars(abc)["_get_dump"](kind)[0])
+        members += _struct_options(kind)
         return type(kind), kind.__bases__, members, self._annotations(kind), Unordered(registered)
 
     def _annotations(self, owner: Any) -> Any:
@@ -329,6 +394,21 @@ class CodeWalk:
         namespace = getattr(sys.modules.get(owner.__module__), "__dict__", {})
         named = self._variables(namespace, re.findall(r"\w+", " ".join(texts)), frozenset())
         return tuple(annotations.items()), named
+
+
+class _ReachWalk(CodeWalk):
+    """A walk that only shows what is reached, so it need not select among memoized results."""
+
+    def _cached_results(self, results: CachedResults) -> Any:
+        return tuple(results.values)
+
+
+def _followed_names(code: CodeType) -> frozenset[str]:
+    names = names_in(code) | name_uses(code).attributes
+    if owner_of_file(code.co_filename) is Owner.LIBRARY:
+        # A library knows the user's modules only from strings; see `_add_named_in_strings`.
+        return names - outside_data.MODULE_LOOKUPS
+    return names
 
 
 def _held_by(function: FunctionType) -> Any:
@@ -350,23 +430,9 @@ def _class_constants(kind: type) -> str:
     return "".join(f" {name}={value!r}" for name, value in public if type(value) in ATOMS)
 
 
-def _is_global(kind: type) -> bool:
-    """Return whether its module has `kind` under its name, unlike a class that a call has made."""
-    found: Any = sys.modules.get(kind.__module__)
-    for name in kind.__qualname__.split("."):
-        found = getattr(found, "__dict__", {}).get(name)
-    return found is kind and kind.__name__.isidentifier()  # pydantic adds `RootModel[Order]`.
-
-
-def _reject_clocks(function: FunctionType, used: Iterable[str]) -> None:
-    """Raise `CannotKey` if `function`, with the globals `used`, may read a clock."""
-    names = set(names_in(function.__code__))
-    sources = {name for name, _, _ in imports_in(function.__code__)}
-    for value in map(function.__globals__.get, used):
-        if isinstance(value, ModuleType):
-            sources.add(value.__name__)
-        elif isinstance(value, type | BuiltinFunctionType):
-            sources.add(value.__module__)
-            names.add(value.__name__)
-    if sources & {"time", "datetime"} and names & outside_data.CLOCK_READS:
-        raise CannotKey("reads the real clock")
+def _struct_options(kind: Any) -> tuple[Any, ...]:
+    """Return the options and defaults of a struct of msgspec, which are not among its members."""
+    if not hasattr(type(kind), "__struct_config__"):
+        return ()
+    defaults = [getattr(default, "factory", default) for default in kind.__struct_defaults__]
+    return kind.__struct_config__, defaults, kind.__struct_encode_fields__

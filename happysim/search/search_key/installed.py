@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from functools import cache, partial, partialmethod
+from collections.abc import Collection, Iterable, Mapping
+from functools import cache, lru_cache, partial, partialmethod
 from importlib.util import find_spec
+from operator import is_
 from types import FunctionType, MethodType, ModuleType
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.content.describe import digest
 from happysim.sandbox.other_tools import namespace_of
@@ -21,11 +22,11 @@ from happysim.sandbox.own_definitions import IMPORTED_AT_NS, changed_definitions
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.search.search_key.outside_data import CannotKey
 
-# Libraries for values, logs and tests. They are too large to walk for each search.
+# Libraries for values, logs, metrics and tests. They are too large to walk for each search.
 _TRUSTED_LIBRARIES = (
-    *("attr.", "attrs.", "google.protobuf.", "google._upb.", "msgspec.", "numpy."),
-    *("pydantic.", "pydantic_core.", "typing_extensions."),
-    *("loguru.", "structlog."),
+    *("attr.", "attrs.", "cryptography.", "google.protobuf.", "google._upb.", "msgspec.", "numpy."),
+    *("pydantic.", "pydantic_core.", "pydantic_settings.", "typing_extensions."),
+    *("loguru.", "structlog.", "opentelemetry.", "prometheus_client."),
     *("_pytest.", "pytest.", "pluggy."),
 )
 
@@ -39,7 +40,8 @@ def module_owner(name: str) -> Owner:
     """Return the owner of the module `name` by its file, because a user's may shadow Python's."""
     for candidate in (name, package_name(name)):
         module = sys.modules.get(candidate)
-        if isinstance(module, ModuleType):
+        # cffi has objects that only claim to be modules.
+        if module is not None and issubclass(type(module), ModuleType):
             namespace = namespace_of(module)
             file = namespace.get("__file__") or _first_folder(namespace.get("__path__", ()))
             if file:
@@ -116,12 +118,17 @@ def _files_in(folder: str) -> list[str]:
 
 def distributions() -> list[str]:
     """Return the name and version of all that is installed, because libraries use each other."""
-    found = set()
+    found: set[str] = set()
     for folder in map(str, sys.path):
         if owner_of_file(folder + os.sep) is Owner.LIBRARY and os.path.isdir(folder):  # noqa: PTH112
-            with os.scandir(folder) as listing:
-                found |= {entry.name for entry in listing if entry.name.endswith("-info")}
+            found.update(_distributions_in(folder))
     return sorted(found)
+
+
+@cache
+def _distributions_in(folder: str) -> list[str]:
+    with os.scandir(folder) as listing:
+        return [entry.name for entry in listing if entry.name.endswith("-info")]
 
 
 # -- patches -------------------------------------------------------------------------------------
@@ -139,22 +146,47 @@ def patches_of_happysim() -> dict[str, Any]:
 def patches_of(packages: Collection[str]) -> dict[str, Any]:
     """Return the user's functions and mocks in the trusted modules of `packages`, by name."""
     found: dict[str, Any] = {}
-    for name, module in list(sys.modules.items()):
-        if package_name(name) not in packages or is_recorded(name):
-            continue
-        if isinstance(module, ModuleType) and is_trusted(name):
-            for owner, namespace in _namespaces(name, module):
-                for attribute, value in list(namespace.items()):
-                    if _is_users_code(value):
-                        found[f"{owner}.{attribute}"] = value
+    for name in _modules_in(frozenset(packages), tuple(sys.modules)):
+        module = sys.modules[name]
+        if issubclass(type(module), ModuleType):
+            scan = _scan_of(name, namespace_of(module))
+            found.update(scan.patches)
+            for class_name, kind in scan.classes.items():
+                found.update(_scan_of(class_name, vars(kind)).patches)
     return found
 
 
-def _namespaces(name: str, module: ModuleType) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    yield name, namespace_of(module)
-    for attribute, value in list(namespace_of(module).items()):
-        if issubclass(type(value), type) and value.__module__ == name:
-            yield f"{name}.{attribute}", vars(value)
+@lru_cache(maxsize=64)
+def _modules_in(packages: frozenset[str], loaded: tuple[str, ...]) -> list[str]:
+    names = [name for name in loaded if package_name(name) in packages]
+    return [name for name in names if not is_recorded(name) and is_trusted(name)]
+
+
+class _Scan(NamedTuple):
+    """The `values` in a namespace, and the `patches` and own `classes` among them, by name."""
+
+    values: list[Any]
+    patches: dict[str, Any]
+    classes: dict[str, type]
+
+
+_SCANS: dict[str, _Scan] = {}
+
+
+def _scan_of(owner: str, namespace: Mapping[str, Any]) -> _Scan:
+    """Scan the `namespace` of the module or class `owner`, unless it still has the same objects."""
+    scan = _SCANS.get(owner)
+    values = list(namespace.values())
+    if scan is not None and len(values) == len(scan.values) and all(map(is_, values, scan.values)):
+        return scan
+    scan = _Scan(values, {}, {})
+    for attribute, value in list(namespace.items()):
+        if _is_users_code(value):
+            scan.patches[f"{owner}.{attribute}"] = value
+        elif issubclass(type(value), type) and value.__module__ == owner:
+            scan.classes[f"{owner}.{attribute}"] = value
+    _SCANS[owner] = scan
+    return scan
 
 
 def _is_users_code(value: Any) -> bool:

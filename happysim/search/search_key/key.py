@@ -7,7 +7,7 @@ import sys
 import time
 import warnings
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import PurePath
 from typing import Any
 
@@ -15,13 +15,14 @@ from happysim.content.describe import digest
 from happysim.kernel.switch import kernel
 from happysim.sandbox import other_tools
 from happysim.sandbox.intercept import patched
+from happysim.sandbox.outside_reads import package_part
 from happysim.sandbox.ownership import Owner
 from happysim.sandbox.patching import PATCHES
 from happysim.sandbox.reachable_code import ReachableCode
-from happysim.search.search_key import installed
+from happysim.search.search_key import code_files, installed
 from happysim.search.search_key.code_walk import CodeWalk
 from happysim.search.search_key.object_state import Unordered, scenario_settings
-from happysim.search.search_key.outside_data import CannotKey
+from happysim.search.search_key.outside_data import CannotKey, may_read
 from happysim.search.search_key.value_walk import shown_name
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
@@ -30,9 +31,13 @@ from happysim.spec.suite import is_of_suite
 
 @dataclass(frozen=True)
 class SearchKey:
-    """The digests of the `parts` of a search, by name. It has no values, which may be secrets."""
+    """The digests of the `parts` of a search, by name. It has no values, which may be secrets.
+
+    `files` are the user's files among those parts. They are not saved.
+    """
 
     parts: Mapping[str, str]
+    files: tuple[str, ...] = field(default=(), compare=False)
 
     @property
     def digest(self) -> str:
@@ -82,17 +87,19 @@ def key_of(scenario: Scenario, properties: Iterable[Property], *options: object)
         with PATCHES.lifted():
             while True:
                 modules_before = len(sys.modules)
-                key = _walked(scenario, stated, options)
+                walk = _walked(scenario, stated, options)
                 # An import may have added to a registry that the walk had read already.
                 if len(sys.modules) == modules_before:
-                    return key
+                    break
+            files = _add_files(walk)
     except CannotKey:
         raise
     except Exception as error:  # The walk runs hooks of unknown classes, such as lazy proxies.
         raise CannotKey(f"reading its code and data raised {type(error).__name__}") from error
+    return SearchKey(walk.values.digests, files)
 
 
-def _walked(scenario: Scenario, properties: object, options: object) -> SearchKey:
+def _walked(scenario: Scenario, properties: object, options: object) -> CodeWalk:
     walk = CodeWalk()
     walk.add("Python", (sys.version, sys.platform, sys.flags.optimize, sys.flags.bytes_warning))
     walk.add("happysim", installed.files_digest("happysim"))
@@ -100,7 +107,6 @@ def _walked(scenario: Scenario, properties: object, options: object) -> SearchKe
     walk.add("the scenario", scenario.worlds)
     for name, patch in sorted(installed.patches_of_happysim().items()):
         walk.add(name, patch)
-    walk.has_real_clocks = True
     walk.add("an option", (options, scenario_settings(scenario)))
     for name, value in scenario.arguments:
         # A temporary folder has a new name in each session. What was read there is in the states.
@@ -109,10 +115,11 @@ def _walked(scenario: Scenario, properties: object, options: object) -> SearchKe
         else:
             walk.add(f"the argument {name}", value)
     walk.add("a property", properties)
+    walk.finish()
     walk.add("the scenario's function", _scenario_code(scenario, walk))
     _add_settings(walk)
-    _add_libraries(walk)
-    return SearchKey(walk.values.digests)
+    walk.finish()
+    return walk
 
 
 def _is_path(value: object) -> bool:
@@ -125,10 +132,9 @@ def _scenario_code(scenario: Scenario, walk: CodeWalk) -> object:
     """Return the code that creates the initial states. The data that it reads is in those."""
     if any(module.startswith("happysim.sim.") for module in walk.modules):
         return scenario  # A swarm calls its function with other arguments.
-    if not walk.modules.isdisjoint(("pickle", "_pickle")):
-        return scenario  # Bytes in a state may name classes that only its function reaches.
     functions = ReachableCode([scenario.function]).functions
     written = [function for function in functions if function.__code__.co_filename[:1] != "<"]
+    walk.modules.update(str(function.__globals__.get("__name__")) for function in written)
     return scenario.name, Unordered([function.__code__ for function in written])
 
 
@@ -148,10 +154,34 @@ def _add_settings(walk: CodeWalk) -> None:
         walk.add("numpy's error handling", sys.modules["numpy"].geterr())
 
 
-def _add_libraries(walk: CodeWalk) -> None:
-    modules = [name for name in walk.modules if installed.module_owner(name) is Owner.LIBRARY]
-    packages = set(map(installed.package_name, modules))
+def _add_files(walk: CodeWalk) -> tuple[str, ...]:
+    """Add the files behind all that was reached, and return those of the user."""
+    modules = sorted(code_files.with_imports(walk.modules))
+    own = {module: code_files.file_of(module) for module in modules if code_files.is_users(module)}
+    for module, file in own.items():
+        if code_files.is_extension(module) and may_read(file):
+            raise CannotKey(f"the extension {module} may read outside data")
+        walk.values.digests[f"the file of {module}"] = code_files.digest_of(file)
+    setup = code_files.setup_files(own.values())
+    digests = " ".join(map(code_files.digest_of, setup))
+    walk.values.digests["a conftest.py or __init__.py"] = digest(digests)
+    _add_libraries(walk, modules)
+    if walk.extensions:
+        _add_named_files(walk)
+    return *own.values(), *setup
+
+
+def _add_libraries(walk: CodeWalk, modules: Iterable[str]) -> None:
+    libraries = [name for name in modules if installed.module_owner(name) is Owner.LIBRARY]
+    packages = set(map(installed.package_name, libraries))
     for package in sorted(packages):
-        walk.add(f"the package {package}", installed.files_digest(package))
+        walk.values.digests[package_part(package)] = installed.files_digest(package)
     if packages - {"pytest", "_pytest"}:  # Each rewritten `assert` reaches pytest.
-        walk.add("an installed package", installed.distributions())
+        walk.values.digests["an installed package"] = digest(ascii(installed.distributions()))
+
+
+def _add_named_files(walk: CodeWalk) -> None:
+    """Add the files that any string names, because compiled code would read them unobserved."""
+    files = sorted(filter(os.path.isfile, walk.values.strings))
+    stamps = [(file, code_files.stamp_of(file)) for file in files]
+    walk.values.digests["a file that its code names"] = digest(ascii(stamps))

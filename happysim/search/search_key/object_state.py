@@ -13,6 +13,7 @@ import warnings
 import weakref
 from collections.abc import Callable, Iterator
 from functools import cached_property
+from inspect import isdatadescriptor
 from types import CellType, FunctionType
 from typing import Any
 
@@ -21,7 +22,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.site import Site
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, behind_proxy, local_values
 from happysim.search.search_key.installed import is_trusted
-from happysim.search.search_key.outside_data import KINDS_OF_IO, CannotKey, reads_outside_data
+from happysim.search.search_key.outside_data import KINDS_OF_IO, CannotKey, is_unobservable
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
@@ -51,13 +52,23 @@ class Unordered:
 
 @dataclasses.dataclass
 class CachedResults:
-    """The `values` that the memoized function `wrapper` holds.
+    """The arguments and results (`values`) that the memoized function `wrapper` holds.
 
     They are a part of their own, because calls change them without any edit of the function.
     """
 
     wrapper: Any
-    values: Unordered
+    values: list[Any]
+
+    @property
+    def unrepeatable(self) -> Any:
+        """The values that even a function which reads nothing may not give again.
+
+        Those are the mutable ones, and that of a call without arguments, as in `get_settings()`.
+        """
+        if any(type(value) is tuple and not value for value in self.values):
+            return Unordered(self.values)
+        return Unordered([value for value in self.values if not _is_immutable(value)])
 
     @property
     def name(self) -> str:
@@ -74,6 +85,8 @@ def state_of(value: Any) -> Any:
     if value is sys.modules:
         raise CannotKey("uses sys.modules")
     if value is getattr(sys.modules.get("random"), "_inst", None):  # The sandbox gets its draws.
+        return None
+    if str(type(value).__module__).startswith("opentelemetry."):
         return None
     for base in type(value).__mro__:
         rule = _RULES.get(base) or _RULES.get(f"{base.__module__}.{base.__qualname__}")
@@ -131,7 +144,7 @@ def _data_in_c(value: Any) -> Any:
         module = str(getattr(value, "__module__", "builtins"))
         if module not in sys.modules:  # Cython makes up a module for its wrapper of a C function.
             module = getattr(value, "__globals__", {}).get("__name__", module)
-        if reads_outside_data(module, reduced):
+        if is_unobservable(module, reduced):
             raise CannotKey(f"uses {module}.{reduced}")
         if is_trusted(module):
             return module, reduced
@@ -190,7 +203,8 @@ def scenario_settings(scenario: Scenario) -> Any:
 
 
 def _snapshot(snapshot: Snapshot) -> Any:
-    if snapshot.is_opaque:
+    # With a history, a search rebuilds the object from the calls that are recorded there.
+    if snapshot.is_opaque and not snapshot.history:
         raise CannotKey(f"holds a {snapshot.uncopied}, whose state cannot be read")
     return _with_functions(snapshot.tree), snapshot.history, snapshot.shared
 
@@ -221,13 +235,13 @@ def _context_variable(variable: Any) -> Any:
 
 
 def _memoized(wrapper: Any) -> Any:
-    """Return the function under `functools.cache`, and the results that it may not give again.
-
-    Those are the mutable ones, and that of a call without arguments, as in `get_settings()`.
-    """
+    """Return the function under `functools.cache`, and its results."""
     module = str(wrapper.__module__)
-    if module.startswith("happysim.") or is_trusted(module):
-        return wrapper.__wrapped__
+    function = wrapper.__wrapped__
+    # In `cache(Path.read_text)`, the function is trusted, but its cache is the user's.
+    is_decorated = type(function) is FunctionType and not is_global(function)
+    if is_decorated and (module.startswith("happysim.") or is_trusted(module)):
+        return function
     held: list[Any] = []
     for referent in gc.get_referents(wrapper):
         if referent is vars(wrapper):
@@ -239,9 +253,16 @@ def _memoized(wrapper: Any) -> Any:
             held.append(referent)
     # A bounded cache also holds its links and their class.
     held = [value for value in held if "_lru_list_elem" not in _class_names(value)]
-    if not any(type(value) is tuple and not value for value in held):
-        held = [value for value in held if not _is_immutable(value)]
-    return wrapper.__wrapped__, vars(wrapper), CachedResults(wrapper, Unordered(held))
+    return function, vars(wrapper), CachedResults(wrapper, held)
+
+
+def is_global(definition: Any) -> bool:
+    """Return whether its module has `definition` under its name, unlike one that a call made."""
+    found: Any = sys.modules.get(getattr(definition, "__module__", ""))
+    names = getattr(definition, "__qualname__", "").split(".")
+    for name in names:
+        found = getattr(found, "__dict__", {}).get(name)
+    return found is definition and names[-1].isidentifier()  # pydantic adds `RootModel[Order]`.
 
 
 def _class_names(value: Any) -> tuple[str, ...]:
@@ -298,6 +319,12 @@ def _type_variable(variable: Any) -> Any:
     return tuple(getattr(variable, name, None) for name in names)
 
 
+def _public_data(value: object) -> Any:
+    """Return the public attributes of the compiled object `value`, without its methods."""
+    names = [name for name, member in vars(type(value)).items() if isdatadescriptor(member)]
+    return tuple(getattr(value, name) for name in sorted(names) if not name.startswith("_"))
+
+
 def _stateless(_: object) -> None:
     return None
 
@@ -326,6 +353,7 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     property: lambda member: (member.fget, member.fset, member.fdel, _attributes(member)),
     enum.Enum: lambda member: _attributes(member, "_inverted_"),
     logging.Logger: _logger,
+    logging.StreamHandler: _without("stream", "lock", "_closed", "_builtin_open"),
     weakref.ref: lambda reference: reference(),
     weakref.ProxyType: behind_proxy,
     weakref.CallableProxyType: behind_proxy,
@@ -367,7 +395,15 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     ),
     # Its `cls_ref` has the address of the class.
     "pydantic._internal._decorators.Decorator": _without("cls_ref"),
+    "msgspec.Meta": _public_data,
+    "msgspec.structs.StructConfig": _public_data,
+    "msgspec.json.Decoder": _public_data,
+    "msgspec.json.Encoder": _public_data,
+    "msgspec.msgpack.Decoder": _public_data,
+    "msgspec.msgpack.Encoder": _public_data,
     "loguru._logger.Logger": _stateless,
+    "prometheus_client.metrics.MetricWrapperBase": lambda metric: metric._labelnames,
+    "prometheus_client.registry.CollectorRegistry": _stateless,
     "structlog._config.BoundLoggerLazyProxy": _stateless,
     "contextlib._GeneratorContextManagerBase": _context_manager,
 }

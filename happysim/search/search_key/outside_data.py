@@ -1,8 +1,16 @@
-"""The ways in which code can read data that no key covers, such as a file or a database."""
+"""The reads of outside data that `sandbox/outside_reads.py` cannot observe.
+
+They happen in compiled code, or have happened before the search and are memoized. A file, socket or
+connection that is already open needs no entry, because its state cannot be read for the key.
+"""
 
 from __future__ import annotations
 
-from happysim.spec.determinism.scenario_sandbox import DRIVERS
+import re
+from collections.abc import Iterable
+from pathlib import Path
+
+from happysim.sandbox.outside_reads import UNAUDITED
 
 
 class CannotKey(Exception):
@@ -15,66 +23,51 @@ def _words(text: str) -> frozenset[str]:
 
 # The kinds in `World.of(allows=...)` through which handlers can get outside data.
 KINDS_OF_IO = _words("files network processes threads")
-# The methods of a `pathlib.Path` that read the disk.
-_PATH_READS = _words(
-    "open read_text read_bytes exists stat lstat is_file is_dir is_symlink iterdir glob rglob walk "
-    "readlink resolve samefile owner info cwd home absolute expanduser"
-)
-# By package: a class whose objects are plain data, and those of its methods that read the disk.
-READING_METHODS = {
-    "pathlib": ("Path", _PATH_READS),
-    "configparser": ("ConfigParser", _words("read")),
-}
 # With these attributes, code gets at variables that it does not name.
 FRAME_READS = _words("__globals__ f_globals f_locals")
-# Functions that read any environment variable.
-ENVIRONMENT_READS = _words("getenv getenvb expandvars expanduser getuser")
-# The functions of `time` and `datetime` that read a clock. A property gets the real one.
-CLOCK_READS = _words(
-    "time time_ns monotonic monotonic_ns perf_counter perf_counter_ns gmtime localtime now utcnow "
-    "today"
+# Likewise for modules.
+MODULE_LOOKUPS = _words("modules __import__ getmodule")
+
+# Modules with their submodules. Those in C are listed without their leading underscore.
+_COMPILED_READERS = _words(
+    "ctypes dbm gdbm grp pwd multiprocessing.connection apsw cffi cffi_backend duckdb grpc h5py "
+    "lmdb lxml MySQLdb plyvel polars psycopg psycopg2 pyarrow pyodbc zmq"
 )
-
-# Modules, with their submodules, of which any function or class may read outside data, or run code
-# that is chosen by its name. Those in C are listed without their leading underscore.
-_MODULES = DRIVERS | _words(
-    "ctypes dbm filecmp fileinput ftplib genericpath glob http.client imaplib "
-    "importlib frozen_importlib frozen_importlib_external linecache mailbox mmap multiprocessing "
-    "netrc nt pkgutil poplib posix pydoc runpy shelve shutil smtplib socket sqlite3 ssl subprocess "
-    "tarfile tempfile urllib.request winreg xml xmlrpc zipfile zipimport "
-    "apsw cffi cffi_backend duckdb grpc h5py lmdb lxml MySQLdb plyvel polars pyarrow pyodbc zmq"
+_MEMOIZING_READERS = _words("fileinput linecache mimetypes")
+_READERS = _COMPILED_READERS | _MEMOIZING_READERS
+_LOOKUPS = _words("builtins.__import__ inspect.getmodule pydoc.locate")
+# The symbols through which C, C++ and Rust get at files, the environment or other processes.
+_READING_SYMBOLS = re.compile(
+    rb"(?:open|openat|opendir|stat|access|getenv|connect|system|CreateFile|GetEnvironmentVariable)"
+    rb"(?:64|_2|_s|A|W)*\0|basic_filebuf|basic_ifstream"
 )
-# Their functions that only compute, or that the sandbox intercepts.
-_HARMLESS = _words("fspath urandom getpid strerror htons htonl ntohs ntohl inet_aton inet_ntoa")
-# Such functions and classes in other packages.
-_NAMES = {
-    "argparse": _words("ArgumentParser"),
-    "asyncio": _words(
-        "open_connection open_unix_connection create_subprocess_exec create_subprocess_shell"
-    ),
-    "builtins": _words("eval exec input __import__"),
-    "bz2": _words("open BZ2File"),
-    "codecs": _words("open"),
-    "gc": _words("get_objects get_referrers"),
-    "gzip": _words("open GzipFile"),
-    "inspect": _words("getmodule getsource getsourcelines"),
-    "io": _words("open open_code FileIO"),
-    "lzma": _words("open LZMAFile"),
-    "ntpath": _words("abspath realpath lexists islink"),
-    "numpy": _words("load loadtxt genfromtxt fromfile fromregex memmap"),
-    "os": _words("walk fwalk popen fdopen"),
-    "posixpath": _words("abspath realpath lexists islink"),
-    "tokenize": _words("open"),
-}
+# The packages of Python whose results depend only on their arguments, but for `_IMPURE_BUILTINS`.
+_PURE_PACKAGES = _words(
+    "abc base64 binascii bisect blake2 builtins collections copy copyreg dataclasses decimal enum "
+    "fractions functools hashlib heapq itertools json math operator re reprlib statistics string "
+    "logging struct thread types typing zlib"
+)
+_IMPURE_BUILTINS = _words("eval exec input")
 
 
-def reads_outside_data(module: str, name: str) -> bool:
-    """Return whether the function or class `name` of `module` may read data that no key covers."""
+def is_unobservable(module: str, name: str) -> bool:
+    """Return whether the function or class `name` of `module` may read without being observed."""
     module = module.lstrip("_")
     package = module.partition(".")[0]
-    if module in _MODULES or package in _MODULES:
-        return name not in _HARMLESS
-    if package in READING_METHODS:
-        _, methods = READING_METHODS[package]
-        return name.rpartition(".")[2] in methods
-    return name in _NAMES.get(package, ())
+    return module in _READERS or package in _READERS or f"{module}.{name}" in _LOOKUPS
+
+
+def is_unaudited(function: object) -> bool:
+    """Return whether the reads of `function` are observed only if it is called via its module."""
+    return any(function is reader for reader in UNAUDITED.values())
+
+
+def may_read(extension: str) -> bool:
+    """Return whether the compiled code in the file `extension` links to a way to read."""
+    return _READING_SYMBOLS.search(Path(extension).read_bytes()) is not None
+
+
+def are_pure(packages: Iterable[str], names: Iterable[str]) -> bool:
+    """Return whether code can read nothing if it uses only the `names` and Python's `packages`."""
+    are_known = all(package.lstrip("_") in _PURE_PACKAGES for package in packages)
+    return are_known and _IMPURE_BUILTINS.isdisjoint(names)

@@ -33,14 +33,15 @@ from happysim.search.search_key.outside_data import CannotKey
 
 # A walk of this many values takes a few seconds, which a cached pass would hardly save.
 _VALUES_MAX = 1_000_000
-_WRITTEN_AS_TEXT = frozenset({type(None), bool, float, complex, bytes, type(...)})
+_WRITTEN_AS_TEXT = frozenset({type(None), bool, float, complex, type(...)})
 _DEFINITIONS = (FunctionType, BuiltinFunctionType, type, ModuleType)
 
 
 class ValueWalk:
     """Computes the `digests` of parts, by name, and collects the `strings` in them.
 
-    `refer` returns the value that stands for a function, a class or a module. It may add parts.
+    `refer` returns the value that stands for a function, a class, a module or `CachedResults`. It
+    may add parts.
     """
 
     def __init__(self, refer: Callable[[Any], Any]) -> None:
@@ -69,7 +70,7 @@ class ValueWalk:
         return self._names[identity]
 
     def report_at_use(self, part: str) -> None:
-        """If `part`, such as `os.listdir`, has no key, give the current part as the place."""
+        """If `part`, such as `sys.modules`, has no key, give the current part as the place."""
         self._users.setdefault(part, shown_name(self._part) or "its code")
 
     @property
@@ -109,6 +110,9 @@ class ValueWalk:
                 self._write(item)
         elif kind is int:
             self._lines.append(hex(value))  # Python limits the length of decimal numbers.
+        elif kind is bytes:
+            self.strings.add(value.decode("latin-1"))  # A pickle names classes.
+            self._lines.append(repr(value))
         elif kind in _WRITTEN_AS_TEXT:
             self._lines.append(repr(value))
         elif kind is Unordered:
@@ -121,15 +125,15 @@ class ValueWalk:
         elif issubclass(kind, _DEFINITIONS):
             self._lines.append("definition")
             self._write(self._refer(value))
-        elif any(value is stream for stream in _output_streams()):
-            self._lines.append("output")
         else:
             self._write_object(value)
 
     def _write_object(self, value: Any) -> None:
+        if any(value is stream for stream in _output_streams()):
+            self._lines.append("output")
+            return
         if type(value) is CachedResults:
-            identity = (id(value.wrapper), "cache")
-            self._write(self.add_part(identity, value.name, lambda: value.values))
+            self._write(self._refer(value))
             return
         if id(value) in self._places:
             self._lines.append(self._places[id(value)][0])
@@ -158,6 +162,8 @@ def shown_name(part: str) -> str:
 
 
 def _name_of(definition: Any) -> Any:
+    if isinstance(definition, CachedResults):
+        return definition.name
     if isinstance(definition, ModuleType):
         return definition.__name__
     return definition.__module__, definition.__qualname__, getattr(definition, "__code__", None)

@@ -42,6 +42,7 @@ class ScenarioSandbox(Sandbox):
 
     def run(self, arguments: dict[str, Any]) -> Any:
         """Call the function. Raises `ServerError` if a driver has tried to reach a real server."""
+        self.scenario_call = self._function, arguments
         try:
             with self._stack, exits.guarding(may_skip=True):
                 if sys.modules.keys() & DRIVERS:

@@ -18,7 +18,7 @@ from typing import Any, ClassVar
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice, Kind
-from happysim.model.note import CAPPED_RUNS, Note, NoteKind, SampledBeyondBound, hint, info, vacuous
+from happysim.model.note import Note, NoteKind, SampledBeyondBound, hint, info, vacuous
 from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.beyond_bound import warning_beyond_bound
@@ -294,7 +294,7 @@ class _Search(TurnLoop):
             except _TooSlow:
                 text = f"the random runs were ended after {_SAMPLE_SECONDS_MAX:g} CPU seconds"
                 text += ", so their number depends on the machine"
-                self._warnings.append(info(text, detail=CAPPED_RUNS))
+                self._warnings.append(info(text))
         for prop, law in laws.items():
             if law in sample.violations:
                 searched = replace(prop, scenario=self._search.scenario)

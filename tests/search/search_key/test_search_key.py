@@ -22,7 +22,6 @@ _COSTLY = {"numpy", "pydantic", "protobuf", "suite of a CRDT", "suite of a conne
 _NAMES = [pytest.param(name, marks=[pytest.mark.slow] * (name in _COSTLY)) for name in DESIGNS]
 # These also show that a new import alone does not change the key.
 _LOADED_TWICE = [*DESIGNS][:: sized(4, 1)]
-_PARSER = "import configparser\nPARSER = configparser.ConfigParser()\n"
 
 
 @pytest.fixture
@@ -69,7 +68,7 @@ def test_keys_do_not_depend_on_the_process_the_hash_seed_or_the_order():
     assert optimized["constant"].change_since(first["constant"]) == "Python has changed"
 
 
-def test_other_code_in_the_same_file_is_not_in_the_key():
+def test_a_value_that_no_code_reaches_is_not_walked():
     design = "def step(): return len(keyed_helpers.TABLE)"
     other = "class Other(Node):\n    count: int = 2\n\n"
     assert key_of_design(other + design, 2) == key_of_design(design, 1)
@@ -129,27 +128,18 @@ def test_happysim_has_no_key_if_its_files_are_newer_than_its_import(monkeypatch)
 @pytest.mark.parametrize(
     ("design", "reason"),
     [
-        ("def step(): return open('step').read()", "keyed_design.step uses io.open"),
-        ("FILE = pathlib.Path('step')\ndef step(): return FILE.read_text()", "Path.read_text"),
-        ("step = pathlib.Path('step').read_text", "Path.read_text"),
-        ("def step(): return os.path.exists('step')", "exists"),
-        ("def step(): return len(os.listdir())", "^keyed_design.step may use os.listdir$"),
-        (f"{_PARSER}def step(): return PARSER.read('step')", "ConfigParser.read"),
-        (f"{_PARSER}def step(how='read'): return getattr(PARSER, how)('a')", "ConfigParser.read"),
-        (f"{_PARSER}step = functools.partial(PARSER.read, 'step')", "ConfigParser.read"),
-        ("def step(how='read_text'): return getattr(pathlib.Path('a'), how)()", "Path.read_text"),
-        ("def step():\n    import sqlite3\n    sqlite3.connect('steps')", "sqlite3.connect"),
-        ("def step(): return eval('STEP')", "eval"),
+        ("from os import stat\ndef step(): return stat('step')", "holds stat"),
+        ("import linecache\ndef step(): return linecache.getline('step', 1)", "linecache"),
+        ("with open(os.devnull) as FILE: step = FILE.read", "holds a TextIOWrapper"),
         ("def step(): return __import__('keyed_late').STEP", "__import__"),
         ("def step(): return sys.modules['keyed_helpers'].STEP", "step may use sys.modules"),
         ("def step(): return sys._getframe().f_globals['STEP']", "f_globals"),
         ("SIZES = (size for size in [1])\ndef step(): return next(SIZES)", "holds a generator"),
-        ("checked = always(pair)(lambda world: time.time() > 0)", "real clock"),
         ("def pair(): return World.of(Counter('a'), allows=['network'])", "allows network"),
         ("def pair(): return World.of(Counter('a', count=os.urandom(1)[0]))", "is random"),
     ],
 )
-def test_code_that_may_read_outside_data_has_no_key(design, reason):
+def test_code_whose_reads_cannot_be_observed_has_no_key(design, reason):
     with pytest.raises(CannotKey, match=reason):
         key_of_design(design)
 
@@ -224,3 +214,18 @@ def test_a_context_manager_that_decorates_a_function_is_keyed_by_its_arguments()
         "def step(): return 1\n"
     )
     assert key_of_design(design, 1) != key_of_design(design.replace("7", "8"), 1)
+
+
+@pytest.mark.parametrize(
+    "codec",
+    [
+        "msgspec.defstruct('Sized', [('size', int, $N)])",
+        "msgspec.defstruct('Sized', [], omit_defaults=$N == 1)",
+        "msgspec.json.Decoder(typing.Annotated[int, msgspec.Meta(le=$N)])",
+        "msgspec.msgpack.Encoder(enc_hook=lambda value: $N)",
+    ],
+)
+def test_the_options_of_msgspec_are_in_the_key(codec):
+    pytest.importorskip("msgspec")
+    design = f"import msgspec\nCODEC = {codec}\ndef step(): return bool(CODEC)"
+    assert key_of_design(design, 1) == key_of_design(design, 1) != key_of_design(design, 2)

@@ -10,7 +10,8 @@ import hashlib
 import json
 import os
 import tempfile
-from collections.abc import Callable
+from collections import defaultdict
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
@@ -18,16 +19,24 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from happysim.sandbox.outside_reads import FirstRead, Keyed, ReadObserver
 from happysim.search.search_key import CannotKey, SearchKey
+from happysim.search.search_key.code_files import Stamp, loaded_extensions, stamp_of
+from happysim.spec.scenario import Scenario
 
 # Beyond this size, the entries that were used longest ago are removed. It fits thousands.
 _BYTES_MAX = 64 << 20
 # A file takes at least one block of the disk.
 _BLOCK_BYTES = 4096
 # It is part of the checksum, so that another format is never read.
-_FORMAT = 1
+_FORMAT = 2
 
 UNREADABLE = "its entry in the cache cannot be read"
+
+
+def why_not_stored(reason: object) -> str:
+    """Return the words for `-v` on a search that is not stored for `reason`."""
+    return f"its pass cannot be stored: {reason}"
 
 
 class Lookup(NamedTuple):
@@ -47,18 +56,36 @@ class Lookup(NamedTuple):
 
 
 class Entries:
-    """The entries in pytest's `cache`, each under the name of its search."""
+    """The entries in pytest's `cache`, each under the name of its search.
 
-    def __init__(self, cache: pytest.Cache) -> None:
+    A file that has changed since the time `began_ns` may differ from the code that is running.
+    """
+
+    def __init__(self, cache: pytest.Cache, began_ns: int) -> None:
         self._cache = cache
+        self._began_ns = began_ns
         self._has_written = False
+        self._reads: dict[object, FirstRead] = defaultdict(FirstRead)
+
+    def first_read(self, scenario: Scenario) -> FirstRead:
+        """Return the first read of outside data by any search of `scenario` in this session.
+
+        They share it because the search near a trace builds on the results of the others.
+        """
+        return self._reads[scenario.function]
+
+    def observer(self, scenario: Scenario, key: SearchKey) -> ReadObserver:
+        """Return the observer for a search of `scenario` with `key`."""
+        keyed = Keyed(key.parts, scenario.function, dict(scenario.arguments))
+        return ReadObserver(keyed, self.first_read(scenario))
 
     def look_up(self, name: str, make_key: Callable[[], SearchKey]) -> Lookup:
         """Compare the entry `name` with the key that `make_key` returns."""
         try:
             key = make_key()
+            self._stamps(key.files)
         except CannotKey as error:
-            return Lookup(None, why_missing=f"its pass cannot be stored: {error}")
+            return Lookup(None, why_missing=why_not_stored(error))
         try:
             entry = self._read(name)
         except FileNotFoundError:
@@ -71,13 +98,38 @@ class Entries:
         earlier = SearchKey.from_json(entry["key"])
         if earlier.digest != key.digest:
             return Lookup(key, why_missing=key.change_since(earlier))
+        for file, stamp in entry["extensions"].items():
+            if stamp_of(file) != tuple(stamp):
+                return Lookup(key, why_missing=f"{Path(file).name} has changed")
         with suppress(OSError):
             os.utime(self._path(name))  # See `prune`.
         return Lookup(key, entry["result"])
 
     def store(self, name: str, key: SearchKey, result: Any) -> None:
-        """Store the JSON `result` as the pass of the search `name` with `key`."""
-        self._write(name, {"key": key.to_json(), "result": result})
+        """Store the JSON `result` as the pass of the search `name` with `key`.
+
+        Raises `CannotKey` if an extension has changed during this session.
+        """
+        # They are not in the key, because each selection of tests loads others.
+        extensions = self._stamps(loaded_extensions())
+        self._write(name, {"key": key.to_json(), "extensions": extensions, "result": result})
+
+    def update(self, name: str, key: SearchKey, result: Any) -> None:
+        """Replace the `result` of the pass of the search `name`, if that still has `key`."""
+        with suppress(OSError, ValueError, RecursionError):
+            entry = self._read(name)
+            if entry.get("key") == key.to_json():
+                self._write(name, {**entry, "result": result})
+
+    def _stamps(self, files: Iterable[str]) -> dict[str, Stamp]:
+        """Return the stamps of `files`. Raises `CannotKey` if one is newer than this session."""
+        stamps = {}
+        for file in files:
+            stamp = stamp_of(file)
+            if stamp is None or stamp.changed_ns > self._began_ns:
+                raise CannotKey(f"{Path(file).name} has changed during this session")
+            stamps[file] = stamp
+        return stamps
 
     def store_failing_seed(self, name: str, seed: int) -> None:
         """Replace the pass of the search `name` by the `seed` of a top-up that has failed."""

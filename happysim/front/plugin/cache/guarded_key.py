@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from happysim.model.external_control import children_stopped
+from happysim.sandbox.outside_reads import observed_by
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.search_key import CannotKey, SearchKey, key_of
 from happysim.spec.property import Property
@@ -17,7 +18,8 @@ _SECONDS_MAX = 10.0
 def guarded_key(scenario: Scenario, properties: Sequence[Property], *options: object) -> SearchKey:
     """Call `key_of`. Raises `CannotKey` if `scenario` cannot be built; its search says why."""
     try:
-        with children_stopped(), Watchdog(_SECONDS_MAX, None), interruptible():
+        # The keys of a suite are taken during the turn of its first search.
+        with observed_by(None), children_stopped(), Watchdog(_SECONDS_MAX, None), interruptible():
             return key_of(scenario.afresh(), properties, *options)
     except CannotKey:
         raise

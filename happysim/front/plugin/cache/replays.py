@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from happysim.front.plugin.cache.entries import Entries
+from happysim.front.plugin.cache.entries import Entries, why_not_stored
 from happysim.front.plugin.cache.guarded_key import guarded_key
 from happysim.front.plugin.cache.json_values import JsonValues
-from happysim.search.search_key import SearchKey
+from happysim.search.search_key import CannotKey, SearchKey
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace, dumps
@@ -48,12 +49,22 @@ def replay_with_cache(
         return guarded_key(prop.scenario, [prop], text, shared.share(trace, prop), repr(of_test))
 
     lookup = entries.look_up(name, make_key)
-    earlier = JsonValues().decode(lookup.result)
-    replayed = replay(trace, root, effort, shared, earlier=earlier)
+    if lookup.key is None:
+        replayed = replay(trace, root, effort, shared)
+        entries.first_read(prop.scenario).record("a trace of its scenario has no key")
+        entries.remove_pass(name)
+        return CachedReplay(replayed, lookup.why_missing)
+    reads = entries.observer(prop.scenario, lookup.key)
+    earlier = None if reads.first else JsonValues().decode(lookup.result)
+    replayed = reads.run(partial(replay, trace, root, effort, shared, earlier=earlier))
     if replayed.is_cached:
         return CachedReplay(replayed)
-    if replayed.broken:
-        entries.remove_pass(name)
-    elif lookup.key is not None:
-        entries.store(name, lookup.key, JsonValues().encode(replayed.as_earlier_pass()))
+    entries.remove_pass(name)
+    if reads.first:
+        return CachedReplay(replayed, why_not_stored(reads.first))
+    if not replayed.broken:
+        try:
+            entries.store(name, lookup.key, JsonValues().encode(replayed.as_earlier_pass()))
+        except CannotKey as error:
+            return CachedReplay(replayed, why_not_stored(error))
     return CachedReplay(replayed, lookup.why_missing or "its steps have led to other states")

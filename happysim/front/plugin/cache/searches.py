@@ -2,6 +2,7 @@
 
 A cached sample gets a top-up with the next seed. If that fails, its seed takes the place of the
 pass. Later sessions repeat it after their full search, which may miss the bug as it did before.
+A cached proof gets one too. If that fails, the key has missed a change, and the search is repeated.
 """
 
 from __future__ import annotations
@@ -12,16 +13,22 @@ from dataclasses import replace
 from math import inf
 from typing import NamedTuple
 
-from happysim.front.plugin.cache.entries import UNREADABLE, Entries, Lookup
+from happysim.front.plugin.cache.entries import UNREADABLE, Entries, Lookup, why_not_stored
 from happysim.front.plugin.cache.guarded_key import guarded_key
 from happysim.front.plugin.cache.json_values import NotConvertible
 from happysim.front.plugin.cache.stored_reports import ReportValues
 from happysim.front.reporting.results import ResultStatus, result_of
-from happysim.model.note import CAPPED_RUNS
-from happysim.runner.top_up import takes_top_up, top_up_seconds, topped_up, with_whole_job
+from happysim.runner.top_up import (
+    StaleProof,
+    recheck_proofs,
+    takes_top_up,
+    top_up_seconds,
+    topped_up,
+    with_whole_job,
+)
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
+from happysim.sandbox.outside_reads import ReadObserver
 from happysim.search.search_key import CannotKey, SearchKey
-from happysim.spec.budget import budget_sample_of
 from happysim.spec.cached_pass import CachedPass
 from happysim.spec.report import Report
 
@@ -55,6 +62,7 @@ class CachedSearch:
         self._name = name
         self._search = search
         self._lookup: Lookup | None = None
+        self._is_unobserved = False
 
     def has_pass(self) -> bool:
         """Return whether the cache has a pass of the code as it is now."""
@@ -68,29 +76,57 @@ class CachedSearch:
         """Remove the stored pass, because a test of this search has failed."""
         self._entries.remove_pass(self._name)
 
+    def observer_for_worker(self, is_forked: bool) -> ReadObserver | None:
+        """Return the observer for a worker that makes this search, or None if it can have none."""
+        key = self._look_up().key
+        if key is None or not is_forked:
+            self._is_unobserved = True
+            return None
+        return self._entries.observer(self._search.scenario, key)
+
     def report(self, take_turn: Callable[[], Report]) -> Report:
         """Return the cached report, or else that of `take_turn`."""
+        if self._lookup is not None and not self.has_pass():
+            self.drop_key()  # Since then, other searches may have memoized a read.
         lookup = self._look_up()
         self.why_searched = lookup.why_missing
+        if lookup.key is None:
+            return take_turn()
+        reads = self._entries.observer(self._search.scenario, lookup.key)
         if lookup.result is not None:
-            try:
-                stored = ReportValues(self._search).decode(lookup.result)
-            except NotConvertible:
-                self.why_searched = UNREADABLE
-            else:
-                return self._reuse(stored)
+            if (cached := reads.run(self._cached_report, lookup.result, reads)) is not None:
+                return cached
+            self.remove_pass()
+            self._lookup = lookup._replace(result=None)
         began = time.perf_counter()
-        report = take_turn()
-        if lookup.key is None or report.stopped == "turn" or not self._passes(report):
+        report = reads.run(take_turn)
+        if report.stopped == "turn" or not self._passes(report):
             return report
         is_cut = self._is_cut(report, time.perf_counter() - began)
         seconds = top_up_seconds(self._search, report)
         if lookup.failing_seed is not None and takes_top_up(self._search, report):
-            report = with_whole_job(self._search, report, lookup.failing_seed)
-        if is_cut:
+            report = reads.run(with_whole_job, self._search, report, lookup.failing_seed)
+        if reads.first or self._is_unobserved:
+            self.why_searched = why_not_stored(reads.first or "its worker was not observed")
+        elif is_cut:
             self.why_searched += "; not stored, because a limit on time or memory has cut it"
         elif self._passes(report):
-            self._store(StoredPass(report, seconds, lookup.failing_seed or 0))
+            self._save(self._entries.store, StoredPass(report, seconds, lookup.failing_seed or 0))
+        return report
+
+    def _cached_report(self, result: object, reads: ReadObserver) -> Report | None:
+        """Return the report in an entry's `result`, or None if the search must be repeated."""
+        try:
+            report = self._reuse(ReportValues(self._search).decode(result))
+        except NotConvertible:
+            self.why_searched = UNREADABLE
+            return None
+        except StaleProof:
+            self.why_searched = "new runs contradict its stored proof"
+            return None
+        if reads.first and self._passes(report):
+            self.why_searched = why_not_stored(reads.first)
+            return None
         return report
 
     def _look_up(self) -> Lookup:
@@ -110,8 +146,8 @@ class CachedSearch:
         """Return the report of `stored` after a top-up, with a note on each cached verdict."""
         report = stored.report
         new_runs = stored.new_runs
+        seed = stored.seed + 1
         if takes_top_up(self._search, report):
-            seed = stored.seed + 1
             try:
                 report = topped_up(self._search, report, seed, stored.seconds)
             except Exception:
@@ -121,7 +157,9 @@ class CachedSearch:
                 self._entries.store_failing_seed(self._name, seed)
                 return report
             new_runs += report.runs - stored.report.runs
-            self._store(StoredPass(report, stored.seconds, seed, new_runs))
+        else:
+            recheck_proofs(self._search, report, seed)
+        self._save(self._entries.update, StoredPass(report, stored.seconds, seed, new_runs))
         note = CachedPass(new_runs).note
         verdicts = {
             prop: replace(verdict, notes=(*verdict.notes, note))
@@ -129,28 +167,22 @@ class CachedSearch:
         }
         return replace(report, verdicts=verdicts)
 
-    def _store(self, stored: StoredPass) -> None:
+    def _save(self, write: Callable[[str, SearchKey, object], None], stored: StoredPass) -> None:
         key = self._look_up().key
         assert key is not None
         try:
-            self._entries.store(self._name, key, ReportValues(self._search).encode(stored))
-        except NotConvertible as error:
+            write(self._name, key, ReportValues(self._search).encode(stored))
+        except (CannotKey, NotConvertible) as error:
             self.remove_pass()
-            self.why_searched = f"its pass cannot be stored: {error}"
+            self.why_searched = why_not_stored(error)
 
     def _passes(self, report: Report) -> bool:
         results = (result_of(prop, report) for prop in self._search.properties)
         return all(result.status is ResultStatus.PASSED for result in results)
 
     def _is_cut(self, report: Report, seconds: float) -> bool:
-        """Return whether the size of a search that took `seconds` has depended on the machine."""
+        """Return whether a limit other than its budget has cut a search that took `seconds`."""
         if report.stopped not in (*ENDED_BY_ITSELF, "budget") or report.has_hung:
             return True
         # A time limit may have ended a later stage, which the report does not show.
-        if seconds >= (self._search.limit("seconds") or inf):
-            return True
-        notes = [note for verdict in report.verdicts.values() for note in verdict.notes]
-        if any(note.detail == CAPPED_RUNS for note in (*notes, *report.notes)):
-            return True
-        samples = map(budget_sample_of, report.verdicts.values())
-        return any(sample is not None and sample.is_capped for sample in samples)
+        return seconds >= (self._search.limit("seconds") or inf)

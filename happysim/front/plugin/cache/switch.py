@@ -7,9 +7,10 @@ import pytest
 from happysim.front.plugin.cache.entries import Entries
 from happysim.front.plugin.ci import ci_variable
 from happysim.front.plugin.coverage_tools import is_traced
-from happysim.front.plugin.keys import WHY_SEARCHED
+from happysim.front.plugin.keys import BEFORE_IMPORTS_NS, WHY_SEARCHED
 from happysim.front.plugin.options import setting_of
 from happysim.front.plugin.settings import wants_cache
+from happysim.sandbox.own_definitions import IMPORTED_AT_NS
 
 _ENTRIES = pytest.StashKey[Entries]()
 
@@ -19,7 +20,8 @@ def entries_of(config: pytest.Config) -> Entries | None:
     if not _is_wanted(config) or _obstacle(config):
         return None
     if _ENTRIES not in config.stash:
-        config.stash[_ENTRIES] = Entries(config.cache)
+        began_ns = config.stash.get(BEFORE_IMPORTS_NS, IMPORTED_AT_NS)
+        config.stash[_ENTRIES] = Entries(config.cache, began_ns)
         config.add_cleanup(config.stash[_ENTRIES].prune)
     return config.stash[_ENTRIES]
 

@@ -5,7 +5,10 @@ from __future__ import annotations
 import re
 import shutil
 import sys
+from html.entities import html5
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
@@ -229,11 +232,14 @@ def test_a_sample_that_the_clock_has_cut_is_not_stored(project, session):
 
 
 @pytest.mark.slow
-def test_a_capped_sample_is_not_stored(project, session, monkeypatch):
+def test_a_capped_sample_keeps_its_warning_and_grows(project, session, monkeypatch):
     monkeypatch.setattr("happysim.spec.budget._WALL_CLOCK_SHARE", 600)
     project.write("test_a.py", f"{MODELS}prop = always(beating)(fine)")
-    assert "not stored, because a limit" in session()
-    assert not stored()
+    first = session()
+    second = session()
+    assert "1 cached" in second
+    assert re.search(r"the cap of .*?% of a budget", first)[0] in second
+    assert _runs_in_header(second) > _runs_in_header(first)
 
 
 @pytest.mark.slow
@@ -325,3 +331,87 @@ def test_a_damaged_cache_only_costs_a_search(project, session):
     shutil.rmtree(file.parent)
     file.parent.touch()  # Nobody can write below a file, not even root.
     assert "cached" not in session()
+
+
+@pytest.mark.slow
+def test_a_file_that_is_only_imported_is_in_the_key(project, session):
+    project.write("test_a.py", "import outer\n" + COUNTER + SMALL)
+    project.write("outer.py", "try:\n    from inner import SIZE\nfinally:\n    pass")
+    project.write("inner.py", "SIZE = 1")
+    session()
+    project.write("inner.py", "SIZE = 2")
+    assert "the file of inner has changed" in session()
+    project.write("conftest.py", "SIZE = 3")
+    assert "a conftest.py or __init__.py has changed" in session()
+
+
+@pytest.mark.slow
+def test_code_that_was_edited_after_its_import_is_not_stored(project, session):
+    edit = "import time\ntime.sleep(0.05)\nwith open(__file__, 'a') as file: file.write('#')\n"
+    project.write("test_a.py", COUNTER + SMALL + edit)
+    assert "test_a.py has changed during this session" in session()
+    assert not stored()
+
+
+@pytest.mark.slow
+def test_a_rebuilt_extension_is_a_change(project, session, monkeypatch):
+    extension = ModuleType("compiled")
+    file = Path(f"compiled{EXTENSION_SUFFIXES[0]}").absolute()
+    extension.__file__ = str(file)
+    project.write("test_a.py", COUNTER + SMALL)
+
+    def session_with(binary):
+        file.write_bytes(binary)
+        monkeypatch.setitem(sys.modules, "compiled", extension)
+        return session()
+
+    session_with(b"1")
+    assert "1 cached" in session()
+    assert f"{file.name} has changed" in session_with(b"2")
+    project.write("test_a.py", "import compiled\n" + COUNTER + SMALL)
+    assert "the extension compiled may read outside data" in session_with(b"\0fopen64\0")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [[], ["-ohappysim_by=bfs"], ["-ohappysim_max_depth=9"]])
+def test_the_top_up_of_a_proof_finds_a_change_that_the_key_misses(
+    project, session, monkeypatch, options
+):
+    monkeypatch.setattr("happysim.runner.top_up._SECONDS_MIN", 60)
+    monkeypatch.setattr("happysim.runner.top_up._SECONDS", 60)
+    model = COUNTER.replace("+= 1", "+= int(html.unescape('&step;'))")
+    project.write("test_a.py", "import html\n" + model + SMALL)
+    monkeypatch.setitem(html5, "step;", "1")
+    session(*options)
+    assert "1 cached" in session(*options)
+    monkeypatch.setitem(html5, "step;", "9")
+    assert "new runs contradict its stored proof" in session(*options, code=1)
+    assert not stored()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", [1, 2])
+def test_the_searches_of_a_suite_that_read_are_not_stored(project, session, monkeypatch, workers):
+    monkeypatch.setattr("happysim.runner.worker_searches._SECONDS_ALONE", 0)
+    suite = """
+import os
+from happysim import suites
+from happysim.sans_io import connect
+
+class Voter:
+    def __init__(self, name):
+        self.outbox = []
+        self.leads = name == "n1"
+    def receive(self, sender, sent): pass
+    def tick(self): self.leads |= os.path.exists("everyone_leads")
+
+Server = connect(lambda name, peers: Voter(name), receive="receive", outbox="outbox", tick="tick")
+suite = suites.leader_election(Server, leads="impl.leads")
+"""
+    options = f"-ohappysim_workers={workers}", "-ohappysim_runs=2", "-kchanges or crashes"
+    project.write("test_a.py", suite)
+    assert "Voter.tick has used" in session(*options, code=None)
+    assert not stored()
+    project.write("test_a.py", suite.replace("os.path.exists", "os.path.isabs"))
+    session(*options, code=None)
+    assert len(stored()) > 1

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from types import SimpleNamespace
 
 import pytest
@@ -19,7 +20,7 @@ def key():
 
 @pytest.fixture
 def entries(tmp_path):
-    return Entries(SimpleNamespace(mkdir=lambda name: tmp_path))
+    return Entries(SimpleNamespace(mkdir=lambda name: tmp_path), time.time_ns())
 
 
 @pytest.mark.parametrize("content", [b"", b"\xff\x00", b"[]", b"{}", b"null", b"[" * 9999], ids=len)
