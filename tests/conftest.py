@@ -48,10 +48,10 @@ os.environ.setdefault("PYTEST_ADDOPTS", "-p no:anyio -p no:fakefs -p no:time_mac
 # Some tests are parametrized by all policies.
 load_policies()
 
-# A passing replay of a program's trace starts a process for each hash seed. The tests of that
+# A passing replay of a program's trace may start a process for each hash seed. The tests of that
 # feature start their own.
-pass_doubts.doubt_about = lambda trace, root, announce: doubt_about(
-    replace(trace, hash_seeds=min(trace.hash_seeds, 1)), root, announce
+pass_doubts.doubt_about = lambda trace, *rest: doubt_about(
+    replace(trace, hash_seeds=min(trace.hash_seeds, 1)), *rest
 )
 
 # With the default threshold, garbage collection takes a tenth of the test time.

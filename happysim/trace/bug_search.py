@@ -24,6 +24,7 @@ from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.search_size import SearchSize
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.changes import fields_of, is_adopted
 from happysim.trace.divergence.guided_runs import GuidedRunsAlong
@@ -52,6 +53,8 @@ _FIRST = 0.4
 _COSTLY = 6
 # Guided runs weigh the size of an adopted object themselves, so they get this part of their work.
 _ADOPTED_SPEED = 0.5
+# A suite runs whole servers, whose steps are slower still. Its runs get this part of their steps.
+_SERVERS_SPEED = 0.5
 # The search of a property's own test stands for that of a replay if it visited this many states.
 _ENOUGH_STATES = 10_000
 
@@ -302,6 +305,8 @@ class BugSearch:
         course = max(filter(None, courses), key=lambda each: each.until, default=None)
 
         def simulate(group: Sequence[Property], part: float) -> list[ScenarioSearchResult]:
+            if is_of_suite(prop.scenario) and self.run.worlds[0].tables.has_programs:
+                part *= _SERVERS_SPEED
             steps = None if needs_all_runs else int(SIMULATED_STEPS_MAX * part)
             return search_simulated(group, course, steps)
 

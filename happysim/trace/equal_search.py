@@ -11,12 +11,14 @@ from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
+from happysim.spec.report import Report
 from happysim.spec.search_size import SearchSize, Unit
 from happysim.trace.file.format import Trace
 from happysim.trace.whole_scenario_search import (
     SIMULATED_STEPS_MAX,
     ScenarioSearchResult,
     explore_briefly,
+    repeats_within,
     result_in,
     search_in_time,
     search_simulated,
@@ -27,6 +29,8 @@ from happysim.trace.whole_scenario_search import (
 _FACTOR_MAX = 8
 # That budget in steps of untimed runs.
 _RUN_STEPS_MAX = 150_000
+# If the usual budget ends within so few levels, each is several times as large as all before it.
+_FEW_LEVELS = 6
 _NOTHING = ScenarioSearchResult()
 
 
@@ -112,12 +116,28 @@ def _visit_states(prop: Property, states: int, share: float) -> ScenarioSearchRe
         return _NOTHING
     declared = prop.scenario.bounds.by
     policy = declared if capabilities(declared).is_depth_first else Bfs()
-    return result_in(search_states([prop], policy, states + 1, _FACTOR_MAX * share), prop)
+    return result_in(search_states([prop], policy, states + 1, share, factor=_FACTOR_MAX), prop)
 
 
 def _visit_levels(prop: Property, levels: int, share: float) -> ScenarioSearchResult:
+    if 1 < levels <= _FEW_LEVELS:
+        # The earlier levels are cheap then, and show whether the last one is in reach.
+        report = _search_to_level(prop, levels - 1, share)
+        earlier = _result_of_levels(report, prop, levels - 1)
+        if report.stopped or earlier.found is not None:
+            return earlier
+        growth = report.worlds ** (1 / (levels - 1))
+        if growth > repeats_within(_FACTOR_MAX * share, report):
+            return replace(earlier, skips_last_level=True)
+    return _result_of_levels(_search_to_level(prop, levels, share), prop, levels)
+
+
+def _search_to_level(prop: Property, level: int, share: float) -> Report:
     # The depth counts the initial state too.
-    report = search_states([prop], Bfs(), _states_max(prop), _FACTOR_MAX * share, levels + 1)
+    return search_states([prop], Bfs(), _states_max(prop), share, level + 1, _FACTOR_MAX)
+
+
+def _result_of_levels(report: Report, prop: Property, levels: int) -> ScenarioSearchResult:
     # A search that has ended by itself has left no run of that length.
     visited = report.levels if report.stopped else levels
     return ScenarioSearchResult(result_in(report, prop).found, report.worlds, levels=visited)

@@ -97,7 +97,8 @@ def with_hash_seed_doubt(
     is_clean = not (replayed.broken or replayed.is_doubtful or replayed.prop.sort is Sort.REACHABLE)
     is_accepted_by_user = replayed.trace.accepted is not None
     if is_clean and not replayed.exact and not is_accepted_by_user:
-        return replace(replayed, hash_seed_doubt=doubt_about(replayed.trace, root, announce))
+        doubt = doubt_about(replayed.trace, replayed.run, root, announce)
+        return replace(replayed, hash_seed_doubt=doubt)
     return replayed
 
 
@@ -109,4 +110,4 @@ def reject_if_hidden_by_hash_seed(
     A replay tries none if it warns for another reason. Call this before that warning is accepted.
     """
     if replayed.is_doubtful and not (replayed.exact or replayed.hash_seed_doubt):
-        doubt_about(replayed.trace, root, announce)
+        doubt_about(replayed.trace, replayed.run, root, announce)

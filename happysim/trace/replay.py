@@ -40,6 +40,7 @@ from happysim.trace.divergence.comparison import compare
 from happysim.trace.file.format import Trace
 from happysim.trace.file.resolve import start_of
 from happysim.trace.legacy_replays import follow_under_best_rules, saved_property
+from happysim.trace.minimality import is_claim_outdated
 from happysim.trace.pass_doubts import questioned_pass, with_hash_seed_doubt
 from happysim.trace.replayed import EarlierPass, Replayed
 from happysim.trace.saved_failure import is_saved_failure
@@ -84,6 +85,9 @@ def replay(
         else:
             if replayed.finds_other_failure:
                 replayed = _past_other_failure(replayed, prop, effort, root)
+        # A trace that must fail is replayed in each session, and its test prints no claim.
+        if replayed.is_minimal and (effort is Effort.FULL or not prop.must_break):
+            replayed = replace(replayed, is_claim_outdated=is_claim_outdated(replayed))
 
     # The last doubt needs new processes: the bug may show only under another PYTHONHASHSEED.
     if effort is Effort.FULL and not replayed.is_cached:

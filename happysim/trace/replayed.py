@@ -51,6 +51,7 @@ class Replayed:
         untested: A warning that the code has stopped short of the bug, or "".
         is_hidden: Whether another failure ends the saved steps, behind which theirs may remain.
         other_failure: The reason of another failure that has turned up beside the saved one.
+        is_claim_outdated: Whether the header `found` does not apply to the current code.
     """
 
     trace: Trace
@@ -67,6 +68,7 @@ class Replayed:
     untested: str = ""
     is_hidden: bool = False
     other_failure: str | None = None
+    is_claim_outdated: bool = False
 
     def as_earlier_pass(self) -> EarlierPass:
         """For the engine: return what `with_earlier_pass` needs of this passing replay."""
@@ -112,6 +114,13 @@ class Replayed:
     def as_recorded(self) -> bool:
         """Whether `run` is the recorded run, and not one that a search found."""
         return self.exact and self.searched.found is None
+
+    @property
+    def is_minimal(self) -> bool:
+        """Whether `run` is the recorded violation, and no single step can be removed from it."""
+        if self.trace.found not in ("shortest", "1-minimal") or self.is_claim_outdated:
+            return False
+        return self.broken and self.as_recorded and not self.finds_other_failure
 
     @cached_property
     def finds_other_failure(self) -> bool:
@@ -174,6 +183,10 @@ class Replayed:
         """The size of its search, if the trace says that a larger one has found the bug."""
         wanted = self.trace.search_size
         if wanted is None:
+            return None
+        # The search that found the bug has not finished its last level either. Of the runs of that
+        # length, a replay that takes all saved steps has tried the failing one and those near it.
+        if self.searched.scenario.skips_last_level and self.followed == len(self.trace.steps):
             return None
         return smaller_search(wanted, self.prop, self.searched.scenario, self.searched.nearby_runs)
 

@@ -28,10 +28,18 @@ class SharedSearch:
     """The context of the replays of the files `paths` in the project at `root`, on unchanged code.
 
     `checked` returns the properties that were searched on that code, each with its report.
+    `share_max` is the largest part of a full budget that the search near one trace gets.
     """
 
-    def __init__(self, root: Path, paths: Sequence[Path] = (), checked: Checked = tuple) -> None:
+    def __init__(
+        self,
+        root: Path,
+        paths: Sequence[Path] = (),
+        checked: Checked = tuple,
+        share_max: float = 1.0,
+    ) -> None:
         self._root, self._paths, self._checked = root, paths, checked
+        self._share_max = share_max
         self._results: dict[Hashable, Any] = {}
 
     def siblings(self, trace: Trace, prop: Property) -> list[tuple[Trace, Property]]:
@@ -45,7 +53,7 @@ class SharedSearch:
 
     def share(self, trace: Trace, prop: Property) -> float:
         """Return the part of a full budget that the search near `trace` gets."""
-        return min(1.0, _BUDGETS / len(self.siblings(trace, prop)))
+        return min(self._share_max, _BUDGETS / len(self.siblings(trace, prop)))
 
     def report_on(self, prop: Property) -> tuple[Property, Report] | None:
         """Return the property that `prop` is, or is a copy of, and the report of its check."""

@@ -16,13 +16,14 @@ from happysim.model.program_form import ON_LINKS
 from happysim.model.uncaught import Uncaught
 from happysim.search.explore import explore
 from happysim.search.programs.adversarial import adversarial
-from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_MONITOR_CALL
+from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_CALL_WORK, SCENARIO_MONITOR_CALL
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
 from happysim.search.vacuity.notes import is_certain
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.evidence import is_raised
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -37,6 +38,8 @@ CALLS_MAX, SIMULATED_STEPS_MAX = 3_000, 20_000
 _FIRST_STATES, _GROWTH = 1_500, 3
 # A state with a monitor or with fairness labels costs about as much as this many others.
 _OF_RUNS = 8
+# The first search is this many times smaller if a property makes runs from each state.
+_OF_CONTINUATIONS = 8
 _RUNS_MAX = 100
 # Under a `Timing`, the most states of each exhaustive search, and the steps of the runs.
 _TIMED_STATES = 15_000
@@ -52,6 +55,7 @@ class ScenarioSearchResult:
     `is_of_check` says that the property's own test has made the search. `has_all_states` says
     that no state was left, even if that is no proof. `whole_runs` were not cut short by a budget.
     `levels` and `jobs` are those of `Report`. `warnings` are of exceptions and of vacuity.
+    `skips_last_level` says that only the level of the saved bug is missing, which is out of reach.
     """
 
     found: Broken | Holds | None = None
@@ -65,6 +69,7 @@ class ScenarioSearchResult:
     levels: int = 0
     jobs: int = 0
     warnings: tuple[Note, ...] = ()
+    skips_last_level: bool = False
 
     def with_runs_of(self, other: ScenarioSearchResult) -> ScenarioSearchResult:
         """Return a copy that also counts the runs of `other`."""
@@ -82,6 +87,7 @@ class ScenarioSearchResult:
             has_all_states=self.has_all_states or other.has_all_states,
             whole_runs=max(self.whole_runs, other.whole_runs),
             levels=max(self.levels, other.levels),
+            skips_last_level=other.skips_last_level,
         )
 
 
@@ -122,21 +128,35 @@ def search_states(
     limit: int,
     share: float,
     max_depth: int | None = None,
+    factor: int = 1,
 ) -> Report:
-    """Search as many states, up to `limit`, as the part `share` of the usual budget allows."""
-    has_programs = properties[0].scenario.tables.has_programs
-    calls = max(1, int(CALLS_MAX * share))
-    states = min(limit, max(1, int(_FIRST_STATES * share)))
-    per_call = SCENARIO_MONITOR_CALL if properties[0].sort is Sort.MONITOR else SCENARIO_CALL
+    """Search as many states, up to `limit`, as the part `share` of the usual budget allows.
+
+    `factor` multiplies that budget, but not the first search, whose cost is not known beforehand.
+    """
+    states = int(_FIRST_STATES * share)
+    if any(prop.divergence or recoveries_in(prop) for prop in properties):
+        states //= _OF_CONTINUATIONS
+    states = min(limit, max(1, states))
     while True:
         report = explore_briefly(properties, policy, states, max_depth)
-        # One call of a program takes all its steps from a state.
-        steps = report.steps // (1 if has_programs else per_call)
-        work = 1 + report.handler_calls + report.evaluations + steps
-        more = min(limit, states * calls // work)
+        more = min(limit, int(states * repeats_within(factor * share, report)))
         if report.stopped != "worlds" or more == states or more < min(limit, _GROWTH * states):
             return report
         states = more
+
+
+def repeats_within(share: float, report: Report) -> float:
+    """Return how many times the search of `report` fits in the part `share` of the usual budget."""
+    tables = report.scenario.tables
+    steps_per_call = SCENARIO_CALL
+    if tables.has_programs:  # One call of a program takes all its steps from a state.
+        steps_per_call = 1
+    elif any(prop.sort is Sort.MONITOR for prop in report.verdicts):
+        steps_per_call = SCENARIO_MONITOR_CALL
+    calls = 1 + report.handler_calls + report.evaluations + report.steps // steps_per_call
+    calls += tables.surcharges.total // SCENARIO_CALL_WORK
+    return max(1, int(CALLS_MAX * share)) / calls
 
 
 def search_in_time(properties: Sequence[Property], share: float) -> list[ScenarioSearchResult]:

@@ -25,7 +25,8 @@ def short_replays(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(whole_scenario_search, "_FIRST_STATES", 100)
     monkeypatch.setattr(whole_scenario_search, "_TIMED_STATES", 500)
     monkeypatch.setattr(timed_search, "VARIATIONS_MAX", 15)
-    monkeypatch.setattr(other_hash_seeds, "_replayed", lambda trace, root, seed: b"the same run")
+    outcome = other_hash_seeds.Outcome("the same run")
+    monkeypatch.setattr(other_hash_seeds, "_replayed", lambda *arguments: outcome)
 
 
 @pytest.fixture

@@ -6,13 +6,28 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import always, bounded, eventually, simulated, uniform
+from happysim import (
+    Node,
+    World,
+    action,
+    always,
+    bfs,
+    bounded,
+    eventually,
+    message,
+    on,
+    simulated,
+    uniform,
+)
+from happysim.invariants import converges
+from happysim.search.runs.work import SCENARIO_CALL_WORK
 from happysim.search.schedule import follow
+from happysim.trace import whole_scenario_search
 from happysim.trace.bug_search import BugSearchResult
 from happysim.trace.equal_search import SearchSize, Unit, search_as_far, smaller_search
 from happysim.trace.file.record import record
 from happysim.trace.replayed import Replayed
-from happysim.trace.whole_scenario_search import ScenarioSearchResult
+from happysim.trace.whole_scenario_search import CALLS_MAX, ScenarioSearchResult, search_states
 from tests.sim.models import ticking
 from tests.trace.test_whole_scenario_search import dials
 
@@ -98,6 +113,41 @@ def test_a_search_that_is_out_of_reach_is_not_begun():
     assert results == [ScenarioSearchResult()] * 5
 
 
+def test_a_last_level_that_is_out_of_reach_is_skipped(monkeypatch):
+    monkeypatch.setattr(whole_scenario_search, "CALLS_MAX", 5)
+    result = as_far(4, Unit.LEVELS, done=2)
+    assert (result.levels, result.worlds, result.skips_last_level) == (3, 84, True)
+
+
+@message
+class Added:
+    amount: int
+
+
+class Adder(Node):
+    total: int = 0
+
+    @action(over=[1, 10, 100])
+    def add(self, host, amount):
+        self.total += amount
+        host.broadcast(Added(amount))
+
+    @on(Added)
+    def receive(self, host, sender, added):
+        self.total += added.amount
+
+
+def adders():
+    return World.of(Adder("a"), Adder("b"), Adder("c"))
+
+
+def test_the_continuations_of_a_property_count_against_the_budget():
+    prop = converges(adders, value="total", updates="add")
+    share = 0.1
+    report = search_states([prop], bfs(), 100_000, share)
+    assert 0 < report.scenario.tables.surcharges.total <= share * CALLS_MAX * SCENARIO_CALL_WORK
+
+
 def test_a_repeated_search_keeps_the_greater_counts_and_further_runs_add_up():
     other = ScenarioSearchResult(levels=5, worlds=1, runs=1, whole_runs=7, has_all_states=True)
     larger = replace(SEARCHED, levels=5, whole_runs=7, has_all_states=True)
@@ -111,6 +161,8 @@ def scenario_search(**fields):
 
 SKIPPED, DRIFTED = {"missing": ("a step",)}, {"drift": "a field differs"}
 FIVE_STATES = {"search_size": SearchSize(5, Unit.STATES)}
+FOUR_LEVELS = {"search_size": SearchSize(4, Unit.LEVELS)}
+ALL_BUT_THE_LAST = {"searched": scenario_search(levels=3, skips_last_level=True)}
 GOAL = {"prop": eventually(dials)(lambda world: True)}
 
 
@@ -130,6 +182,9 @@ GOAL = {"prop": eventually(dials)(lambda world: True)}
         ({"accepted": 2}, SKIPPED, True),
         ({"accepted": 2}, SKIPPED | {"searched": BugSearchResult(matched_steps=2)}, False),
         ({"accepted": 3}, DRIFTED, False),
+        (FOUR_LEVELS, DRIFTED | {"searched": scenario_search(levels=3)}, True),
+        (FOUR_LEVELS, DRIFTED | ALL_BUT_THE_LAST, False),
+        (FOUR_LEVELS, SKIPPED | ALL_BUT_THE_LAST, True),
         (FIVE_STATES, SKIPPED | {"searched": scenario_search(worlds=4)}, True),
         (FIVE_STATES, SKIPPED | {"searched": scenario_search(worlds=5)}, False),
         (

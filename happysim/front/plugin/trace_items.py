@@ -114,7 +114,8 @@ class TraceItem(pytest.Item):
                 plain = replace(verdict, shortest=False, minimal=False)
                 draw = partial(show, plain, below=below, width=width)
                 raise self._violation(replayed, verdict, draw)
-            if below:
+            # A diagram of programs can cost more than the replay.
+            if below and (is_expected or replayed.is_doubtful or self._shows_passes):
                 self.add_report_section("call", "steps", diagram(run, below=below, width=width))
         if is_expected:
             self._must_happen(replayed)
@@ -139,6 +140,11 @@ class TraceItem(pytest.Item):
         elif not replayed.broken:
             note_why_searched(config, self.stash, f"near {trace.source}", why)
         return replayed
+
+    @property
+    def _shows_passes(self) -> bool:
+        """Whether pytest prints the output of a test that passes, as with `-rP`."""
+        return not {"P", "A"}.isdisjoint(self.config.getoption("reportchars", ""))
 
     @property
     def _updates(self) -> bool:

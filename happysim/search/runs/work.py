@@ -127,11 +127,15 @@ NEARBY_CHECK, NEARBY_HISTORY_CHECK = 4, 24
 # A handler call in them, for each unit of `call_cost`, and that in a model of one process, which
 # must also list all its actions again after each.
 NEARBY_CALL, NEARBY_CALL_IF_ALONE = 0.5, 1.0
+# A unit of work in the continuations of `converges`.
+NEARBY_CONTINUATION = 0.1
 
 # -- in cached steps of a replay's search of the whole scenario ------------------------------------
 
 # A handler call: if steps are plain, and if each copies a monitor.
 SCENARIO_CALL, SCENARIO_MONITOR_CALL = 60, 2
+# The surcharge, in work, that takes as long as such a call.
+SCENARIO_CALL_WORK = 200
 
 
 def state_weight(prop: Property, world: World) -> float:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from itertools import pairwise
 from typing import NamedTuple
 
 from happysim.content.plain_text import excerpt
@@ -23,6 +24,7 @@ from happysim.trace.divergence.set_order import (
     has_advice,
 )
 from happysim.trace.divergence.stale_names import missing_process, stale_name
+from happysim.trace.file.changed_fields import changed_fields
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.initial_state import difference
 from happysim.trace.file.record import record
@@ -144,7 +146,14 @@ def _is_only_renamed(trace: Trace, run: Run) -> bool:
     if trace.found or trace.is_as_saved:
         return False
     now = record(run, prop=trace.prop, scenario=trace.scenario)
-    return _changed_values(now) == _changed_values(trace)
+    saved = _changed_values(trace)
+    values = _changed_values(now)
+    if values == saved:
+        return True
+    # Earlier releases wrote long values in full.
+    for number, (before, after) in enumerate(pairwise(run.worlds), 1):
+        values[number] = set(_new_texts(before, after, repeats=False).items())
+    return values == saved
 
 
 def _changed_values(trace: Trace) -> list[set[tuple[str, str]]]:
@@ -237,14 +246,16 @@ def _drift_of_step(
     if before.tables.has_programs:
         at += HASH_SEED_HINT
     changed = _new_texts(before, after, repeats=True)
-    listed = _new_texts(before, after, repeats=False)
+    listed = dict(changed_fields(before, after))
     # A trace may list the changes of a saved part, but need not.
     saved = dict(step.changed)
     unlisted = changed.keys() - listed.keys() - saved.keys()
     now = {name: text for name, text in changed.items() if name not in new and name not in unlisted}
     for name in saved | now:
-        recorded, found = saved.get(name), now.get(name)
-        if recorded != found:
+        recorded = saved.get(name)
+        whole = now.get(name)
+        found = whole and listed.get(name, whole)
+        if recorded not in (whole, found):
             return f"{at}: {_field(name, recorded, found)}{advice_on(recorded, found)}"
     sent = ", ".join(f"{what} to {to}" for to, what in _sent(before, after)) or "nothing"
     what = "the messages in flight or the fault budgets"

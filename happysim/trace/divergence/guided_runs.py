@@ -75,6 +75,7 @@ class GuidedRunsAlong:
         cost = max(prices.call_cost(each.world) for each in sample)
         call = cost * (prices.NEARBY_CALL if tables.names[1:] else prices.NEARBY_CALL_IF_ALONE)
         misses, taken = tables.misses, tables.taken
+        charged = tables.surcharges.total
         episode = Episode(search, search.checker, plan, 0, Limits(quiet_runs=_QUIET_RUNS))
         while not (episode.is_over or episode.result.hits):
             steps, calls, checks, _ = episode.runs.counts()
@@ -86,6 +87,8 @@ class GuidedRunsAlong:
                 else prices.NEARBY_CHECK
             )
             stepping = prices.NEARBY_STEP * steps + prices.NEARBY_STEP_AHEAD * ahead
+            if self._prop.divergence:  # Its continuations have tables of their own.
+                stepping += prices.NEARBY_CONTINUATION * (tables.surcharges.total - charged)
             if stepping + call * calls + check * checks >= work:
                 break
             episode.run()

@@ -12,6 +12,7 @@ from happysim.model.message_class import message_class
 from happysim.search.shrinking.plans import NO_CAUSE, Step
 from happysim.trace.divergence.message_texts import class_of_action, has_record
 from happysim.trace.divergence.stale_names import handlers_of, stale_name
+from happysim.trace.file.changed_fields import UNCHANGED
 from happysim.trace.file.format import Trace
 from happysim.worlds.step_lookup import is_skipped
 from happysim.worlds.tables.rows import NOWHERE
@@ -59,6 +60,7 @@ class SavedPlan:
             # A path into an adopted object stands for its field, whose whole value is not recorded.
             self.fields.append(frozenset(each.partition(".")[0] for each in paths))
             whole = [each for each, path in zip(changed, paths, strict=True) if "." not in path]
+            whole = [(name, text) for name, text in whole if UNCHANGED not in text]
             self.effects.append(
                 sum({self._bits.setdefault(e, 1 << len(self._bits)) for e in whole})
             )
@@ -115,6 +117,10 @@ def _sender(action: str, values: Mapping[str, list[tuple[int, str]]]) -> int:
     """
     argument, senders = action.partition("(")[2].removesuffix(")"), [NO_CAUSE]
     for history in values.values():
-        holding = [*takewhile(lambda each: argument in each[1], reversed(history))]
+        # An abbreviated value may hold the argument without showing it.
+        known = [
+            (step, text) for step, text in history if argument in text or UNCHANGED not in text
+        ]
+        holding = [*takewhile(lambda each: argument in each[1], reversed(known))]
         senders += [step for step, _ in holding[-1:]]
     return max(senders)

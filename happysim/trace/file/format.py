@@ -19,7 +19,7 @@ checksum of the fields that have their defaults (`initial_state.py`), and then t
 Each later unindented line is the text of a choice, with a digest of the world after it and, in a
 simulated run, its time (`@ 9be1277a at 0.000412 s`). The indented lines below it give the new
 values of the fields that it changed. They let a replay name the first field that diverged, and may
-be deleted by hand.
+be deleted by hand. Long values are abbreviated; see `changed_fields.py`.
 
 A simulated run records every event with its time, and each delivery also with the time of sending.
 Its header says how the run would have continued after the violation, so that a replay can find the
@@ -48,7 +48,7 @@ replay makes such runs again.
 with unusual characters is written as a string literal.
 
 A trace of programs has `hash seeds: 6`. If its run does not repeat, a replay that would pass
-without a warning first tries that many hash seeds; see `divergence/other_hash_seeds.py`.
+without a warning first tries up to that many hash seeds; see `divergence/other_hash_seeds.py`.
 
 With `draws: by site`, each step of a simulated program lists its random draws after `drawing`; see
 `model/draws.py`. Without that line, they follow from the time at which the program starts.

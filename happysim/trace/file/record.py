@@ -18,13 +18,13 @@ from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite, invariant_of, members_in
 from happysim.spec.verdict import Broken, Course, Holds
-from happysim.trace.changes import changes
+from happysim.trace.file.changed_fields import changed_fields
 from happysim.trace.file.class_arguments import name_of
 from happysim.trace.file.format import DIGITS, Step, Trace, TraceError, argument_text, one_line
 from happysim.trace.file.initial_state import checksum, fields_of
 from happysim.trace.file.setup import RAISING_LINE, digest_of_raising_line, setup_of
+from happysim.trace.file.source_digest import SOURCE, source_digest
 from happysim.trace.message_origins import times_of_sending
-from happysim.worlds.world import World
 
 # They all give a set of two strings the same order in one case of 32.
 _HASH_SEEDS = 6
@@ -81,7 +81,8 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         if at + 1 < len(run.worlds):
             before, after = run.worlds[at : at + 2]
             after_text = after.digest()[:DIGITS]
-            steps.append(Step(str(choice), after_text, _changed(before, after), choice.at, sent))
+            changed = changed_fields(before, after)
+            steps.append(Step(str(choice), after_text, changed, choice.at, sent))
         else:
             steps.append(Step(str(choice), "?", at=choice.at, sent=sent))
     programs = run.worlds[0].tables.programs
@@ -124,11 +125,6 @@ def can_store(key: str, value: Any) -> bool:
     except TraceError:
         return False
     return True
-
-
-def _changed(before: World, after: World) -> tuple[tuple[str, str], ...]:
-    found = changes(before, after, repeats=False)
-    return tuple((f"{each.node}.{each.field}", each.after_text) for each in found)
 
 
 def home_of(prop: Property) -> str:
@@ -294,4 +290,6 @@ def with_origin(trace: Trace, verdict: Broken | Holds, run: Run) -> Trace:
     setup = setup_of(verdict.of.scenario, run.worlds[0])
     if line := digest_of_raising_line(run.wrong):
         setup[RAISING_LINE] = line
+    if trace.hash_seeds and not trace.test:
+        setup[SOURCE] = source_digest(trace)
     return replace(trace, search_size=verdict.search_size, setup=setup)
