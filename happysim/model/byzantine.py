@@ -55,7 +55,8 @@ def byzantine(  # noqa: PLR0913 - one option for each kind of fault
     each step it may also send what its class would send if it had missed earlier events or had made
     other choices, and a copy of a peer's message that holds no collection. That takes no budget.
     It forges no sender, and no certificate of votes that it has not received, unless `forges` or an
-    altered message does. It is still weaker than an arbitrary adversary, and a pass says how.
+    altered message does. It is still weaker than an arbitrary adversary, and a pass says how. Add
+    `equivocates` to let it invent a value, and `replays` to let it repeat a vote.
 
     Args:
         kind: The node class with the correct behaviour.
@@ -168,11 +169,12 @@ def _limit(kind: type[Node], states_max: int, budgets: dict[str, int]) -> Note:
     return assumption(
         f"{name} lies only in its own steps, with what its class sends from its first state and "
         f"from up to {states_max} others (other_states=), with copies of its peers' messages, and "
-        "with the results of mutate=; it sends one such lie or all, and withholds, repeats and "
-        "forges messages only within silent=, replays= and forges=",
-        f"{name} lies only with what its class or mutate= makes (other_states={states_max}), "
-        "and can choose to repeat or withhold a message only within "
-        f"replays={budgets['replays']} and silent={budgets['silent']}",
+        "with the results of mutate=; it sends one such lie or all, and otherwise alters, repeats, "
+        "withholds and forges messages only within equivocates=, replays=, silent= and forges=",
+        f"{name} lies with what its class or mutate= makes (other_states={states_max}); "
+        f"it invents other values only within equivocates={budgets['equivocates']}, "
+        f"repeats a message within replays={budgets['replays']}, "
+        f"and withholds one within silent={budgets['silent']}",
     )
 
 

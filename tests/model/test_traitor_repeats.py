@@ -48,7 +48,10 @@ def test_a_lie_and_the_last_message_can_be_repeated(by):
 def test_a_pass_names_the_budgets_that_limit_it():
     verdict = check(one_majority, by=bfs())
     assert verdict.holds
-    assert any("replays=0" in note.brief and "silent=0" in note.brief for note in verdict.notes)
+    (limit,) = (note for note in verdict.notes if "other_states=" in note)
+    for option in "equivocates=", "replays=", "silent=":
+        assert option in limit
+        assert f"{option}0" in limit.brief
 
 
 class Repeater(Node):
