@@ -25,5 +25,7 @@ toc_object_entries_show_parents = "hide"
 
 html_theme = "furo"
 html_title = f"happysim {release}"
+html_static_path = ["diagrams.css"]
+html_css_files = ["diagrams.css"]
 html_show_copyright = False
 html_copy_source = False

@@ -75,8 +75,13 @@ def setup(app: Sphinx) -> None:
 
 def is_internal(app: Sphinx, kind: str, name: str, member: object, *rest: object) -> bool | None:
     """Hide the members that only the engine calls. None leaves the decision to autodoc."""
-    is_engine = (inspect.getdoc(member) or "").startswith("For the engine")
-    return is_engine or name.startswith("happysim_") or None
+    return is_for_engine(name, member) or None
+
+
+def is_for_engine(name: str, member: object) -> bool:
+    """Return whether only the engine calls the `member` with this `name`."""
+    docstring = inspect.getdoc(member) or ""
+    return name.startswith("happysim_") or docstring.startswith("For the engine")
 
 
 def without_private_constructor(
@@ -156,9 +161,9 @@ def entry(module: ModuleType, name: str) -> str:
     """Return the autodoc directive for one name."""
     value = getattr(module, name)
     if inspect.isclass(value):
-        # The methods of a protocol's node are its handlers, which users do not call.
-        is_protocol = issubclass(value, happysim.Node) and value is not happysim.Node
-        options = "" if is_protocol else "\n   :members:"
+        if issubclass(value, happysim.Node) and value is not happysim.Node:
+            return "\n\n   ".join([f".. autoclass:: {name}", *protocol_members(value)])
+        options = "\n   :members:"
         if value is happysim.World:  # Its base classes have the methods that read a state.
             options += "\n   :inherited-members:"
         return f".. autoclass:: {name}{options}"
@@ -170,6 +175,23 @@ def entry(module: ModuleType, name: str) -> str:
             str(GoogleDocstring(inspect.getdoc(value))), "   "
         )
     return f".. autodata:: {name}"
+
+
+def protocol_members(node: type) -> Iterator[str]:
+    """Yield the directives for the methods and properties that `node` has from its protocol."""
+    members: dict[str, object] = {}
+    for base in node.__mro__:
+        if base.__module__.startswith("happysim.protocols."):
+            members |= {name: getattr(node, name, None) for name in vars(base)}
+    if members:
+        yield ".. rubric:: Methods that a subclass may call or override"
+    for name, member in members.items():
+        if name.startswith("_") or is_for_engine(name, member):
+            continue
+        if isinstance(member, property):
+            yield f".. autoproperty:: {name}"
+        elif inspect.isroutine(member):
+            yield f".. automethod:: {name}"
 
 
 def help_sections(command: argparse.ArgumentParser) -> Iterator[str]:
