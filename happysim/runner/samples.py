@@ -63,13 +63,16 @@ def _unused_in_timed_runs(report: Report, budget: Budget) -> list[Note]:
 def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> Unknown:
     faults = _injected(report, budget)
     is_stopped = report.stopped == "budget"
-    may_be_finite = is_stopped and budget.outlook is not Outlook.ENDLESS
+    is_endless = budget.keeps_growing or budget.outlook is Outlook.ENDLESS
+    may_be_finite = is_stopped and not is_endless
     occurred = "".join(f"; {each}" for each in (_fault_text(faults), _handler_text(report)) if each)
     reason = verdict.reason
     if (stop := stop_in(reason)) is not None:
         advice = "; this search cannot end with a proof" if is_stopped else ""
         if may_be_finite:
             advice = "; it may be finite"
+        elif is_stopped and budget.keeps_growing:
+            advice = "; a field keeps growing"
         reason = replace(stop, after=stop.after + occurred, advice=advice).reason
     elif occurred:
         reason = Note(kind_of(reason) or NoteKind.INFO, reason + occurred)

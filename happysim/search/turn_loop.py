@@ -20,8 +20,10 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, suppress
 from dataclasses import replace
-from typing import NoReturn, Protocol
+from functools import cached_property
+from typing import TYPE_CHECKING, NoReturn, Protocol
 
+from happysim.errors import SearchRestart
 from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import default_budget_mib, used_mib
 from happysim.sandbox.watchdog import interruptible
@@ -31,6 +33,9 @@ from happysim.spec.exception_rule import note_work
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
+
+if TYPE_CHECKING:
+    from happysim.search.state_sets.endless_growth import RunGrowth
 
 # The seconds that a participant gets to pause after a limit, before the watchdog interrupts it.
 _PATIENCE = 2.0
@@ -82,6 +87,7 @@ class TurnLoop(ABC):
         self.decision = Decision.GO_ON
         self.stopped: str | None = None
         self.cleanup = ExitStack()
+        self._context = search
         self._began = search.began
         self._memory_mib = self.bounds.memory_mib or default_budget_mib()
         self._announcements = Announcements(progress)
@@ -181,8 +187,24 @@ class TurnLoop(ABC):
     def ask_budget(self) -> Decision:
         """Ask the default budget whether to go on, and return the new `decision`."""
         if (budget := self.bounds.budget) is not None:
-            self.decision = budget.decide(self.budget_work, self.undecided, self.outlook)
+            self.decision = budget.decide(self.budget_work, self.undecided, self._report_outlook)
         return self.decision
+
+    def _report_outlook(self) -> Outlook:
+        """Return the `outlook`, and record in the budget whether a field keeps growing."""
+        outlook = self.outlook()
+        budget = self.bounds.budget
+        if outlook is not Outlook.ENDLESS and not budget.wants_proof:
+            with suppress(SearchRestart):  # Advice is not worth starting over with a history.
+                budget.keeps_growing = self.growth.goes_on
+        return outlook
+
+    @cached_property
+    def growth(self) -> RunGrowth:
+        """How far the fields of the scenario's nodes grow."""
+        from happysim.search.state_sets import endless_growth  # noqa: PLC0415 - for a quick start
+
+        return endless_growth.growth_of(self._context)
 
     def may_save_work(self) -> bool:
         """Return whether a sample will do, so that searches for a proof may give up early."""

@@ -121,7 +121,7 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
     # So small a frontier of zones seems to be on course to end.
     assert size <= budget["work"] < (6.5 if style == "timed" else 2) * size
     assert ("crashes" in budget["faults"]) is (style != "one node")
-    assert budget["may_be_finite"] is (style in ("one node", "program", "timed"))
+    assert budget["may_be_finite"] is (style == "program")
     advice = "may be finite: prop; unless a field grows without bound, --budget=none"
     assert (advice in text) is budget["may_be_finite"]
     if style != "timed cluster":
@@ -378,7 +378,8 @@ def test_an_endless_model_passes_a_long_check(checked):
 @pytest.mark.slow
 @pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
 def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
-    tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {STYLES['one node']}\n"
+    finite = "always(counters, count=6, most=60)(counted)"
+    tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {finite}\n"
     pytester.makepyfile(test_p=MODELS + tests)
     result = Runner(pytester)("-q", "--disable-warnings", option)
     result.assert_outcomes(passed=2)

@@ -159,15 +159,9 @@ class Interleaving(TurnLoop):
         if not may_drop_piles and messages_pile_up(search.scenario, self.bounds.within, reached):
             return True
         # A field that keeps growing needs further levels, and those do not get smaller.
-        levels = self.longest_growth - self.explored.depth
+        levels = self.growth.longest - self.explored.depth
         work = levels * self.search_work * self.explored.waiting / self.explored.worlds
         return bool(work > BUDGETS_TO_END[Outlook.ENDING] * self.bounds.budget.limit)
-
-    @cached_property
-    def longest_growth(self) -> int:
-        from happysim.search.state_sets import endless_growth  # noqa: PLC0415 - for a quick start
-
-        return endless_growth.longest_growth(self.search)
 
     def turns_without_search(self) -> Turns:
         """Stop the search, and give the others the turns that they would have had beside it."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from happysim.kernel.state_sets.contract import NONE
 from happysim.search.checked_search import CheckedSearch
@@ -28,6 +29,18 @@ _WORK_MAX = SECOND // 4
 _MESSAGES = 8
 
 
+class RunGrowth(NamedTuple):
+    """How the fields have grown in a greedy run.
+
+    Attributes:
+        longest: The most steps in which one field has grown.
+        goes_on: Whether the run had not ended, and a field still grew in its second half.
+    """
+
+    longest: int = 0
+    goes_on: bool = False
+
+
 class GreedyRun:
     """A run from `start` inside `region`. If messages `repeat`, a delivery does not use one up."""
 
@@ -40,6 +53,7 @@ class GreedyRun:
         # The largest size so far, by process and quantity.
         self._records: dict[tuple[int, Quantity], int] = {}
         self._rises: Counter[tuple[int, Quantity]] = Counter()
+        self._seen_at_last_rise = 0
         self._post(self._graph.messages_in(start))
 
     def seems_endless(self) -> bool:
@@ -56,10 +70,10 @@ class GreedyRun:
                 return False
         return True
 
-    def longest_growth(self) -> int:
-        """Make the run, and return the most steps in which one field has grown."""
-        self.seems_endless()
-        return max(self._rises.values(), default=0)
+    def growth(self) -> RunGrowth:
+        """Make the run, and return how its fields have grown."""
+        goes_on = self.seems_endless() and 2 * self._seen_at_last_rise > len(self._seen)
+        return RunGrowth(max(self._rises.values(), default=0), goes_on)
 
     def _take_turn(self, slot: int) -> None:
         state, sideways = self._states[slot], []
@@ -89,6 +103,8 @@ class GreedyRun:
         self._rises.update(records.keys())
         self._states[slot] = step.after
         self._seen.add((slot, step.after))
+        if records:
+            self._seen_at_last_rise = len(self._seen)
         self._post(step.sends)
 
     def _post(self, messages: Iterable[int]) -> None:
@@ -98,14 +114,14 @@ class GreedyRun:
                 inbox.appendleft(message)
 
 
-def longest_growth(search: CheckedSearch) -> int:
-    """Return the most steps in which one field grows, in a run of `search` that heads for growth.
+def growth_of(search: CheckedSearch) -> RunGrowth:
+    """Return how the fields grow in a run of `search` that heads for growth.
 
     It is a guess, for which any network is taken to be unordered.
     """
     tables = search.tables
     if tables.has_programs or tables.externals or search.bounds.coverage:
-        return 0
+        return RunGrowth()
     # Its steps may be impossible, so they must not count as coverage.
     search = CheckedSearch(search.scenario.with_new_tables(), [], search.bounds)
     start = next(iter(search.starts.values()))
@@ -114,6 +130,6 @@ def longest_growth(search: CheckedSearch) -> int:
     try:
         with declining_hangs():
             region = Region(LocalGraph(search, [start]), constraint, None)
-            return GreedyRun(region, start, repeat=False).longest_growth()
+            return GreedyRun(region, start, repeat=False).growth()
     except Declined:
-        return 0
+        return RunGrowth()

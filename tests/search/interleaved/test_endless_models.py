@@ -113,8 +113,20 @@ def test_the_graph_of_a_monitor_stops_too():
 @pytest.mark.parametrize("network", [unordered, slow_case(tcp), slow_case(causal)])
 def test_fields_that_keep_growing_stop_the_search_without_any_message(network, stops):
     prop = counting(Counter, "abcdef", None, network=network())
-    assert budget_sample_of(searched(prop)[prop]).may_be_finite
+    verdict = searched(prop)[prop]
+    assert not budget_sample_of(verdict).may_be_finite
+    assert verdict.reason.endswith("; a field keeps growing")
     assert stops
+
+
+@pytest.mark.parametrize("most", [slow_case(None), 60])
+@pytest.mark.parametrize("kind", ["invariant", slow_case("monitor")])
+def test_counters_may_be_finite_only_if_they_stop(kind, most):
+    prop = counting(Counter, "abcd", most)
+    if kind == "monitor":
+        prop = monitor(prop.scenario)(Content)
+    sample = budget_sample_of(searched(prop, seconds=0.01)[prop])
+    assert sample.may_be_finite is (most is not None)
 
 
 @pytest.mark.parametrize(("kind", "names", "most"), [(Counter, "ab", 60), (Pinger, "abc", 12)])
