@@ -169,12 +169,20 @@ class Statements:
             self._change(variable, current.copy(), snapshot.copy(), set())
         self._values[variable] = snapshot
 
-    def _recipe(self, snapshot: Snapshot) -> list[Call]:
-        """Return the calls by which the scenario has made an object with this state, if it has."""
-        setup = self._recorder.setup
+    def _recipe(self, snapshot: Snapshot | None, end: int | None = None) -> list[Call]:
+        """Return the calls by which the scenario has made an object with this state, if it has.
+
+        Only the calls before the index `end` count.
+        """
+        setup = self._recorder.setup[:end]
         for at, last in enumerate(setup):
             if _is_same(last.after, snapshot):
-                return [each for each in setup[: at + 1] if each.held is last.held]
+                calls = [call for call in setup[: at + 1] if call.held is last.held]
+                if calls[0].use is Use.CREATE:
+                    return calls
+                # Each step that the scenario takes works on a new copy of the object.
+                earlier = self._recipe(calls[0].before, setup.index(calls[0]))
+                return earlier + calls if earlier else []
         return []
 
     def _change(self, target: str, old: Any, new: Any, seen: set[int]) -> None:
