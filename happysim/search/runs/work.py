@@ -115,6 +115,8 @@ RECOVERY_COST, NO_RECOVERY_COST = 400, 10_000
 _ORDINARY = 32
 # In a search, several processes repeat most calls. A single one makes this many times as many.
 _CALLS_IF_ALONE = 8
+# `converges` continues each state for some rounds, which makes about this many times as many.
+_CALLS_IF_CONTINUED = 16
 
 # -- in cached steps of a saved schedule that a replay follows and edits ---------------------------
 
@@ -142,6 +144,8 @@ def state_weight(prop: Property, world: World) -> float:
     """Return how many ordinary states a search of `prop` could visit for each one like `world`."""
     cost = call_cost(world) * (_CALLS_IF_ALONE if len(world.cells) == 1 else 1)
     cost += _CALLS_IF_ALONE * RECOVERY_COST * len(recoveries_in(prop))
+    if prop.divergence:
+        cost *= _CALLS_IF_CONTINUED
     return max(1.0, cost / _ORDINARY)
 
 

@@ -25,7 +25,7 @@ from typing import Any
 from happysim.errors import NotReproduced, ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.raised import raised_in
-from happysim.search.run_checker import ResumableMonitor
+from happysim.search.run_checker import ResumableMonitor, RunChecker
 from happysim.search.runs.work import NO_RECOVERY_COST, RECOVERY_COST
 from happysim.search.schedule import Run, follow_under, initial_world
 from happysim.search.shrinking.deadline import Deadline
@@ -117,6 +117,9 @@ class DeltaDebugger:
         # A candidate must end in a happysim error if and only if the original does.
         self.errors = broken.of.scenario.errors or {}
         self.is_error = broken.reason in self.errors
+        # Whether the check of a state is a run of its own.
+        divergence = None if self.is_error or raised_in(broken.reason) else self.prop.divergence
+        self.is_continued = divergence is not None and divergence.covers(self.world.tables)
         assert broken.schedule is not None
         # Deleting a choice invalidates the timestamps of a simulation.
         self.rules = broken.rules.without_times() if broken.schedule else broken.rules
@@ -134,9 +137,7 @@ class DeltaDebugger:
         if not self.breaks(self.best):
             raise NotReproduced.of(self.prop.name)
 
-    def follow(
-        self, world: World, schedule: Sequence[Choice], monitor: ResumableMonitor | None
-    ) -> Run:
+    def follow(self, world: World, schedule: Sequence[Choice], monitor: RunChecker | None) -> Run:
         """Replay `schedule` from `world`, within the bound of the original search."""
         run = follow_under(
             self.rules,
@@ -198,16 +199,17 @@ class DeltaDebugger:
     def search_locally(self, effort_max: int) -> None:
         """Look for a shorter counterexample by random edits, with about `effort_max` work."""
         checked = set[object]()
+        failure_cost = RECOVERY_COST if self.is_continued else NO_RECOVERY_COST
 
         def at_its_end(run: Run, length_max: int) -> tuple[Run | None, int]:
             is_new = run.world.numbers not in checked
             checked.add(run.world.numbers)
-            wrong = self.prop.judge(run.world)
+            wrong = self.follow(run.world, [], None).wrong
             if wrong is None or not self.failure.matches(wrong):
                 return None, RECOVERY_COST if is_new else 0
-            return run, NO_RECOVERY_COST if is_new else 0
+            return run, failure_cost if is_new else 0
 
-        if recoveries_in(self.prop):
+        if self.is_continued or recoveries_in(self.prop):
             search: LocalSearch = WholeRunSearch(
                 self.best, self.prop, at_its_end, self.rules.constraint
             )
@@ -317,8 +319,9 @@ class DeltaDebugger:
             return False
         self.delay_reduced.add(best.schedule)
         candidates = _moves(best.schedule)
-        # A monitor cannot check a step alone, and the steps of a program are slow.
-        if self.prop.sort is not Sort.MONITOR and not self.world.tables.has_programs:
+        # A monitor cannot check a step alone.
+        is_slow = self.is_continued or self.world.tables.has_programs
+        if self.prop.sort is not Sort.MONITOR and not is_slow:
             others = less_delayed(best, self.step, _DELAYS_BY_SEARCH)
         else:
             others = iter(())
@@ -383,6 +386,14 @@ class DeltaDebugger:
 
     # -- one candidate ---------------------------------------------------------------------------
 
+    def ends_in_agreement(self, same: int, schedule: list[Choice]) -> bool:
+        """Return whether `converges` passes the last state of a candidate; see `attempt`.
+
+        A divergence tends to last, so such a candidate is not worth a continuation of each state.
+        """
+        end = self.follow(self.best.worlds[same], schedule[same:], RunChecker()).world
+        return self.follow(end, [], None).wrong is None
+
     def attempt(self, same: int, schedule: list[Choice]) -> bool:
         """Replay `schedule`, and keep it if it still fails and is simpler than the best so far.
 
@@ -394,6 +405,8 @@ class DeltaDebugger:
         if is_futile or self.effort >= self.effort_max or self.deadline.has_passed():
             raise _OutOfEffortError
         self.tried.add(tuple(schedule))
+        if self.is_continued and self.ends_in_agreement(same, schedule):
+            return False
         # Start after the common prefix. It has no violation, or the best run would be shorter.
         monitor = self.monitor_from(same)
         same = same if monitor is None else monitor.seen
