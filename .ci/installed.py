@@ -15,8 +15,6 @@ import tempfile
 from importlib.metadata import version
 from pathlib import Path
 
-import happysimulator
-
 import happysim
 from happysim.front.plugin.ci import CI_VARIABLES
 
@@ -73,7 +71,8 @@ def missing(source: Path, installed: Path) -> list[str]:
 
 def main() -> int:
     """Print each problem, and return the exit code."""
-    package, alias = Path(happysim.__file__).parent, Path(happysimulator.__file__).parent
+    package = Path(happysim.__file__).parent
+    alias = package.with_name("happysimulator")
     problems = [*missing(SOURCE, package), *missing(SOURCE / "alias" / "happysimulator", alias)]
     if package.resolve() == SOURCE:
         problems.append("happysim is imported from the checkout; install the wheel or the sdist")

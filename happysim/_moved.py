@@ -1,7 +1,8 @@
 """Old module paths still import: each gives the module at its new place.
 
 Only the paths in the reference are public. These are kept because programs written for earlier
-versions had to import some exceptions and result types from them.
+versions had to import some exceptions and result types from them. The paths below the alias
+`happysimulator` are resolved in the same way.
 """
 
 from __future__ import annotations
@@ -10,8 +11,10 @@ import sys
 from functools import cache
 from importlib import import_module
 from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
 from types import ModuleType
 
+_ALIAS = "happysimulator."
 # By old and new package: the modules, as `name` or `old name>new name`.
 _MOVES = {
     ("content", ""): ("errors public_names>_lazy"),
@@ -163,11 +166,19 @@ def new_paths() -> dict[str, str]:
     return paths
 
 
+def _real_path(name: str) -> str:
+    if name.startswith(_ALIAS):
+        return f"happysim.{name.removeprefix(_ALIAS)}"
+    return new_paths()[name]
+
+
 class MovedModules:
-    """An import hook for `sys.meta_path` that resolves the old paths."""
+    """An import hook for `sys.meta_path` that resolves the old paths and those of the alias."""
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         if name.startswith("happysim.") and name in new_paths():
+            return ModuleSpec(name, self)  # type: ignore[arg-type]
+        if name.startswith(_ALIAS) and find_spec(_real_path(name)) is not None:
             return ModuleSpec(name, self)  # type: ignore[arg-type]
         return None
 
@@ -175,4 +186,4 @@ class MovedModules:
         """Return None, for a default module, which `exec_module` replaces by the moved one."""
 
     def exec_module(self, module: ModuleType) -> None:
-        sys.modules[module.__name__] = import_module(new_paths()[module.__name__])
+        sys.modules[module.__name__] = import_module(_real_path(module.__name__))

@@ -8,6 +8,7 @@ import happysimulator
 from happysimulator.faults import Crash as AliasedCrash
 from happysimulator.networks import ordered as aliased_ordered
 from happysimulator.objects import Register as AliasedRegister
+from happysimulator.protocols.crdt import ORSet as AliasedSet
 
 from happysim import *
 
@@ -21,5 +22,6 @@ def aliases(crash: AliasedCrash) -> None:
     assert_type(AliasedRegister(), Register)
     assert_type(happysimulator.World.of(Voter("a"), network=aliased_ordered()), World)
     happysimulator.smt()
+    assert_type(AliasedSet.__name__, str)
     Voter("a", term="one")  # type: ignore[arg-type]
     happysimulator.Nod()  # type: ignore[attr-defined]

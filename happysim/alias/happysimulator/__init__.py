@@ -1,11 +1,13 @@
-"""Another name of happysim: every public name of the one is a name of the other."""
+"""Another name of happysim: at run time, it and its modules are those of happysim."""
 
 import sys
+from typing import TYPE_CHECKING
 
-from happysim import *  # noqa: F403 - that is what an alias is for
-from happysim import __all__ as __all__
-from happysim import faults, networks, objects
+if TYPE_CHECKING:
+    from happysim import *  # noqa: F403 - that is what an alias is for
+    from happysim import __all__ as __all__
+else:
+    import happysim
 
-sys.modules.update(
-    {f"{__name__}.{each.__name__.rpartition('.')[2]}": each for each in (faults, networks, objects)}
-)
+    # `happysim/_moved.py` resolves the modules below this name.
+    sys.modules[__name__] = happysim

@@ -1,0 +1,1 @@
+"""For type checkers only: at run time this name is `happysim.protocols` itself."""
