@@ -1,5 +1,7 @@
-"""Code that differs on Python 3.14 gets the same results there as on earlier versions."""
+"""Code that differs on Python 3.14 or 3.15 gets the same results there as before."""
 
+import asyncio
+import datetime
 import importlib
 import itertools
 import multiprocessing
@@ -8,10 +10,21 @@ import sys
 
 import pytest
 
-from happysim import World, always, bfs, check, explore, no_deadlock, program, simulated
+from happysim import (
+    World,
+    always,
+    bfs,
+    check,
+    explore,
+    no_deadlock,
+    program,
+    simulated,
+)
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.programs.heap.fingerprint import digest
+from happysim.sandbox import stacks
 from happysim.sandbox.cpython import constants_in, instructions
+from happysim.sandbox.name_uses import name_uses
 
 # Before Python 3.14, only this import lets an annotation name something that is not defined.
 HEAD = "" if sys.version_info >= (3, 14) else "from __future__ import annotations"
@@ -171,3 +184,97 @@ def test_an_iterator_of_itertools_is_copied_and_hashed_with_its_position(make):
         assert [*itertools.islice(snapshot.copy(), 10)] == future
         assert futures.setdefault(digest(iterator)[0], future) == future
         next(iterator, None)
+
+
+@pytest.mark.parametrize("items", [[0, 0, 0], (0, 0, 0), "aaa", b"aaa"], ids=type)
+def test_the_position_of_a_loop_is_part_of_a_generator_s_state(items):
+    def by_loop():
+        for _ in items:
+            yield
+
+    def by_delegation():
+        yield from items
+
+    for generator in by_loop(), by_delegation(), (item for item in items):
+        states = [(digest(generator)[0], Snapshot.of(generator)) for _ in generator]
+        assert [len(set(column)) for column in zip(*states, strict=True)] == [3, 3]
+
+
+def test_a_bug_after_equal_rounds_of_a_loop_is_found():
+    async def main():
+        for delay in [1, 1, 1, 1]:
+            await asyncio.sleep(delay)
+        raise LookupError
+
+    verdict = check(always(lambda: World.of(program("p", main)))(lambda _: True), by=bfs())
+    assert "LookupError" in verdict.reason
+
+
+def test_a_comprehension_only_reads_its_iterable():
+    code = compile("lambda: ([x for x in one], (x for x in two), three())", "<test>", "eval")
+    assert name_uses(code).passed_on == {"three"}
+
+
+TODAY = datetime.date.today
+
+
+def test_today_is_a_virtual_date():
+    async def main():
+        for today in datetime.date.today, TODAY, datetime.datetime.today:
+            before = today()
+            await asyncio.sleep(3 * 86_400)
+            assert (today() - before).days == 3
+        assert type(datetime.date.today()) is datetime.date
+
+    assert check(no_deadlock(lambda: World.of(program("p", main))), by=bfs()).holds
+
+
+@pytest.mark.skipif(sys.version_info < (3, 13), reason="`f_locals` writes old values back")
+def test_variables_are_read_on_an_unknown_python(monkeypatch):
+    monkeypatch.setattr(stacks, "is_supported", lambda: False)
+    assert stacks.variables_of(sys._getframe())["monkeypatch"] is monkeypatch
+
+
+AUDITED_IMPORT = """
+import importlib, sys
+from happysim.sandbox.intercept import patched
+
+def import_module(name, real=importlib.import_module):
+    if name not in sys.modules:
+        sys.audit("import", name, None, sys.path, sys.meta_path, sys.path_hooks)
+    return real(name)
+
+importlib.import_module = import_module
+with patched():
+    assert "socket" not in sys.modules
+    import socket
+"""
+
+
+@pytest.mark.slow
+def test_import_module_may_raise_the_audit_event():
+    assert subprocess.run([sys.executable, "-c", AUDITED_IMPORT], check=False).returncode == 0
+
+
+LAZY = """
+from happysim import Node, World, action, always
+lazy from strides import STRIDE
+lazy import not_installed
+
+class Walker(Node):
+    position: int = 0
+
+    @action(when=lambda self: self.position < 4)
+    def walk(self, host):
+        self.position += STRIDE
+
+is_even = always(lambda: World.of(Walker("w")))(lambda world: world["w"].position % 2 == 0)
+"""
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
+def test_a_lazy_import_is_not_hidden_state(project):
+    project.write("strides.py", "STRIDE = 2")
+    project.write("walk.py", LAZY)
+    with project.imported("walk.py") as module:
+        assert check(module.is_even, by=bfs()).holds

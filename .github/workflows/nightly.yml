@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.14"]
+        python: ["3.11", "3.15"]
         shard: [1, 2, 3, 4]
     steps:
       - uses: actions/checkout@v7

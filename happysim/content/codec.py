@@ -75,7 +75,9 @@ def may_change_itself(kind: type) -> bool:
     A `cached_property` does, and so may any other descriptor, or a method that uses a back door.
     Two states must not share such an instance.
     """
-    for member in (each for base in kind.__mro__[:-1] for each in vars(base).values()):
+    for name, member in (each for base in kind.__mro__[:-1] for each in vars(base).items()):
+        if name == "__doc__":  # From Python 3.15 on, that of a dataclass is a descriptor.
+            continue
         function = member.fget if type(member) is property else member
         if type(function) is FunctionType:
             if has_back_door(function) or has_back_door(inspect.unwrap(function)):

@@ -13,10 +13,12 @@ import sys
 import sysconfig
 from typing import Any, NamedTuple
 
+from happysim.sandbox.cpython import NEWEST_PYTHON
+
 WORD = 8
 _IS_KNOWN = (
     sys.implementation.name == "cpython"
-    and sys.version_info < (3, 15)
+    and sys.version_info[:2] <= NEWEST_PYTHON
     and ctypes.sizeof(ctypes.c_void_p) == WORD
     and not sysconfig.get_config_var("Py_GIL_DISABLED")
     and object.__basicsize__ == 2 * WORD

@@ -13,13 +13,16 @@ import sys
 import threading
 import types
 from builtins import id
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import lru_cache
 from itertools import count
 from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
+
+# The newest version whose bytecode and memory layout have been reviewed and tested.
+NEWEST_PYTHON = (3, 15)
 
 # Atoms are immutable and hold no other objects. The three sets differ on purpose.
 # Equal values of these types are indistinguishable, so each is its own canonical form. That rules
@@ -151,6 +154,20 @@ def instructions(code: types.CodeType) -> Iterator[dis.Instruction]:
             yield step._replace(opname="LOAD_CONST", argval=dis._common_constants[step.arg])  # type: ignore[attr-defined]
 
 
+def starts_loop(steps: Sequence[dis.Instruction], index: int) -> bool:
+    """Return whether a `for` iterates over the value that `steps[index - 1]` has computed."""
+    step = steps[index]
+    if sys.version_info < (3, 15):
+        return step.opname == "GET_ITER"
+    # A comprehension now saves its variables first, and a generator expression gets the iterable.
+    if (step.opname, step.arg) == ("CALL", 0):
+        return any(
+            earlier.opname == "MAKE_FUNCTION" and earlier.positions == step.positions
+            for earlier in steps[:index]
+        )
+    return step.opname in ("GET_ITER", "LOAD_FAST_AND_CLEAR")
+
+
 def constants_in(code: types.CodeType) -> list[Any]:
     """Return the constants that `code` loads. From Python 3.14 on, `co_consts` lacks small ones."""
     steps = instructions(code)
@@ -178,7 +195,7 @@ def imports_in(code: types.CodeType) -> list[tuple[str, Any, int]]:
     found = []
     for part in nested_code(code):
         if dis.opmap["IMPORT_NAME"] in part.co_code[::2]:
-            steps = [each for each in dis.get_instructions(part) if each.opname != "EXTENDED_ARG"]
+            steps = [each for each in instructions(part) if each.opname != "EXTENDED_ARG"]
             for level, members, step in zip(steps, steps[1:], steps[2:], strict=False):
                 if step.opname == "IMPORT_NAME":
                     found.append((step.argval, members.argval, level.argval))

@@ -349,7 +349,7 @@ def original(value: Any) -> Any:
 
 
 def _datetime_patch(method: Any) -> Any:
-    """Return the patch of `method` if that is `datetime.now` or `datetime.utcnow`, or else None."""
+    """Return the patch of `method` if that is a clock such as `datetime.now`, or else None."""
     if type(method.__self__) is not type:
         return None
     patch = DEFINITIONS.get(f"datetime.{getattr(method, '__name__', '')}")

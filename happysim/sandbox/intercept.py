@@ -28,6 +28,7 @@ from happysim.errors import HappysimError
 from happysim.sandbox import clock_log, entropy_log, exits, other_tools
 from happysim.sandbox.descriptors import is_real_file
 from happysim.sandbox.patching import CALLS, CLOCKS, PATCHES, Replacement, register
+from happysim.sandbox.today import TodayByTime
 
 _T = TypeVar("_T")
 
@@ -370,6 +371,7 @@ INTERCEPTORS: dict[int, Any] = {}
 # The patches of `FUNCTIONS`, `METHODS` and `waits.py`, by the name of the call.
 DEFINITIONS: dict[str, Replacement] = {}
 _OF_IO: list[Replacement] = []
+_TODAY = "datetime.today"
 
 
 @contextmanager
@@ -480,6 +482,12 @@ def _add_patches(title: str, module: ModuleType | None) -> None:
                     _define(reach.name, owner, name, make)
                     if kind == "network":
                         _OF_IO.append(DEFINITIONS[reach.name])
+    if module and title == "datetime" and sys.version_info >= (3, 15):
+        _define(_TODAY, sys.modules["_datetime"].date, "today", TodayByTime)
+    _add_tool_patches(title, module)
+
+
+def _add_tool_patches(title: str, module: ModuleType | None) -> None:
     for path in other_tools.ENTRIES.get(title, ()):
         *owners, name = path.split(".")
         if hasattr(owner := reduce(lambda a, b: getattr(a, b, None), owners, module), name):
@@ -487,7 +495,7 @@ def _add_patches(title: str, module: ModuleType | None) -> None:
 
 
 def _define(call: str, owner: Any, name: str, make: Callable[[Any], Any], real: Any = None) -> None:
-    level = CLOCKS if call in EARLY_CALLS else CALLS
+    level = CLOCKS if call in EARLY_CALLS or call == _TODAY else CALLS
     patch = DEFINITIONS[call] = Replacement(level, owner, name, make)
     if call.startswith(("datetime.", "SimpleQueue.")):  # These classes are written in C.
         cpython = importlib.import_module("happysim.sandbox.cpython")
@@ -519,10 +527,34 @@ def _lifted(function: Callable[[], _T]) -> _T:
         return function()
 
 
+# The thread and the module of each call of `_import_ahead` that is in progress.
+_importing: set[tuple[int, str]] = set()
+
+
 def _import_tool(name: str) -> None:
     """Import the module `name` of another tool, which stores the originals, without our patches."""
     with PATCHES.lifted(), suppress(ImportError):  # The import that follows raises it again.
         importlib.import_module(name)
+
+
+def _import_ahead(name: str) -> None:
+    """Import the module `name` before its importer does, if our patches concern it."""
+    is_tool = name.partition(".")[0] in other_tools.PACKAGES
+    if not is_tool and name not in _missing:
+        return
+    key = threading.get_ident(), name
+    if key in _importing:  # From Python 3.15 on, `import_module` raises the audit event too.
+        return
+    _importing.add(key)
+    try:
+        if is_tool:
+            sandboxed(None, _import_tool, name)
+        else:
+            # Patch the module before the importer can bind its functions.
+            importlib.import_module(name)
+            watch()
+    finally:
+        _importing.discard(key)
 
 
 def _audit_hook(
@@ -539,14 +571,8 @@ def _audit_hook(
         listeners[event](here.sandbox, args)
     if event == "import":
         # Loading an extension module raises a second event, which names its file.
-        if not PATCHES.level or args[1] is not None:
-            return
-        if args[0].partition(".")[0] in other_tools.PACKAGES:
-            sandboxed(None, _import_tool, args[0])
-        elif args[0] in _missing:
-            # Patch the module before the importer can bind its functions.
-            importlib.import_module(args[0])
-            watch()
+        if PATCHES.level and args[1] is None:
+            _import_ahead(args[0])
     elif event == "pdb.Pdb":
         for each in WHEN_DEBUGGED:
             each()

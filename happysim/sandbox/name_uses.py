@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from types import CodeType
 
-from happysim.sandbox.cpython import nested_code
+from happysim.sandbox.cpython import nested_code, starts_loop
 
 _SKIPPED = frozenset({"EXTENDED_ARG", "PUSH_NULL", "PRECALL", "NOT_TAKEN"})
 _LOADS = frozenset({"LOAD_GLOBAL", "LOAD_NAME", "LOAD_DEREF", "LOAD_ATTR"})
 _STORES = ("STORE_", "DELETE_")
 # The instructions, methods and builtins that only read a container.
-_READING_STEPS = ("GET_ITER", "CONTAINS_OP", "COMPARE_OP", "IS_OP", "TO_BOOL", "POP_JUMP", "FORMAT")
+_READING_STEPS = ("CONTAINS_OP", "COMPARE_OP", "IS_OP", "TO_BOOL", "POP_JUMP", "FORMAT")
 _READING_METHODS = frozenset({"get", "items", "keys", "values", "copy", "index", "count"})
 _READING_BUILTINS = frozenset(
     {"len", "sum", "min", "max", "any", "all", "sorted", "enumerate", "print", "str", "repr"}
@@ -80,7 +80,7 @@ def _add_name(uses: NameUses, step: dis.Instruction, code: CodeType) -> None:
 def _is_only_read(steps: list[dis.Instruction], index: int) -> bool:
     """Return whether the value that `steps[index]` loads is plainly used just for reading."""
     following = steps[index + 1]
-    if following.opname.startswith(_READING_STEPS):
+    if following.opname.startswith(_READING_STEPS) or starts_loop(steps, index + 1):
         return True
     if following.opname in ("LOAD_ATTR", "LOAD_METHOD"):
         return following.argval in _READING_METHODS

@@ -25,11 +25,13 @@ from pathlib import PurePath
 from types import CodeType, FrameType
 from typing import Any, NamedTuple
 
-from happysim.sandbox.cpython import is_in_c
+from happysim.sandbox.cpython import NEWEST_PYTHON, is_in_c
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 _VERSION = sys.version_info[:2]
 _IS_TAGGED = _VERSION >= (3, 14)
+# A `for` loop has a second slot. Over a sequence, it keeps an index there and makes no iterator.
+HAS_LOOP_INDEXES = _VERSION >= (3, 15)
 _WORD = 8
 # Byte offsets of `PyFrameObject.f_frame`, and of the stack top and the slots in that frame.
 _FRAME, _TOP, _SLOTS = 24, 64, 80 if _IS_TAGGED else 72
@@ -125,7 +127,8 @@ def variables_of(frame: FrameType) -> dict[str, Any]:
     Before Python 3.13, reading `f_locals` would make a trace function write old values back.
     """
     if not is_supported():
-        return {}
+        is_function = frame.f_code.co_flags & inspect.CO_OPTIMIZED
+        return dict(frame.f_locals) if is_function and _VERSION >= (3, 13) else {}
     code, found = frame.f_code, {}
     names = _slot_names(code)
     for name, value in zip(names, _slots(frame, 0, len(names)), strict=True):
@@ -134,6 +137,20 @@ def variables_of(frame: FrameType) -> dict[str, Any]:
             if value is not ...:
                 found[name] = value.cell_contents if is_cell else value
     return found
+
+
+def loop_indexes(frame: FrameType) -> list[int]:
+    """Return the positions of the loops in the suspended `frame` that have no iterator.
+
+    They are not objects, so the garbage collector does not list them. Raises `Unreadable`.
+    """
+    if not HAS_LOOP_INDEXES:
+        return []
+    if not is_supported():
+        if dis.opmap["GET_ITER"] in frame.f_code.co_code[::2]:
+            raise Unreadable(f"a paused loop on Python {sys.version.split()[0]}")
+        return []
+    return [word >> 2 for word in _words(frame, 0, _top(frame)) if word & 3 == 3]
 
 
 def operands(frame: FrameType, count: int) -> list[Any]:
@@ -150,7 +167,7 @@ def operands(frame: FrameType, count: int) -> list[Any]:
 def is_supported() -> bool:
     """Return whether this interpreter lays out its frames as expected."""
     is_plain = not sysconfig.get_config_var("Py_GIL_DISABLED") and not hasattr(sys, "getobjects")
-    if sys.implementation.name != "cpython" or not is_plain or not (3, 11) <= _VERSION <= (3, 14):
+    if sys.implementation.name != "cpython" or not is_plain or _VERSION > NEWEST_PYTHON:
         return False
 
     def probe(first: object, second: object) -> bool:
@@ -201,7 +218,8 @@ def _is_clear(frame: FrameType, site: _Site, inner: FrameType) -> bool:
             return type(argument) is types.GeneratorType and argument.gi_frame is inner
         return _is_stateless(callee, frame, inner)
     if site.name == "FOR_ITER":
-        (iterator,) = _slots(frame, site.alive - 1, site.alive)
+        end = site.alive - 1 if HAS_LOOP_INDEXES else site.alive
+        (iterator,) = _slots(frame, end - 1, end)
         return type(iterator) in _GENERATORS or not is_in_c(type(iterator))
     if site.name in _WITH_RESULT or site.name.startswith(_WITHOUT_RESULT):
         is_generator = inner.f_code.co_flags & inspect.CO_GENERATOR
@@ -310,7 +328,7 @@ def _depths(code: CodeType, steps: list[dis.Instruction]) -> Iterator[tuple[int,
             continue
         depths[place], step = depth, steps[place]
         after = depth + dis.stack_effect(step.opcode, step.arg, jump=False)
-        after = 1 if step.opname == "RETURN_GENERATOR" else after
+        after = depth + 1 if step.opname == "RETURN_GENERATOR" else after
         yield place, depth, after
         # In Python 3.14, END_ASYNC_FOR names the start of its loop, but does not jump there.
         if step.opcode in dis.hasjrel and step.opname != "END_ASYNC_FOR":

@@ -18,6 +18,8 @@ from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE, OLD_SEND_ORDER
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
+from happysim.sandbox.lazy_imports import resolve_lazy_imports
+from happysim.sandbox.ownership import Ownership
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.builders import builders_of
@@ -277,6 +279,7 @@ class Scenario:
             ScenarioError: If the function needs other arguments, or does not return worlds.
         """
         self.check_arguments()
+        resolve_lazy_imports(Ownership.of(self.function))
         watch()
         sandbox = ScenarioSandbox(self.function)
         clocks, pace = OLD_CLOCKS.set(self.has_old_clocks), OLD_PACE.set(self.has_old_pace)

@@ -112,12 +112,12 @@ def test_a_suspended_frame_shows_its_variables_and_its_stack() -> None:
         unbound = None
         yield unbound
 
-    generator = steps([7, 8])
+    generator = steps({7: 0, 8: 0})
     next(generator)
     names, held = suspended_state(generator, generator.gi_frame)
     assert names == ["bound", "each"]
-    assert type(iter([])) in map(type, held)
-    assert locals_of(generator.gi_frame) == {"bound": [7, 8], "each": 7}
+    assert type(iter({})) in map(type, held)
+    assert locals_of(generator.gi_frame) == {"bound": {7: 0, 8: 0}, "each": 7}
     assert list(generator) == [-8, None]
 
 

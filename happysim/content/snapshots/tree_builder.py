@@ -28,7 +28,7 @@ from happysim.content.snapshots.identity_use import IdentityUse, identity_use
 from happysim.content.snapshots.interning import Format, copies_among, is_immutable
 from happysim.content.snapshots.tree import Constant, Tree, address_of
 from happysim.content.stable_set import StableFrozenSet, StableSet
-from happysim.errors import DeterminismError
+from happysim.errors import DeterminismError, FreezeError
 from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import (
     EXACT_ATOMS,
@@ -40,6 +40,7 @@ from happysim.sandbox.cpython import (
 from happysim.sandbox.early_bindings import intercepted
 from happysim.sandbox.patching import REPLACED
 from happysim.sandbox.real_files import CHECKED
+from happysim.sandbox.stacks import Unreadable, loop_indexes
 
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
@@ -344,6 +345,10 @@ class TreeBuilder:
         if frame is None:
             return (tree.SUSPENDED,)
         names, held = suspended_state(value, frame)
+        try:
+            held += loop_indexes(frame)
+        except Unreadable as error:
+            raise FreezeError(f"{value.__qualname__} cannot be compared: it has {error}") from None
         place = self.shared(frame.f_code), frame.f_lasti, ",".join(sorted(names))
         return tree.SUSPENDED, *place, *map(self.take, held)
 

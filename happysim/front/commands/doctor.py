@@ -8,6 +8,7 @@ import os
 import platform
 import shutil
 import sys
+import sysconfig
 from dataclasses import dataclass
 from importlib.metadata import PackageNotFoundError, version
 
@@ -21,6 +22,7 @@ from happysim.kernel.switch import VARIABLE, kernel, native
 from happysim.programs.server import ENGINES
 from happysim.programs.server_engine import Engine
 from happysim.programs.servers.virtual_clock import unsupported
+from happysim.sandbox.cpython import NEWEST_PYTHON
 
 # What each package is needed for. The required ones are always installed with happysim.
 _NEEDED = {
@@ -76,7 +78,7 @@ def examine() -> list[Fact]:
     """Check the environment, and return the results in order of importance."""
     return [
         Fact("happysim", version_of("happysim") or "not installed; running from its source folder"),
-        Fact("Python", f"{platform.python_version()} on {platform.system()} {platform.machine()}"),
+        _python(),
         _kernel(),
         _processors(),
         _memory(),
@@ -92,6 +94,31 @@ def version_of(package: str) -> str:
         return version(package)
     except PackageNotFoundError:
         return ""
+
+
+def _python() -> Fact:
+    found = f"{platform.python_version()} on {platform.system()} {platform.machine()}"
+    untested = _untested_python()
+    if not untested:
+        return Fact("Python", found)
+    newest = ".".join(map(str, NEWEST_PYTHON))
+    advice = f"use a regular build of CPython 3.11 to {newest}; checks depend on its internals"
+    return Fact("Python", f"{found}; happysim is not tested on {untested}", advice, optional=True)
+
+
+def _untested_python() -> str:
+    """Return what distinguishes this interpreter from those that are tested, or ""."""
+    if sys.implementation.name != "cpython":
+        return sys.implementation.name
+    if sys.version_info[:2] > NEWEST_PYTHON:
+        return "this version"
+    if sys.version_info[3] != "final":
+        return "pre-releases"
+    if sysconfig.get_config_var("Py_GIL_DISABLED"):
+        return "free-threaded builds"
+    if sysconfig.get_config_var("Py_DEBUG"):
+        return "debug builds"
+    return "32-bit builds" if sys.maxsize < 2**32 else ""
 
 
 def _kernel() -> Fact:

@@ -23,12 +23,12 @@ from functools import cache, cached_property, partial
 from hashlib import shake_128
 from itertools import repeat
 from operator import is_
-from os.path import commonprefix
 from pathlib import PurePath
 from types import FunctionType
 from typing import Any, NamedTuple
 from uuid import UUID  # noqa: TID251 - it only formats
 
+from happysim.content.value_diff import common_length
 from happysim.model.note import SHARED_DRAW, assumption
 from happysim.programs.config import ProgramConfig
 from happysim.programs.heap.copies import holds_any, parts_of, rebuilt
@@ -380,7 +380,7 @@ def _replaced(held: Any, value: _Value, forms: list[str]) -> Any:
         return held
     old, new = max(
         (
-            (commonprefix([text[text.index(each[:_PREFIX]) :], each]), other)  # noqa: RUF071
+            (each[: common_length(text[text.index(each[:_PREFIX]) :], each)], other)
             for each, other in zip(value.forms, forms, strict=True)
             if each[:_PREFIX] in text
         ),

@@ -25,6 +25,7 @@ from typing import Any, TypeVar
 from happysim.content.codec import native_part
 from happysim.programs.heap.heap_encoder import UNHASHED, HeapEncoder, Opaque, Plan, hashed, skip
 from happysim.sandbox.cpython import ATOMS, base_in_c, slots_of
+from happysim.sandbox.stacks import HAS_LOOP_INDEXES
 
 __all__ = ["HeapEncoder", "Opaque", "Walk", "digest", "hashed", "register_rules", "with_walk"]
 
@@ -165,6 +166,10 @@ def _with_attributes(
     return add
 
 
+def _coroutine_with_loops(encoder: HeapEncoder, value: Any) -> None:
+    encoder.with_loops(value, value.cr_frame)
+
+
 def _hashed_slots(kind: type) -> tuple[Any, ...]:
     return tuple(slot for name, slot in slots_of(kind).items() if name not in UNHASHED)
 
@@ -230,9 +235,9 @@ _METHODS: tuple[tuple[Any, Callable[[HeapEncoder, Any], None]], ...] = (
     (asyncio.Future, HeapEncoder.future),
     (asyncio.Handle, HeapEncoder.handle),
     (asyncio.Timeout, HeapEncoder.timeout),
-    (types.CoroutineType, HeapEncoder.coroutine),
-    (types.GeneratorType, lambda encoder, value: encoder.suspended(value, value.gi_frame)),
-    (types.AsyncGeneratorType, lambda encoder, value: encoder.suspended(value, value.ag_frame)),
+    (types.CoroutineType, _coroutine_with_loops if HAS_LOOP_INDEXES else HeapEncoder.coroutine),
+    (types.GeneratorType, lambda encoder, value: encoder.with_loops(value, value.gi_frame)),
+    (types.AsyncGeneratorType, lambda encoder, value: encoder.with_loops(value, value.ag_frame)),
     (types.MethodType, HeapEncoder.method),
     (types.CellType, HeapEncoder.cell),
     (functools.partial, HeapEncoder.partial),

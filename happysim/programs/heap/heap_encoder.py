@@ -22,6 +22,7 @@ from happysim.programs.heap.addresses import without_addresses
 from happysim.programs.heap.isolated_modules import MADE_BY_RUNS
 from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import ATOMS, base_in_c, dict_of, suspended_state
+from happysim.sandbox.stacks import Unreadable, loop_indexes
 
 # Attributes that only record when an object was created, and so are not hashed.
 UNHASHED = ("_source_traceback", "_log_destroy_pending", "_happysim_number", "_happysim_hash")
@@ -337,6 +338,17 @@ class HeapEncoder:
 
     def coroutine(self, value: Any) -> None:
         self.suspended(value, value.cr_frame)
+
+    def with_loops(self, value: Any, frame: Any) -> None:
+        """Encode `value` as `suspended` does, and the indexes of the loops in its `frame`."""
+        self.suspended(value, frame)
+        if frame is None or frame.f_back is not None:
+            return
+        try:
+            self.all(loop_indexes(frame))
+        except Unreadable as error:
+            if not self.skips_opaque:
+                raise Opaque(str(error)) from None
 
     def referents(self, value: Any) -> None:
         self.all(gc.get_referents(value))

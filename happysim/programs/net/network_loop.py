@@ -8,6 +8,8 @@ import socket
 import sys
 from asyncio import selector_events, sslproto
 from contextlib import suppress
+from contextvars import Context
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -53,12 +55,14 @@ class SocketMethods(asyncio.BaseEventLoop):
             raise ValueError(f"Invalid file object: {file!r}")
         return self.network.endpoint_of(file if isinstance(file, int) else file.fileno())
 
-    def _watch(self, role: str, file: Any, callback: Any, args: Any) -> asyncio.Handle:
+    def _watch(
+        self, role: str, file: Any, callback: Any, args: Any, context: Context | None
+    ) -> asyncio.Handle:
         endpoint = self._endpoint(file)
         if endpoint is None or endpoint.is_closed:
             raise ValueError(f"Invalid file descriptor: {file!r}")
         self._unwatch(role, endpoint)
-        setattr(endpoint, role, handle := asyncio.Handle(callback, args, self))
+        setattr(endpoint, role, handle := asyncio.Handle(callback, args, self, context))
         endpoint.wake()
         return handle
 
@@ -69,11 +73,15 @@ class SocketMethods(asyncio.BaseEventLoop):
             handle.cancel()
         return handle is not None
 
-    def _add_reader(self, fd: Any, callback: Any, *args: Any) -> asyncio.Handle:
-        return self._watch("reader", fd, callback, args)
+    def _add_reader(
+        self, fd: Any, callback: Any, *args: Any, context: Context | None = None
+    ) -> asyncio.Handle:
+        return self._watch("reader", fd, callback, args, context)
 
-    def _add_writer(self, fd: Any, callback: Any, *args: Any) -> asyncio.Handle:
-        return self._watch("writer", fd, callback, args)
+    def _add_writer(
+        self, fd: Any, callback: Any, *args: Any, context: Context | None = None
+    ) -> asyncio.Handle:
+        return self._watch("writer", fd, callback, args, context)
 
     def _remove_reader(self, fd: Any) -> bool:
         return self._unwatch("reader", fd)
@@ -106,10 +114,10 @@ class SocketMethods(asyncio.BaseEventLoop):
         return Datagrams(self, self._own(sock), *args, **how)
 
     def _make_ssl_transport(
-        self, sock: Any, protocol: Any, context: Any, waiter: Any = None, **how: Any
+        self, sock: Any, protocol: Any, tls: Any, waiter: Any = None, **how: Any
     ) -> Any:
-        of_wire = {name: how.pop(name, None) for name in ("extra", "server")}
-        made = sslproto.SSLProtocol(self, protocol, context, waiter, **how)
+        of_wire = {name: how.pop(name) for name in ("extra", "server", "context") if name in how}
+        made = sslproto.SSLProtocol(self, protocol, tls, waiter, **how)
         self._make_socket_transport(sock, made, **of_wire)
         return made._app_transport
 
@@ -150,10 +158,20 @@ class SocketMethods(asyncio.BaseEventLoop):
         how["sock"].removes_path = cleans_up
         return await self.create_server(protocol_factory, **how)
 
-    def _start_serving(self, factory: Any, sock: Socket, tls: Any, server: Any, *more: Any) -> None:
+    def _start_serving(
+        self,
+        factory: Any,
+        sock: Socket,
+        tls: Any,
+        server: Any,
+        *more: Any,
+        context: Context | None = None,
+    ) -> None:
         if hasattr(server, "_clients"):
             server._clients = Clients(self.network, server)
         sock.endpoint.expects_tls = bool(tls)
+        if context is not None:  # Python 3.15 passes the server's.
+            more = (*more, context)
         self._add_reader(sock, self._accept_connection, factory, sock, tls, server, *more[1:])
 
     def _accept_connection(self, factory: Any, sock: Socket, *more: Any) -> None:
@@ -167,7 +185,12 @@ class SocketMethods(asyncio.BaseEventLoop):
         while listener.queue:
             made = Socket.on(listener.accept())
             made.setblocking(False)
-            self.create_task(_OF_ASYNCIO["_accept_connection2"](self, factory, made, {}, *more))
+            accept = partial(_OF_ASYNCIO["_accept_connection2"], self, factory, made, {})
+            if more and isinstance(more[-1], Context):
+                context = more[-1].copy()
+                self.create_task(accept(*more[:-1], context), context=context)
+            else:
+                self.create_task(accept(*more))
 
     def _stop_serving(self, sock: Socket) -> None:
         self._remove_reader(sock)

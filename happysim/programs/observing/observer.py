@@ -161,7 +161,7 @@ class Observer:
         else:
             is_reported = self._task is None and caller is Owner.PYTHON and self._is_root(frame)
         # Python also reports it as a call if a coroutine is resumed.
-        if is_reported and code.co_code[at] == _RESUME and not code.co_code[at + 1] & _RESUMED:
+        if is_reported and code.co_code[at] == _RESUME and code.co_code[at + 1] == _AT_START:
             self._calls.add(id(frame))
 
     def _is_root(self, frame: FrameType) -> bool:
@@ -363,7 +363,8 @@ def _of_module(space: dict[str, Any]) -> Scope:
     )
 
 
-_RESUME, _RESUMED = opmap["RESUME"], 0b11
+_RESUME = opmap["RESUME"]
+_AT_START = 0  # the argument of `RESUME` at the start of a function
 _YIELDS = {opmap["YIELD_VALUE"], _RESUME}
 _BOTTOMS = (_RUN_HANDLE, Instance.happen.__code__, ThreadScheduler._thread_main.__code__)
 _HOOKS: dict[tuple[int, str], Callable[[Observer, FrameType, Any], None]] = {

@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from hashlib import blake2b
 from itertools import zip_longest
-from os.path import commonprefix
 from typing import Any, NamedTuple, NoReturn, cast
 
+from happysim.content.value_diff import common_length
 from happysim.errors import HappysimError
 from happysim.programs.caught_assertions import note_caught_assertions
 from happysim.programs.errors import StartAgain
@@ -167,7 +167,7 @@ def _compare(instance: Instance, verb: str, recorded: Sequence[Any], found: Sequ
     for pair in zip_longest(recorded, found, fillvalue="nothing"):
         if pair[0] != pair[1]:
             data = [each.data if type(each) is Packet else b"" for each in pair]
-            equal = len(commonprefix(data))  # noqa: RUF071 - these are not paths
+            equal = common_length(*data)
             one, other = (_shown(each, equal) for each in pair)
             _diverged(instance, f"{verb} {one} in one run, and {other} in the other")
 

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from os.path import commonprefix
-
 from happysim.content.styled_text import clip
+from happysim.content.value_diff import common_length
 from happysim.search.schedule import Run
 from happysim.spec.suite import SERVER_VALUES
 from happysim.trace.render.program_steps import programs_in
@@ -40,7 +39,7 @@ def _new_part(old: str, new: str) -> str:
     start = 0
     if len(new) > _WHOLE_MAX and new[0] in "[({":
         depth = 0
-        for at, character in enumerate(commonprefix([old, new])):  # noqa: RUF071 - not paths
+        for at, character in enumerate(old[: common_length(old, new)]):
             depth += (character in "[({") - (character in "])}")
             if character == "," and depth == 1:
                 start = at

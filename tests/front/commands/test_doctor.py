@@ -69,3 +69,11 @@ def test_a_package_that_fails_to_load_is_a_problem(monkeypatch: pytest.MonkeyPat
     text, is_well = doctor.report()
     assert "but it fails to load: ModuleNotFoundError" in text
     assert not is_well
+
+
+def test_an_untested_python_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    assert "not tested" not in doctor._python().found
+    monkeypatch.setattr("sysconfig.get_config_var", lambda name: name == "Py_GIL_DISABLED")
+    assert "not tested on free-threaded builds" in doctor._python().found
+    monkeypatch.setattr(doctor, "NEWEST_PYTHON", (3, 10))
+    assert "not tested on this version" in doctor._python().found

@@ -6,11 +6,11 @@ durable at once.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from happysim.content.value_diff import common_length
 from happysim.programs.errors import ProgramError
 from happysim.programs.shims.files.overlay import HAS_OVERLAY, WITHOUT_OVERLAY
 from happysim.programs.shims.sqlite.database_file import committed
@@ -80,7 +80,7 @@ def after_crash(file: File) -> Iterator[tuple[str, str, bytes]]:
         old, new = contents[-1 - lost], contents[-lost]
         writes = f"{lost} {'writes' if lost > 1 else 'write'}"
         yield f"{name} loses {writes}", "", old
-        half = (len(os.path.commonprefix([old, new])) + len(new)) // 2  # noqa: RUF071
+        half = (common_length(old, new) + len(new)) // 2
         if (torn := new[:half] + old[half:]) not in (old, new):
             yield f"{name} loses {writes}, the first in part", "tears", torn
     if older is not None:
