@@ -257,7 +257,6 @@ def test_import_module_may_raise_the_audit_event():
 
 
 LAZY = """
-from happysim import Node, World, action, always
 lazy from strides import STRIDE
 lazy import not_installed
 
@@ -273,8 +272,6 @@ is_even = always(lambda: World.of(Walker("w")))(lambda world: world["w"].positio
 
 
 @pytest.mark.skipif(sys.version_info < (3, 15), reason="needs lazy imports")
-def test_a_lazy_import_is_not_hidden_state(project):
-    project.write("strides.py", "STRIDE = 2")
-    project.write("walk.py", LAZY)
-    with project.imported("walk.py") as module:
-        assert check(module.is_even, by=bfs()).holds
+def test_a_lazy_import_is_not_hidden_state(load, tmp_path):
+    (tmp_path / "strides.py").write_text("STRIDE = 2")
+    assert check(load(LAZY).is_even, by=bfs()).holds

@@ -30,7 +30,8 @@ from happysim.conformance.ordering import Chain, is_timed
 from happysim.content.json_form import json_form
 from happysim.model.choice import OF_MESSAGES
 from happysim.model.faults import unlimited
-from happysim.search.run_checker import checker_of, snapshot_of
+from happysim.search.run_checker import checker_of
+from happysim.spec.judging.monitor_snapshot import snapshot_of
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.property import Property, Sort
 from happysim.worlds.step_data import Step

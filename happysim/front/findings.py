@@ -99,7 +99,7 @@ class Entry:
 
     @property
     def lacks_message(self) -> bool:
-        """Whether its property could tell its bugs apart by a message, but has only failed."""
+        """Whether its property could describe the bug in a message, but has only failed."""
         prop = self.findings[0].prop
         return prop is not None and not (self.text or prop.is_of_liveness)
 

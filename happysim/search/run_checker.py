@@ -5,32 +5,19 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
 
-from happysim.content.names import Name
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
 from happysim.spec.judging.errors import collect_or_raise
+from happysim.spec.judging.monitor_snapshot import snapshot_of
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.refinement import initial_violation, refinements_in
-from happysim.worlds.client_history.history import Call, History
 from happysim.worlds.program_forms import deadlock_in
-from happysim.worlds.views.view_class import ComparedByState
 from happysim.worlds.world import World
 
 # Steps between snapshots of a monitor. A snapshot takes as long as a few steps.
 KEPT_EVERY = 16
-_IMMUTABLE = (Name, Call, History, World, ComparedByState)
-
-
-def snapshot_of(monitor: Any) -> Snapshot:
-    """Return the state of `monitor`, to compare and to copy. May raise `FreezeError`."""
-    snapshot = Snapshot.of(monitor, is_own=True, leaves=_IMMUTABLE)
-    if snapshot.uncopied:
-        name = type(monitor).__name__
-        raise FreezeError(f"{name} holds a {snapshot.uncopied}, which cannot be copied")
-    return snapshot
 
 
 def moves_a_process(choice: Choice) -> bool:

@@ -144,9 +144,9 @@ class StepChecker:
                         raise sandbox.aborted_by
                 except BaseException as error:
                     aborted_by, sandbox.aborted_by = sandbox.aborted_by, None
-                    violation = prop.meaning_of_error(aborted_by or error, monitor)
+                    violation = prop.meaning_of_error(aborted_by or error, monitor, (world, name))
                 else:
-                    violation = None if said is True else prop.meaning(said, world)
+                    violation = None if said is True else prop.meaning(said, monitor, (world, name))
                 if violation is not None:
                     self._record_violation(prop, violation)
         finally:

@@ -11,6 +11,7 @@ from happysim.content.freeze import freeze
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
 from happysim.sandbox.function_marks import FunctionMark
+from happysim.spec.identity.failed_check import check_in, with_check
 from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
@@ -77,8 +78,10 @@ def no_deadlock(
     def terminates_properly(world: World) -> bool | str:
         blocked = [*_blocked_programs(world)]
         waits = [*_unanswered(world), *map(str, blocked)]
+        check = None
         if goal is not None:
             if (unfinished := goal.ask(goal.function, world)) is not None:
+                check = None if waits else check_in(unfinished)
                 waits.append(unfinished or "no step is possible, and done(world) is false")
         elif not waits and not _has_clients(world):
             waits.append(_NO_END)
@@ -89,7 +92,7 @@ def no_deadlock(
             # As in a simulation, so that the shrinker takes both for the same failure.
             reason = RaisedReason(reason)
             reason.raised = blocked[0]
-        return reason
+        return with_check(reason, check)
 
     terminates_properly.__name__ = name
     terminates_properly.__doc__ = _WITHOUT_DONE if done is None else _WITH_DONE

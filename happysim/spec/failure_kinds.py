@@ -4,8 +4,9 @@
     ------------------------  -------------------------------------------------
     an exception              its class, and the user's line that led to it; those of its cause too
     a program's deadlock      its line, and the functions that wait
-    a violation               the message without its numbers, names and values
-    a missed goal             the same, for the message of the user's goal
+    a violation               the check that has failed in the user's code (`identity/`)
+    that of a built-in        the wording of its message (`message_kinds.py`)
+    a missed goal             the wording of the message of the user's goal
     an inconsistent history   there is only one
 
 Shrinkers keep it (`same_failure.py`), a replay compares it with the saved one (`saved_failure.py`),
@@ -21,6 +22,7 @@ from contextlib import AbstractContextManager
 from happysim.model.raised import Raised, raised_in
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.spec.identity.failed_check import check_in, reason_of_part
 from happysim.spec.judging.skipped_failures import skipping
 from happysim.spec.message_kinds import kind_of_message
 from happysim.spec.property import Property
@@ -42,6 +44,8 @@ def kind_of_failure(prop: Property, reason: str, names: Collection[str]) -> str:
     """Return the kind of the failure of `prop` with `reason`. `names` are those of its nodes."""
     if (raised := raised_in(reason)) is not None and raised.handler:
         return _kind_of_raised(raised, names)
+    if check := check_in(reason):
+        return check.kind
     if prop.sort.is_of_clients:  # The message is ours, and describes the run instead of its cause.
         return ""
     message = " ".join(reason.partition("\n")[0].split())
@@ -67,7 +71,7 @@ def reason_at_deadline(prop: Property, after_steps: str | None, simulated: str) 
 
     The steps to a missed goal end at its cause, where the goal may still be unmet in another way.
     """
-    if not after_steps:
+    if after_steps is None or not (after_steps or check_in(after_steps)):
         return simulated
     names = prop.scenario.tables.names
     kinds = {kind_of_failure(prop, reason, names) for reason in (after_steps, simulated)}
@@ -109,7 +113,6 @@ def skipping_with_parts(
     def is_skipped(prop: Property, reason: str) -> bool:
         if is_unwanted(prop, reason):
             return True
-        in_whole = f"{prop.name}: {reason}" if reason else prop.name
-        return prop in wholes and is_unwanted(wholes[prop], in_whole)
+        return prop in wholes and is_unwanted(wholes[prop], reason_of_part(prop.name, reason))
 
     return skipping(is_skipped)

@@ -18,7 +18,8 @@ string means "yes", and is the verdict's message. That may be empty, so test it 
     fails an assertion               found, explained    go on, if it only asserts
     returns or raises anything else  PropertyError       PropertyError
 
-A long check reports each kind of violation once. After that, `unless_skipped` says to go on.
+The message of a violation carries the check that has failed; see `identity/`. A long check reports
+each kind of violation once. After that, `unless_skipped` says to go on.
 
 The base class `Traits` tells the engines where and how a property is checked.
 """
@@ -38,6 +39,8 @@ from happysim.spec.assertions.helper_calls import explain_with_calls
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import Declaration, declare_property
 from happysim.spec.declared_bounds import stacked, under
+from happysim.spec.identity.failed_check import with_check
+from happysim.spec.identity.observation import observe
 from happysim.spec.judging.errors import (
     PropertyError,
     ambiguous_goal_error,
@@ -111,6 +114,8 @@ class Property(Traits):
     declaration: Declaration | None = field(default=None, repr=False)
     # The options of a `@bounded` on the property itself. Its `scenario` has them too.
     own_bounds: Bounds | None = field(default=None, repr=False)
+    # True if it is only a condition inside another property, such as the goal of `recovers`.
+    is_condition: bool = field(default=False, repr=False)
 
     def __post_init__(self) -> None:
         if self.own_bounds is None and (bounds := BOUNDS.of(self.function)):
@@ -151,12 +156,14 @@ class Property(Traits):
         try:
             answer = self.sandbox.run(function, *arguments)
         except BaseException as error:
-            return self.meaning_of_error(error, function)
-        return self.meaning(answer, arguments[0])
+            return self.meaning_of_error(error, function, arguments)
+        return self.meaning(answer, function, arguments)
 
-    def meaning(self, said: Any, world: NodesByName | None = None) -> str | None:
-        """For the engine: interpret `said`, which the function has returned for `world`."""
-        if said is None and self._checks_by_asserting(world):
+    def meaning(
+        self, said: Any, function: Callable[..., Any], arguments: Sequence[Any]
+    ) -> str | None:
+        """For the engine: interpret `said`, which `function` has returned for `arguments`."""
+        if said is None and self._checks_by_asserting(arguments[0]):
             said = True  # None of its assertions has failed.
 
         if self.sort is _REACHABLE:
@@ -169,18 +176,34 @@ class Property(Traits):
         is_message = isinstance(said, str) and said != ""
         if said is not False and not is_message:
             raise invalid_answer_error(self, said)
-        return unless_skipped(self, said if is_message else FOUND)
+        return self._violation(said if is_message else FOUND, None, function, arguments)
 
-    def meaning_of_error(self, error: BaseException, function: object) -> str | None:
-        """For the engine: interpret `error`, which `function` has raised."""
+    def meaning_of_error(
+        self, error: BaseException, function: Callable[..., Any], arguments: Sequence[Any]
+    ) -> str | None:
+        """For the engine: interpret `error`, which `function` has raised for `arguments`."""
         raise_unless_failed_assertion(self, error, function)
         if self.sort is not _REACHABLE:
-            return unless_skipped(self, explain_with_calls(error))
+            return self._violation(explain_with_calls(error), error, function, arguments)
         # A goal is written either with `assert` or with `return`. In one that has both, a failed
         # assertion could mean "not reached yet" or "a bug", so the user has to choose.
         if not only_asserts(self.function):
             raise ambiguous_goal_error(self, error) from error
         return GO_ON
+
+    def _violation(
+        self,
+        message: str,
+        error: BaseException | None,
+        function: Callable[..., Any],
+        arguments: Sequence[Any],
+    ) -> str | None:
+        """Return `message` with the check that has failed, or None if the search skips that."""
+        # A goal is unmet in most states, so a second call would slow its search down.
+        is_goal = self.sort.is_of_goal or self.is_condition
+        if not is_goal and (function is self.function or self.sort is Sort.MONITOR):
+            message = with_check(message, observe(self, function, arguments, message, error))
+        return unless_skipped(self, message)
 
     def blame(self, error: BaseException) -> NoReturn:
         """For the engine: raise `PropertyError` for an `error` in one of its functions."""

@@ -9,6 +9,7 @@ from typing import Any
 
 from happysim.sandbox.annotations import signature
 from happysim.spec.declarations.call_sites import warn_if_dropped
+from happysim.spec.identity.failed_check import reason_of_part
 from happysim.spec.liveness.fairness import Liveness
 from happysim.spec.property import (
     Answer,
@@ -207,7 +208,7 @@ def together(
         for each in props:
             wrong = each.ask(each.function, *worlds)
             if wrong is not None:
-                return f"{each.name}: {wrong}" if wrong else each.name
+                return reason_of_part(each.name, wrong)
         return True
 
     made = scenario_of(scenario, arguments)

@@ -1,7 +1,7 @@
 """Decides whether a failure on the current code is the one that a trace has saved.
 
-The identity is that of `failure_kinds.py`. But a trace has its reason only as one line of text, and
-the code has changed since: lines have moved, and functions may have other names.
+The identity is that of `failure_kinds.py`. But a trace has only some digests and its reason as one
+line of text, and the code has changed since: lines have moved, and functions may have other names.
 """
 
 from __future__ import annotations
@@ -12,10 +12,14 @@ from pathlib import Path
 
 from happysim.model.raised import Raised, raised_in, stacks_of
 from happysim.spec.failure_kinds import kind_of_failure, waiting_functions
+from happysim.spec.identity.failed_check import FailedCheck, check_in, short_digest
+from happysim.spec.identity.observation import digests_in
+from happysim.spec.identity.phrases import scopes_named_by
 from happysim.spec.message_kinds import calls_in, kind_of_message, without_calls
 from happysim.spec.property import Property
+from happysim.spec.property_marks import PARTS
 from happysim.trace.file.format import Trace, one_line
-from happysim.trace.file.setup import RAISING_LINE, digest_of_raising_line
+from happysim.trace.file.setup import FAILED_CHECK, RAISING_LINE, digest_of_raising_line
 
 # An exception in the header `reason`. That of a test has neither a handler nor a message.
 _EXCEPTION = re.compile(r"(?:.*? raised )?(?P<name>[\w.<>]+)(?P<message>.*) \((?P<place>[^()]*)\)")
@@ -37,13 +41,36 @@ def is_saved_failure(trace: Trace, prop: Property, reason: str, as_recorded: boo
         return bool(_DEADLOCK.search(trace.reason)) and (as_recorded or is_alike)
     if raised is not None and raised.handler:
         return _is_saved_exception(trace, raised, prop, as_recorded)
-    if one_line(reason) == trace.reason:
-        return True
     if reason in (prop.scenario.errors or ()):
         error = kind_of_message(one_line(reason), None, names)
         return error == kind_of_message(trace.reason, None, names)
     if as_recorded:  # The system does what it did, so only the message was reworded.
         return True
+    is_saved = _is_saved_check(trace, prop, check_in(reason))
+    return _has_saved_wording(trace, prop, reason) if is_saved is None else is_saved
+
+
+def _is_saved_check(trace: Trace, prop: Property, check: FailedCheck | None) -> bool | None:
+    """Return whether `check` is the one that `trace` has saved, or None if only the text can say.
+
+    A saved site or phrase that has not failed again counts only if it is still in the code.
+    Otherwise it was edited, and may be the one that fails now.
+    """
+    if check is None or FAILED_CHECK not in trace.setup:
+        return None
+    saved = trace.setup[FAILED_CHECK].split("-")
+    in_code = {*check.nearby, *digests_in(scopes_named_by(prop.function))}
+    for part in PARTS.of(prop.function):
+        in_code.add(short_digest(part.name))
+    if in_code.intersection(saved).difference(check.digests):
+        return False
+    return True if saved[0] in check.sites and not check.wording else None
+
+
+def _has_saved_wording(trace: Trace, prop: Property, reason: str) -> bool:
+    if one_line(reason) == trace.reason:
+        return True
+    names = prop.scenario.tables.names
     first_line, _, rest = reason.partition("\n")
     saved = [trace.reason]
     # Earlier releases did not name the call of a helper, and an only call is never named.

@@ -49,6 +49,36 @@ def test_each_trace_keeps_its_failure_and_is_gone_only_after_its_own_fix(project
         assert [bug for bug in BUGS if not replayed(project, paths[bug]).is_gone] == [left]
 
 
+def without_messages(source):
+    checks = "if damage == 1: return False\n    if damage == 2: return False\n    return True"
+    return source.replace('return [True, "a shallow bug", "a deep bug"][damage]', checks)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "style",
+    [
+        "specification",
+        "step property",
+        "monitor",
+        "quiescence",
+        "timed",
+        "simulation",
+        "adopted object",
+        "program",
+        "threads",
+    ],
+)
+def test_two_checks_that_return_false_are_two_failures(project, style):
+    path = saved(project, without_messages(source_with(style, "deep")))
+    project.write("till.py", without_messages(source_with(style, *BUGS)))
+    assert project.run("shrink", "--update", str(path)).code == 0
+    (path,) = (project.root / "traces").rglob("*.trace")
+    for left in BUGS:
+        project.write("till.py", without_messages(source_with(style, left)))
+        assert replayed(project, path).is_gone == (left == "shallow")
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("style", ["specification", "exceptions"])
 def test_shrinking_reports_the_other_failure_and_saves_no_second_copy(project, style):

@@ -93,8 +93,8 @@ ORDERS = {
     "sandbox": [
         "annotations function_marks itertools_state own_definitions panics windows_handles",
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
-        "log_text other_tools ownership poll_listeners uninterrupted",
-        "exits loaded_sources name_uses",
+        "log_text other_tools ownership poll_listeners today uninterrupted",
+        "exits lazy_imports loaded_sources name_uses",
         "footprint",
         "older_threads",
         "patching waits",

@@ -1,4 +1,4 @@
-"""Two failures are of one kind if their messages differ only in numbers, names and values."""
+"""Without an observed check, messages that differ only in their values are of one kind."""
 
 import enum
 import json
@@ -75,7 +75,7 @@ def routed(world, user="kim", cause=""):
 
 
 def test_a_word_that_the_property_inserts_is_a_value():
-    kim, lou = (routed.function(None, user) for user in ("kim", "lou"))
+    kim, lou = (routed.function(None, user) for user in ("kim", "lou van dam"))
     assert kind_of_failure(routed, kim, []) == kind_of_failure(routed, lou, [])
 
 
@@ -84,7 +84,6 @@ def test_a_word_that_the_property_inserts_is_a_value():
     [
         ("overflow", "underflow"),
         ("the table is stale", "the table is empty"),
-        ("the table is far too old", "the table is not yet there"),
     ],
 )
 def test_other_words_still_count(one, other):

@@ -59,7 +59,7 @@ def lossy():
 def test_a_trace_keeps_its_failure(is_older):
     trace = trace_of(check(always(lossy)(intact)))
     if is_older:
-        trace = replace(trace, reason="assert not 1, where 1 = count")
+        trace = replace(trace, reason="assert not 1, where 1 = count", setup={})
 
     def is_saved(verdict):
         return is_saved_failure(trace, verdict.of, verdict.reason, as_recorded=False)

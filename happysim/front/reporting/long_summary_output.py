@@ -18,7 +18,7 @@ MARKDOWN_BYTES_MAX = 1024 * 1024
 _FRAME_BYTES = 2000
 # The most characters of the names in one row. JSON has all.
 _NAMES_MAX = 20_000
-_NO_MESSAGE = "it has no message, so all its bugs count as one; return a text instead of False"
+_NO_MESSAGE = "it has no message; return a text instead of False to say what is wrong"
 _UNCHECKED = "not checked, or only in part"
 # What Markdown or GitHub could interpret: markup, an underscore unless it is inside a word, and the
 # punctuation by which a link is recognized.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from happysim.content.plain_text import count_of, excerpt
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.divergence.set_order import HASH_SEED_HINT, has_advice
@@ -161,9 +162,12 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         return replayed.searched.scenario.found
     if prop.sort is Sort.REACHABLE:
         return Holds(prop, schedule=run.schedule, start=trace.start, run_kind=run.kind)
+    reason = reason_or_empty(run.wrong)
+    if prop.sort is Sort.EVENTUALLY:
+        reason = reason or trace.reason
     return Broken(
         prop,
-        reason=run.wrong or (trace.reason if prop.sort is Sort.EVENTUALLY else ""),
+        reason=reason,
         schedule=run.schedule,
         start=trace.start,
         shortest=replayed.is_minimal and trace.found == "shortest",

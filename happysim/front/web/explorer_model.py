@@ -38,6 +38,7 @@ from happysim.search.timing.by_hand import next_steps, point_after, violation_fr
 from happysim.search.timing.liveness import stuck_run
 from happysim.search.timing.plans import Follower
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.refinement import from_any_state
@@ -137,7 +138,7 @@ class ExplorerModel:
             return Holds(prop, schedule=found.schedule, start=start, run_kind=found.kind)
         broken = Broken(
             prop,
-            reason=found.wrong or "",
+            reason=reason_or_empty(found.wrong),
             schedule=found.schedule,
             start=start,
             run_kind=found.kind,

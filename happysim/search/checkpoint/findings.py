@@ -7,6 +7,7 @@ from typing import Any
 from happysim.kernel.contract import Numbers
 from happysim.search.evaluation_journal import tuples
 from happysim.search.property_checker import Finding, PropertyChecker
+from happysim.spec.identity.failed_check import FailedCheck, check_in, with_check
 from happysim.spec.property import Property
 from happysim.worlds.tables.tables import Tables
 
@@ -18,6 +19,7 @@ def findings_as_data(checker: PropertyChecker, worlds: int) -> list[Any]:
             "property": checker.properties.index(prop),
             "at": finding.at,
             "reason": finding.reason,
+            "check": check_in(finding.reason),
             "after": finding.after and _world_as_data(checker.tables, finding.after),
             "raising": finding.raising and (finding.raising[0], str(finding.raising[1].choice)),
             **({"cut_off": True} if found is checker.cut_off else {}),
@@ -37,11 +39,18 @@ def restore_findings(checker: PropertyChecker, data: list[Any]) -> None:
         kept = checker.cut_off if found.get("cut_off") else findings
         kept[checker.properties[found["property"]]] = Finding(
             int(found["at"]),
-            str(found["reason"]),
+            with_check(str(found["reason"]), _check_from_data(found.get("check"))),
             after and _world_from_data(tables, after),
             raising and (raising[0], _raising(tables, raising[0], raising[1], found["reason"])),
         )
     checker.reopen(findings)
+
+
+def _check_from_data(data: list[Any] | None) -> FailedCheck | None:
+    if data is None:
+        return None
+    sites, phrases, wording, nearby = data
+    return FailedCheck(tuple(sites), tuple(phrases), str(wording), tuple(nearby))
 
 
 def _world_as_data(tables: Tables, numbers: Numbers) -> list[Any]:

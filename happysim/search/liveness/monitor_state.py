@@ -11,7 +11,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import without_randomness
-from happysim.search.run_checker import snapshot_of
+from happysim.spec.judging.monitor_snapshot import snapshot_of
 from happysim.spec.property import Property, PropertyError
 from happysim.worlds.tables.surcharges import size_of
 from happysim.worlds.world import World

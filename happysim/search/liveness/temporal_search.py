@@ -27,6 +27,7 @@ from happysim.search.vacuity.observed_runs import ObservedRuns
 from happysim.spec.evidence import count_run
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.exception_rule import is_ignored_exception
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError
@@ -155,7 +156,7 @@ class TemporalSearch(CheckedSearch):
 
     def note_monitor_violation(self, start: str, walk: Walk, shortest: bool = False) -> None:
         """Record that the last step of `walk` violates the monitor."""
-        finding = Finding(0, walk.states[-1].wrong or "")
+        finding = Finding(0, reason_or_empty(walk.states[-1].wrong))
         self.found[self.prop] = self.verdict(self.prop, finding, walk.schedule, start, shortest)
 
     def note_raise(self, start: str, walk: Walk, offer: Offer) -> None:

@@ -33,6 +33,7 @@ from happysim.search.shrinking.delayed import count_delayed, less_delayed
 from happysim.search.shrinking.local_search import LocalSearch, WholeRunSearch
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.shortest import measure
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.verdict import Broken
@@ -187,7 +188,7 @@ class DeltaDebugger:
             is_minimal = self.effort < self.effort_max
         except _OutOfEffortError:
             is_minimal = False
-        schedule, reason = self.best.schedule, self.best.wrong or ""
+        schedule, reason = self.best.schedule, reason_or_empty(self.best.wrong)
         return replace(
             self.broken,
             schedule=schedule,

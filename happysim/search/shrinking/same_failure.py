@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 from happysim.model.raised import raised_in
 from happysim.spec.failure_kinds import kind_of_failure
+from happysim.spec.identity.failed_check import check_in
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 
@@ -21,16 +22,22 @@ class SameFailure:
         self._others: dict[str, tuple[int, Callable[[], Broken]]] = {}
         # If the reason is missing or is only the text of an exception, the first run supplies it.
         self._kind: str | None = None
-        if raised_in(broken.reason) or (broken.reason and broken.of.sort is not Sort.NO_RAISE):
+        self._is_observed = False
+        has_text = broken.reason and broken.of.sort is not Sort.NO_RAISE
+        if has_text or raised_in(broken.reason) or check_in(broken.reason):
             self.expect(broken.reason)
 
     def expect(self, reason: str) -> None:
         """Take `reason`, from a replay of the original run, for the failure to keep."""
         self._kind = self._kind_of(reason)
+        self._is_observed = check_in(reason) is not None
 
     def matches(self, reason: str) -> bool:
         """Return whether `reason` describes the failure to keep."""
         if self._kind is None:
+            self.expect(reason)
+        # A reason from a file is only text, so the first run with its wording supplies the check.
+        if not self._is_observed and check_in(reason) and self._kind_of(str(reason)) == self._kind:
             self.expect(reason)
         return self._kind_of(reason) == self._kind
 
@@ -53,7 +60,7 @@ class SameFailure:
             yield verdict()
 
     def _kind_of(self, reason: str) -> str:
-        if raised_in(reason):  # Exceptions with the same text may have different causes.
+        if raised_in(reason) or check_in(reason):  # The same text may have different causes.
             return kind_of_failure(self._prop, reason, self._names)
         if reason not in self._kinds:
             self._kinds[reason] = kind_of_failure(self._prop, reason, self._names)

@@ -25,6 +25,7 @@ from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.timing.plans import Follower, Manner, Point, Step, plan_of
 from happysim.search.timing.steps import Clocks
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import PropertyError
 from happysim.spec.verdict import Broken, Course
 
@@ -56,7 +57,7 @@ def shrink_under_timing(
         raise ValueError(f"this schedule does not violate {broken.of.name} in time")
     shrinker.run()
     last = shrinker.points[-1]
-    shrunk = shrinker.verdict(last, last.wrong or "")
+    shrunk = shrinker.verdict(last, reason_or_empty(last.wrong))
     # Only `shrink_stuck` can make the verdict of a lasso.
     return with_other_failures(shrunk, shrinker.failure) if broken.cycle is None else shrunk
 

@@ -26,6 +26,7 @@ from happysim.smt.runs.query import Limits
 from happysim.smt.solver import Effort
 from happysim.smt.verdicts import proved_verdict
 from happysim.spec.constraint import constraint_text
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import SearchSize, Unit
@@ -248,7 +249,7 @@ class SmtProver:
         of_all = answer.start is not None or len(self.scenario.worlds) == 1
         return Broken(
             prop,
-            reason=run.wrong or "",
+            reason=reason_or_empty(run.wrong),
             schedule=run.schedule,
             start=start,
             shortest=answer.shortest and of_all,

@@ -149,8 +149,8 @@ class _Assert:
             getattr(each, "id", None) or getattr(each, "attr", None) for each in called
         ) and not any(isinstance(each, ast.Await | ast.Yield | ast.YieldFrom) for each in parts)
         if self._is_repeatable:
-            self._test = _compiled(_Recording().visit(copy.deepcopy(node.test)), file)
-            self._message = node.msg and _compiled(node.msg, file)
+            self._test = compiled_expression(_Recording().visit(copy.deepcopy(node.test)), file)
+            self._message = node.msg and compiled_expression(node.msg, file)
 
     def as_written(self) -> str:
         """Return the statement without values."""
@@ -188,7 +188,7 @@ class _Assert:
         return f"{message}: {text}" if message else text
 
 
-def _compiled(node: ast.expr, file: str) -> CodeType:
+def compiled_expression(node: ast.expr, file: str) -> CodeType:
     """Compile the expression `node` so that `type(view)` in it gives a node's own class.
 
     It becomes the body of a function, in which the calls of `type` can be redirected.

@@ -144,7 +144,7 @@ def recovers(
     stated = always(scenario, **arguments)
 
     def recovering(function: Callable[[World], Answer]) -> Property:
-        runs = RecoverySearch(stated(function), calm_worlds)
+        runs = RecoverySearch(replace(stated(function), is_condition=True), calm_worlds)
 
         @wraps(function)
         def gets_there(world: World) -> bool | str:

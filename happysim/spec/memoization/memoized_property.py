@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from happysim.content.codec import native_part
+from happysim.spec.identity.failed_check import reason_of_part
 from happysim.spec.memoization.statelessness_check import STATELESS, StatelessnessCheck
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.property_marks import PARTS
@@ -209,7 +210,7 @@ class _Together(MemoizedProperty):
             local &= is_local
             if wrong is not None:
                 if wrong not in (worlds[0].tables.errors or ()):
-                    wrong = f"{part.name}: {wrong}" if wrong else part.name
+                    wrong = reason_of_part(part.name, wrong)
                 break
         made = Evaluation(wrong, local, tuple(dict.fromkeys(log)))
         return made if wrong is not None else self._passes.setdefault(made.reads, made)

@@ -23,6 +23,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.lassos import follow_lasso, follow_stall
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, follow_under, initial_world, similar_choice
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.run_rules import RunKind, rules_of_scenario
 from happysim.spec.verdict import Broken
@@ -260,7 +261,7 @@ def violation_along(trace: Trace, prop: Property) -> Broken | None:
         if found is None:
             return None
         violated, run = found
-    reason = run.wrong or ""
+    reason = reason_or_empty(run.wrong)
     return Broken(
         violated,
         reason,

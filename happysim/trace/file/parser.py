@@ -213,7 +213,7 @@ class _Parser:
         if not value:
             return digests
         for entry in value.split(", "):
-            match = re.fullmatch(r"([a-z]{1,20}) ([0-9a-f]{4})", entry)
+            match = re.fullmatch(r"([a-z]{1,20}) ([0-9a-f]{4}(?:-[0-9a-f]{4})*)", entry)
             if match is None:
                 why = f"expected a digest such as `setup: faults 5f0c`, not {entry!r:.20}"
                 raise self.fail(f"{why}; correct the line, or delete it", self.places["setup"])

@@ -13,6 +13,7 @@ from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.spec.declarations.discovery import unnamed_in
 from happysim.spec.failure_kinds import reason_at_deadline
+from happysim.spec.identity.failed_check import check_in
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Scenario
@@ -22,7 +23,7 @@ from happysim.trace.file.changed_fields import changed_fields
 from happysim.trace.file.class_arguments import name_of
 from happysim.trace.file.format import DIGITS, Step, Trace, TraceError, argument_text, one_line
 from happysim.trace.file.initial_state import checksum, fields_of
-from happysim.trace.file.setup import RAISING_LINE, digest_of_raising_line, setup_of
+from happysim.trace.file.setup import FAILED_CHECK, RAISING_LINE, digest_of_raising_line, setup_of
 from happysim.trace.file.source_digest import SOURCE, source_digest
 from happysim.trace.message_origins import times_of_sending
 
@@ -292,4 +293,6 @@ def with_origin(trace: Trace, verdict: Broken | Holds, run: Run) -> Trace:
         setup[RAISING_LINE] = line
     if trace.hash_seeds and not trace.test:
         setup[SOURCE] = source_digest(trace)
+    if check := check_in(run.wrong):
+        setup[FAILED_CHECK] = "-".join(check.digests)
     return replace(trace, search_size=verdict.search_size, setup=setup)

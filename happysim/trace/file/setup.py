@@ -45,6 +45,8 @@ _TITLES = {
 }
 # A further part, by which a replay recognizes the line of an exception after it has moved.
 RAISING_LINE = "line"
+# Likewise for a violation: the `digests` of its `FailedCheck`, joined by hyphens.
+FAILED_CHECK = "check"
 _DIGITS = 4
 _NUMBERS = (bool, int, float, Fraction)
 _DEFINITIONS = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)

@@ -22,6 +22,7 @@ from happysim.sim.replay.fault_events import crashes_apart
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.sim.replay.guided import GuidedSimulation, TooLong
 from happysim.sim.runtime.event_queue import NS
+from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.run_rules import SIMULATED
 from happysim.spec.suite import idle_in, with_idle
@@ -137,7 +138,7 @@ class Candidates:
         order, trips, ends = run.order_of(schedule), tuple(run.trips()), run.ends()
         work = len(schedule) + run.work - run.steps
         found = Failure(
-            order, rules, schedule, reason or "", run.faults, trips, ends, run.now, work
+            order, rules, schedule, reason_or_empty(reason), run.faults, trips, ends, run.now, work
         )
         if prop.divergence:
             found = replace(found, coming=run.world.in_flight)

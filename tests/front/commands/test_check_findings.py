@@ -155,7 +155,7 @@ def test_exitfirst_stops_at_the_first_violation(project):
 @pytest.mark.usefixtures("one_job_here")
 def test_a_property_without_a_message_is_named(project):
     said, document = night(project, verdict="a != 2 and b != 5")
-    assert [each["lacks_message"] for each in document["findings"]] == [True]
+    assert [each["lacks_message"] for each in document["findings"]] == [True, True]
     assert "it has no message" in said.err
 
 

@@ -1,0 +1,1 @@
+"""Finds out which check in a property's code has failed. Start at `observation.py`."""
