@@ -123,6 +123,8 @@ class ProgramConfig:
     orders_by_hash: bool = False
     notes: VerdictNotes = field(default_factory=VerdictNotes)
     draws: DrawRule = field(default_factory=DrawRule)
+    # The cache of `shims/files/installed_files.py`.
+    installed_files: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
     # The names of the world's nodes and scripts, and of its scripts alone.
     others: tuple[str, ...] = ()
     scripts: tuple[str, ...] = ()
@@ -139,6 +141,7 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
     ownership = reduce(or_, (each.ownership for each in configs))
     shared: dict[str, Any] = {"names": names, "ownership": ownership, "notes": VerdictNotes()}
     shared["draws"] = DrawRule()
+    shared["installed_files"] = {}
     shared["targets"] = tuple(
         (each.name, (each.target, each.arguments)) for each in configs if each.server is None
     )

@@ -38,3 +38,27 @@ def test_a_resolved_folder_may_become_a_link(tmp_path):
     (tmp_path / "new").mkdir()
     assert run_programs(program("p", replaces_a_folder, str(tmp_path)))["p"] == (False, "changed")
     assert not (tmp_path / "new" / "file").exists()
+
+
+def looks_and_writes(folder, target):
+    def look():
+        found = [os.path.exists(f"{folder}/{name}") for name in ("new", "link")]  # noqa: PTH110
+        return sorted(os.listdir(folder)), found  # noqa: PTH208
+
+    look()
+    os.listdir(folder).clear()  # noqa: PTH208
+    before = look()
+    Path(target).touch()
+    Path(folder, "new").touch()
+    return before, look()
+
+
+def test_cached_looks_at_a_package_see_the_changes_of_their_own_run(tmp_path):
+    folder = tmp_path.resolve() / "site-packages" / "models"
+    folder.mkdir(parents=True)
+    (folder / "link").symlink_to(tmp_path / "data")
+    world = World.of(program("p", looks_and_writes, str(folder), str(tmp_path / "data")))
+    for seed in range(2):
+        before, after = simulate(world, seed=seed).world["p"].result
+        assert before == (["link"], [False, False])
+        assert after == (["link", "new"], [True, True])

@@ -22,6 +22,7 @@ from happysim.programs.frames import is_aside
 from happysim.programs.heap.fingerprint import register_rules
 from happysim.programs.shims.files import file_objects
 from happysim.programs.shims.files.descriptor_calls import FCNTL_CALLS, OS_CALLS
+from happysim.programs.shims.files.installed_files import CACHED_CALLS, cached_call
 from happysim.programs.shims.files.overlay import NotEmulated, read_file, status_of
 from happysim.programs.shims.files.path_calls import PATH_CALLS
 from happysim.programs.shims.files.virtual_disk import DESCRIPTORS, IsReal, VirtualDisk, disk_of
@@ -92,7 +93,7 @@ def _shims() -> list[_Shim]:
     )
     forget_folder = file_objects.forgetting(lambda folder: folder._finalizer.detach())
     shims: list[_Shim] = [
-        *((owner, name, partial(_call, emulate, paths)) for owner, name, emulate, paths in calls),
+        *((owner, name, _shim_of(name, emulate, paths)) for owner, name, emulate, paths in calls),
         (builtins, "open", file_objects.open_file),
         (io, "open", file_objects.open_file),
         (tempfile, "_get_candidate_names", file_objects.temporary_names),
@@ -106,6 +107,11 @@ def _shims() -> list[_Shim]:
         with suppress(ImportError):
             shims.append((importlib.import_module(module), "open", _open_dbm))
     return [each for each in shims if hasattr(*each[:2])]
+
+
+def _shim_of(name: str, emulate: Callable[..., Any], paths: tuple[str, ...]) -> Callable[..., Any]:
+    shim = partial(_call, emulate, paths)
+    return partial(cached_call, shim) if name in CACHED_CALLS else shim
 
 
 def _with_fidelity_note(name: str, emulate: Callable[..., Any]) -> Callable[..., Any]:

@@ -76,6 +76,11 @@ def disk_of(sandbox: Any) -> VirtualDisk:
     return disk
 
 
+def is_in_packages(path: str) -> bool:
+    """Return whether `path` is below a folder of installed packages."""
+    return "/site-packages/" in path or "/dist-packages/" in path
+
+
 def note_writers() -> set[str]:
     """Record that the calling packages change files, and return them."""
     packages = set(map(package_of, callers()))
@@ -178,6 +183,10 @@ class VirtualDisk:
         pids = range(FIRST_PID, FIRST_PID + len(self.loop.config.names))
         return any(is_below(path, f"/proc/{pid}") for pid in pids) and not is_aside()
 
+    def shows_real(self, path: str) -> bool:
+        """Return True if the resolved `path` is known to be as on the real disk."""
+        return self._unmounted is None and not self.overlay.has_copy(path)
+
     def is_data(self, path: str) -> bool:
         """Return whether `path` is a data file of the program, and not code or a system file.
 
@@ -187,7 +196,7 @@ class VirtualDisk:
             return True
         if path.endswith((".py", ".pyc")) or f"{path}/".startswith(_installed()):
             return False
-        if "/site-packages/" in path or "/dist-packages/" in path:
+        if is_in_packages(path):
             return False
         return is_below(path, system.getcwd()) or is_below(path, _temporary_folder())
 
