@@ -106,6 +106,8 @@ class Strand:
         self._top: FrameType | None = None
         # A cache of the values on the paused stack. It is dropped before the body goes on.
         self.stack: Any = None
+        # The same for the text that describes where it waits.
+        self.text: str | None = None
 
     @property
     def has_started(self) -> bool:
@@ -125,7 +127,7 @@ class Strand:
         """Run until the body pauses or ends. Raises what the body raises, or `Hangs`."""
         self._is_running = True
         if self._request is None:
-            self.stack = None
+            self.stack = self.text = None
         sandbox = here.sandbox
         try:
             # A signal handler or a finalizer that runs here is not a thread of the program.

@@ -2,6 +2,7 @@
 
 import asyncio
 import gc
+import threading
 import time
 import weakref
 
@@ -139,3 +140,21 @@ def test_a_program_that_does_not_repeat_its_steps_is_reported(tmp_path):
     delay.write_text("2")
     with pytest.raises(RunsDiffer, match="not deterministic"):
         show(verdict)
+
+
+@pytest.mark.slow
+def test_the_text_of_a_paused_thread_shows_what_another_has_changed():
+    def holds(items):
+        time.sleep(9)
+
+    class Sharing(Counter):
+        def run(self):
+            items = []
+            threading.Thread(target=holds, args=(items,)).start()
+            time.sleep(1)
+            items.append(7)
+            self.count = 1
+            time.sleep(9)
+
+    tasks = run_of(broken(1, Sharing)).world["a"].tasks
+    assert any("holds" in text and "items=[7]" in text for text in tasks)

@@ -26,7 +26,8 @@ from happysim.sandbox.cpython import FIELD_ATOMS, locals_of
 from happysim.sandbox.ownership import Ownership
 from happysim.sandbox.stacks import variables_of
 
-_SHOWN = frozenset({*FIELD_ATOMS, list, tuple, set, frozenset, dict})
+_CONTAINERS = frozenset({list, tuple, set, frozenset, dict})
+_SHOWN = _CONTAINERS.union(FIELD_ATOMS)
 _LENGTH_MAX = 60
 # By module: the prefix that its public functions have in the standard library.
 _EMULATED = {"happysim.programs.net.socket_api": "socket.", "happysim.programs.net.polling": ""}
@@ -66,11 +67,27 @@ def thread_texts(threads: ThreadScheduler) -> list[str]:
     """Describe each thread that is paused in the program's code, as `thread 1: like, line 7`."""
     texts = []
     for thread in paused(threads):
-        frame, _ = thread_waits(thread, threads.loop.config.ownership)
-        if frame is not None:
-            text = _frame_text(frame, thread.strand.frames, variables_of, threads.loop)
+        if text := _thread_text(thread, threads.loop):
             texts.append(f"{thread.title}: {text}")
     return sorted(texts)
+
+
+def _thread_text(thread: ProgramThread, loop: Any) -> str:
+    """Describe the program's frame in which `thread` is paused. Return "" if there is none."""
+    strand = thread.strand
+    if strand.text is not None:
+        return strand.text
+    frame = nearest_own(strand.frames(), loop.config.ownership)
+    if frame is None or not is_own(loop.config.ownership, frame):
+        strand.text = ""
+        return ""
+    text = _frame_text(frame, strand.frames, variables_of, loop)
+    # Another thread can change only a cell or the items of a container.
+    code = frame.f_code
+    has_cells = code.co_cellvars or code.co_freevars or code.co_name in COMPREHENSIONS
+    if not has_cells and _CONTAINERS.isdisjoint(map(type, variables_of(frame).values())):
+        strand.text = text
+    return text
 
 
 def thread_waits(thread: ProgramThread, ownership: Ownership) -> tuple[FrameType | None, str]:
