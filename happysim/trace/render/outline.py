@@ -30,8 +30,6 @@ _CHANGES_KEPT, _ACTIONS_KEPT, _FAULTS_KEPT = 10, 5, 10
 _ACCESSED_KEPT = 20
 # In a cluster of programs, so many changes come before its messages.
 _CLUSTER_CHANGES_KEPT = 20
-# Faults beyond so many steps must not push out the last changes.
-_CLUSTER_FAULTS_KEPT = 24
 # The event of such a step does not say what happens in it.
 _ALL_ALIKE = (StepKind.THREAD, StepKind.CONTINUE)
 
@@ -107,11 +105,12 @@ def _of_cluster(run: Run, cluster: Cluster) -> Outline:
         others = [*latest, *_cause_first(run, news, (), ())]
     else:  # A property of the history reads no variable, so any may be the cause.
         others = _for_history(run, cluster)
-    faults = cluster.faults[::-1]
-    first = [len(run.schedule), *faults[:_CLUSTER_FAULTS_KEPT], *others[:_CHANGES_KEPT]]
-    ranked = list(dict.fromkeys([*first, *faults, *others]))
+    kept = dict.fromkeys([len(run.schedule), *reversed(cluster.faults)])
+    if len(kept) > _FAULTS_KEPT:  # Many faults must not push out the last changes.
+        kept |= dict.fromkeys(others[:_CHANGES_KEPT])
+    ranked = list(dict.fromkeys([*kept, *others]))
     carrying = {n for n, step in cluster.steps.items() if step and step.kind is StepKind.TRANSPORT}
-    return Outline(ranked, carrying - {*ranked}, ())
+    return Outline(ranked, carrying - {*ranked}, (), len(kept))
 
 
 def _for_history(run: Run, cluster: Cluster) -> list[int]:
