@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import Any, Protocol
 
-from happysim.errors import DeterminismError, HappysimError
+from happysim.errors import DeterminismError, HappysimError, SearchRestart
 from happysim.model.choice import Choice
 from happysim.model.note import Note, approximation
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
@@ -32,6 +32,10 @@ class RunsDiffer(DeterminismError):
 
     No schedule reproduces this error.
     """
+
+
+class NeedsHashes(SearchRestart):
+    """A run that was followed without fingerprints must be followed again with them."""
 
 
 class WrongMerge(HappysimError):
@@ -143,6 +147,20 @@ class ProgramControl(Protocol):
 
     def learn(self, learned: Any) -> None:
         """Merge the result of `learned` in another process into the data for verdict notes."""
+
+    def single_run(self) -> AbstractContextManager[None]:
+        """Return a context for the steps of one run, in which large states are not hashed.
+
+        It raises `NeedsHashes` if only daemons are left after such a state, and on exit as
+        `audit_reads` does. The cached steps must then be discarded.
+        """
+
+    def audit_reads(self) -> None:
+        """Raise `NeedsHashes` if a property's read has changed a program that is not hashed."""
+
+    @property
+    def unhashed_size(self) -> int:
+        """The size of the largest state that `single_run` has not hashed, or 0."""
 
     def confirming(self) -> AbstractContextManager[None]:
         """Record the steps in this context, and on exit repeat them on fresh program instances.

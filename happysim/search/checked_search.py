@@ -184,13 +184,19 @@ class CheckedSearch:
 
         `start` names the initial state, and `shortest` says that no shorter schedule does so.
         """
+        is_costly = self.tables.programs is not None and self.tables.programs.unhashed_size > 0
         is_evidence = is_companion(prop) and not schedule  # See `LiveWalks`.
+        if is_costly and is_companion(prop) and not finding.reason:
+            is_evidence = True  # It accuses nobody, so it is not worth one more replay.
         if not is_evidence and finding.reason not in (self.scenario.errors or ()):
             confirm_violation(prop, self.starts[start], schedule)
         if self.scenario.errors is not None:
             # A replay must record these errors too.
             noting = replace(prop.scenario, errors=self.scenario.errors)
             prop = replace(prop, scenario=noting)
+        if is_costly:
+            # The replay that has confirmed this costly run then also saves and draws it.
+            prop.scenario.share_steps(self.scenario)
         if prop.sort is Sort.REACHABLE and not finding.reason:
             return Holds(prop, schedule=schedule, start=start, run_kind=kind)
         return Broken(

@@ -12,7 +12,7 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.errors import DeterminismError, ScenarioError
 from happysim.model.external_control import raise_if_external
 from happysim.model.note import FIRST_START, UNUSED_BUDGET, NoteKind, as_notes, assumption, info
-from happysim.model.program_control import WrongMerge
+from happysim.model.program_control import NeedsHashes, WrongMerge
 from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.constrained_crashes import ConstraintReadsMore, parts_read, watching_constraint
@@ -159,6 +159,10 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             _keep_apart(scenario, properties, error)
             left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
             bounds = replace(bounds, seconds=left)
+        except NeedsHashes:
+            _renew(scenario, properties)
+            left = bounds.seconds and max(1e-9, deadline - time.perf_counter())
+            bounds = replace(bounds, seconds=left, needs_hashes=True)
         except DeterminismError as error:
             raise_if_external(error)
             if bounds.coverage or not guard_each_step(scenario, properties):
@@ -177,6 +181,12 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
             bounds = replace(bounds, history=True)
 
 
+def _renew(scenario: Scenario, properties: Sequence[Property]) -> None:
+    scenario.renew()
+    for prop in properties:
+        prop.scenario.renew()
+
+
 def _keep_apart(scenario: Scenario, properties: Sequence[Property], error: WrongMerge) -> None:
     """Stop merging the states of the program that `error` names. Raise it if that was done."""
     name, how = error.args
@@ -184,7 +194,7 @@ def _keep_apart(scenario: Scenario, properties: Sequence[Property], error: Wrong
         raise error
     for each in (scenario, *(prop.scenario for prop in properties)):
         each.kept_apart[name] = how
-        each.renew()
+    _renew(scenario, properties)
 
 
 @contextmanager

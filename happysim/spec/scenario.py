@@ -5,7 +5,7 @@ from __future__ import annotations
 import importlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field, fields, replace
 from functools import cached_property
 from types import CodeType
 from typing import Any
@@ -66,6 +66,7 @@ class Bounds:
         budget: For the engine: the `Budget` that the default strategy gets without other limits.
         assuming: The assumption on states.
         constrained: For the engine: the parts of a state that `within` is known to read.
+        needs_hashes: For the engine: whether to hash each state of a program's failing run.
     """
 
     max_depth: int | None = None
@@ -84,6 +85,7 @@ class Bounds:
     budget: Any = field(default=None, compare=False, repr=False)
     assuming: Callable[[World], bool] | None = None
     constrained: frozenset[str] = field(default=frozenset(), compare=False, repr=False)
+    needs_hashes: bool = field(default=False, compare=False, repr=False)
 
     @property
     def constraint(self) -> Callable[[World], bool] | None:
@@ -192,6 +194,11 @@ class Scenario:
     def renew(self) -> None:
         """Discard the cached states and steps, for example because the code has changed."""
         vars(self).pop("worlds", None)
+
+    def share_steps(self, other: Scenario) -> None:
+        """For the engine: use the cached states and steps of `other`, if it has the same ones."""
+        if all(getattr(self, part.name) == getattr(other, part.name) for part in fields(self)):
+            vars(self)["worlds"] = other.worlds
 
     def __getstate__(self) -> dict[str, Any]:
         """Pickle without the worlds, because another process creates its own."""

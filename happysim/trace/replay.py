@@ -30,6 +30,7 @@ from pathlib import Path
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
+from happysim.search.programs.single_run import as_single_run
 from happysim.search.schedule import follow_under
 from happysim.spec.failure_kinds import skipping_with_parts
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -160,8 +161,9 @@ def _past_other_failure(other: Replayed, prop: Property, effort: Effort, root: P
 def _follow(trace: Trace, prop: Property) -> Replayed:
     """Take the steps of `trace`, and compare each state with the recorded one."""
     prop.scenario.renew()  # Discard its cached steps.
+    start_of(trace, prop)  # It explains an error of the scenario.
+    run = as_single_run(prop, lambda: take_saved_steps(trace, prop, start_of(trace, prop)))
     start = start_of(trace, prop)
-    run = take_saved_steps(trace, prop, start)
     divergence = compare(trace, prop, start, run)
     # A step that raises leads to no state.
     has_raised = len(run.worlds) == len(run.schedule)

@@ -8,6 +8,7 @@ from typing import Any
 from happysim.errors import HappysimError
 from happysim.search.convergence.endings import with_continuation
 from happysim.search.liveness.lassos import follow_stall, lasso_of
+from happysim.search.programs.single_run import as_single_run
 from happysim.search.schedule import Run, follow_under, initial_world
 from happysim.search.timing.liveness import stuck_run
 from happysim.spec.property import Property, Sort
@@ -31,7 +32,7 @@ def violation_on(shown: Broken, prop: Property) -> Broken | None:
     if (scenario.arguments, scenario.loose) != (prop.scenario.arguments, prop.scenario.loose):
         prop = replace(prop, scenario=scenario, case_of=prop)
     try:
-        run = _run_with(shown, prop)
+        run = as_single_run(prop, lambda: _run_with(shown, prop))
     except HappysimError:
         return None  # The run is not one that `prop` can be checked on; it keeps its own.
     if run is None or run.wrong is None or run.wrong in (prop.scenario.errors or {}):

@@ -8,6 +8,7 @@ A coroutine cannot be copied, so a state is reached by replaying inputs on a run
 - `transition_cache`: computes each step once. `live_steps`: the uncached steps of a random run.
 - `simulated_steps`, `run_objects`: those of a simulation, and its walk over a run's objects.
 - `unhashed_cache`: the steps with which a simulated run is confirmed, saved and drawn.
+- `large_states`: the same for an untimed run, from its first large state on.
 - `replay`, `instance_pool`, `paused_instances`: bring an instance to a given state.
 - `audit`: checks that states with equal fingerprints behave alike.
 - `views/`: a program as properties read it. `captions/`: its tasks as text.

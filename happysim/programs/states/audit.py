@@ -27,13 +27,13 @@ def confirm(cache: TransitionCache, taken: Sequence[Recorded]) -> None:
     """
     for path in _split_at_restarts(taken):
         last = path[-1]
-        if getattr(last, "error", None) is not None:
+        first = last.after.first_path()
+        if getattr(last, "error", None) is not None or first == path:
             cache.encodings(path, last=0)
             continue
         (encoding,) = cache.encodings(path)
-        first = last.after.first_path()
         # A property has read the final state, and perhaps from another instance.
-        if encoding is not None and hashed(encoding) != last.after.name and first != path:
+        if encoding is not None and hashed(encoding) != last.after.name:
             _compare(cache, first, path, 1)
 
 

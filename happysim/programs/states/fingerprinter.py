@@ -81,6 +81,11 @@ class Fingerprinter:
         what = self.instance.loop.pending[key][0]
         return key if what.is_timer and not self.instance.config.reorders_timers else 0, what
 
+    @property
+    def has_equal_events(self) -> bool:
+        """Whether two pending events have the same rank, so that only `name` can order them."""
+        return len(set(map(self._rank, self.keys))) < len(self.keys)
+
     def name(self) -> str:
         """Return the state's fingerprint, which equivalent states share.
 

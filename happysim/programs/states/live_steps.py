@@ -30,6 +30,7 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
+from happysim.programs.states.run_objects import RunWalks
 from happysim.programs.states.waiters import waiter_of
 from happysim.programs.threads.reductions import twins
 from happysim.sandbox.intercept import here, sandboxed
@@ -38,6 +39,8 @@ from happysim.sandbox.watchdog import end_if_late
 
 # One instance runs, and the others trail it for properties that compare two states.
 _INSTANCES_MAX = 3
+# After an encoding of this length, walks take the place of further fingerprints.
+_LARGE_BYTES = 120_000
 _BLANK = LocalState("")
 _Accessor = Callable[[LocalState, Instance], Any]
 
@@ -47,6 +50,7 @@ class _Cache(Protocol):
 
     known: dict[str, LocalState]
     live_count: int
+    walks: RunWalks
 
     @property
     def isolation(self) -> Isolation: ...
@@ -99,13 +103,14 @@ def _texts(instance: Instance) -> tuple[str, ...]:
 class LiveSteps:
     """Takes the steps of one program in one random run, without caching them.
 
-    If `stabilizes` is set, a few states are fingerprinted anyway, because only that finds the
+    If `stabilizes` is set, a few states are fingerprinted anyway, because that finds the
     objects that need stable hashes. `LocalState.tasks` is filled only if `shows_tasks` is set.
     """
 
     def __init__(self, cache: _Cache, stabilizes: bool, shows_tasks: bool) -> None:
         self._cache, self._stabilizes, self._shows_tasks = cache, stabilizes, shows_tasks
         self._instances: dict[LocalState, Instance] = {}
+        self._is_large = False
         self._names: list[str] = []
         # Whether the instance stays swapped in after a step, and no accessor is evaluated yet.
         self._lingers = False
@@ -256,9 +261,15 @@ class LiveSteps:
         """Return a name for the new state of `instance`. Raises `StartAgain` as `encoding` does."""
         cache, count = self._cache, len(self._names) + 1
         if self._stabilizes and instance.has_turned and not count & (count - 1):
-            cache.encoding(instance)
+            self._stabilize(instance, count)
         cache.live_count += 1
         return f"live {cache.live_count}"
+
+    def _stabilize(self, instance: Instance, count: int) -> None:
+        if self._is_large:
+            self._cache.walks.after_step(instance, count)
+        else:
+            self._is_large = len(self._cache.encoding(instance) or b"") > _LARGE_BYTES
 
     def _fill(self, local: LocalState, instance: Instance) -> None:
         """Set the fields of `local` that the scheduler reads, as `Fingerprinter.fill` does."""

@@ -30,14 +30,20 @@ _OF_CODE = (type, ModuleType, FrameType, CodeType)
 HOLD_WEAKLY: WeakSet[Instance] = WeakSet()
 # A program's objects are walked after each of its first steps.
 _YOUNG_STEPS = 32
+# Once its walks have visited so many objects, the next waits until it has twice the size, or four
+# times the steps. A walk for each new thread or socket would take quadratic time.
+_CHEAP_OBJECTS = 50_000
 
 
 class RunWalks:
     """Walks the unhashed runs of one program, and keeps the results that hold for all of them."""
 
     def __init__(self) -> None:
-        # The most tasks, threads and sockets that a run has had.
+        # The most tasks, threads and sockets that a run has had at a walk.
         self._largest = 0
+        # The objects of all walks, and the program's steps at the last.
+        self._walked = 0
+        self._count = 0
         # Whether one has had an object that only weak references reach.
         self._holds_weakly = False
         # Ids of changed containers, with counts of references at which no loop was over them.
@@ -50,10 +56,16 @@ class RunWalks:
         """
         loop = instance.loop
         size = len(loop.tasks) + len(loop.threads.all) + len(loop.network.ends)
+        if self._walked <= _CHEAP_OBJECTS:
+            is_due |= count <= _YOUNG_STEPS or size > self._largest or not count & (count - 1)
+        else:
+            is_due |= size >= 2 * self._largest > 0 or count >= 4 * max(self._count, _YOUNG_STEPS)
         walked = 0
-        if is_due or count <= _YOUNG_STEPS or size > self._largest or not count & (count - 1):
+        if is_due:
+            self._count = count
             self._largest = max(size, self._largest)
             walked = self._walk(instance)
+            self._walked += walked
         if self._holds_weakly:
             HOLD_WEAKLY.add(instance)
         return walked

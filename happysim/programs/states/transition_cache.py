@@ -98,6 +98,10 @@ class TransitionCache:
         self.simulated: list[LiveSteps] = []
         self.sending_steps = 0
         self.walks = RunWalks()
+        # For `large_states.py`: whether only one run is followed, and the size of the largest
+        # state that got no fingerprint for that reason.
+        self.is_single_run = False
+        self.unhashed_size = 0
         # Whether code outside a check got a view. It may keep that for longer than the world.
         self.has_outside_views = False
         self._paused = PausedInstances(_LIVE_SMALL_MAX, _LIVE_MAX, self._mark)
@@ -214,15 +218,35 @@ class TransitionCache:
         """
         self.isolation.check()
         fingerprinter = Fingerprinter(instance, self.renumbers)
-        # An event has reached an idle program, and no callback has run yet. Few other paths lead
-        # here, so a fingerprint is not worth its cost.
-        if instance.is_busy and not instance.has_turned and not before.is_busy:
+        name = ""
+        if self._is_worth_hashing(instance, before):
+            name = self._name(fingerprinter, before, step_input, answers)
+        return self._store(fingerprinter, name, before, step_input, answers)
+
+    @staticmethod
+    def _is_worth_hashing(instance: Instance, before: LocalState) -> bool:
+        """Return False if an event has reached an idle program, and no callback has run yet.
+
+        Few other paths lead to such a state.
+        """
+        return not instance.is_busy or instance.has_turned or before.is_busy
+
+    def _store(
+        self,
+        fingerprinter: Fingerprinter,
+        name: str,
+        before: LocalState,
+        step_input: tuple[Any, ...],
+        answers: list[Answer],
+    ) -> tuple[Recorded, bool]:
+        """Finish `_record` for the state `name`, which is empty if it was not worth hashing."""
+        instance = fingerprinter.instance
+        if not name:
             after = LocalState(
                 by_history(before, step_input[:2], answers), may_pause=before.may_pause
             )
             after = self.known.get(after.name, after)
         else:
-            name = self._name(fingerprinter, before, step_input, answers)
             if not 0 < len(fingerprinter.encoding) <= _SMALL_BYTES or instance.loop.lists_tasks:
                 self._paused.limit()
             if threads := len(instance.loop.threads.all):
@@ -397,6 +421,9 @@ class TransitionCache:
             if is_there or catch_up(instance, path, self.divergence):
                 self._paused.keep_for_read(local, instance)
         return instance
+
+    def audit_reads(self) -> None:
+        """Do nothing, because each instance that a property has read is hashed before its reuse."""
 
     def fingerprint_of(self, local: LocalState) -> str:
         """Return a fingerprint of `local`, also if it is of a live run, or "" if it has none."""

@@ -36,8 +36,8 @@ _OBJECTS_PER_STEP = 50
 class UnhashedCache(TransitionCache):
     """The cached steps of the simulated program `config`."""
 
-    def __init__(self, config: ProgramConfig) -> None:
-        super().__init__(config)
+    def __init__(self, config: ProgramConfig, renumbers: bool = False) -> None:
+        super().__init__(config, renumbers)
         self._stepping = _PathInstances(self.walks)
         self._reading = _PathInstances(self.walks)
         self._steps_to_walk = 0
@@ -57,11 +57,22 @@ class UnhashedCache(TransitionCache):
     ) -> tuple[Recorded, bool]:
         # The simulation has compared the shared objects in C, so that is seldom done here.
         self.isolation.check(is_thorough=self._steps_to_walk <= 0)
+        fingerprinter = Fingerprinter(instance, self.renumbers)
+        return self._store_by_history(fingerprinter, before, step_input, answers)
+
+    def _store_by_history(
+        self,
+        fingerprinter: Fingerprinter,
+        before: LocalState,
+        step_input: tuple[Any, ...],
+        answers: list[Answer],
+    ) -> tuple[Recorded, bool]:
+        """Finish `_record` with a new state that is named by its inputs."""
+        instance = fingerprinter.instance
         self.has_threads |= bool(instance.loop.threads.all)
         self._steps_to_walk -= 1
         if size := self.walks.after_step(instance, len(self.known), self._steps_to_walk < 0):
             self._steps_to_walk = size // _OBJECTS_PER_STEP
-        fingerprinter = Fingerprinter(instance, renumbers=False)
         after = LocalState(by_history(before, step_input, answers))
         move = self._move(fingerprinter, before, after, step_input, answers)
         fingerprinter.fill(after, None if instance.has_turned else before.tasks)
@@ -104,6 +115,10 @@ class _PathInstances:
     def at(self, local: LocalState) -> Instance | None:
         """Return the instance in the state `local`, or None."""
         return self._instances.get(local)
+
+    def items(self) -> list[tuple[LocalState, Instance]]:
+        """Return each state with its instance."""
+        return list(self._instances.items())
 
     def take_nearest(self, local: LocalState) -> tuple[Instance | None, list[Move]]:
         """Remove the last instance on the path to `local`; return it and the steps to replay.

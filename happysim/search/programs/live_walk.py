@@ -3,18 +3,20 @@
 Such a *live* run takes the same steps as the state search, but with a cache of its own, and a
 violation that it finds is only a `Suspect`. That run is repeated in the search's own states, and
 counts only if it fails there too. So a counterexample is an ordinary schedule, and a bug in the
-live run cannot raise a false alarm.
+live run cannot raise a false alarm. The repetition does not hash large states either.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable
+from contextlib import nullcontext
 from typing import Any, NamedTuple
 
 from happysim.content.prng import Random
 from happysim.kernel.contract import DONE, OUTSIDE
 from happysim.model.choice import Choice, Kind
 from happysim.model.note import Note, NoteKind
+from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, OfferKind
 from happysim.model.uncaught import UNCAUGHT
 from happysim.sandbox.cpython import names_in
@@ -53,6 +55,7 @@ class Suspect(NamedTuple):
     `found` has the messages by the index of the property. `faults` has the crashes and restarts of
     a program that is a node, by the number of their step. If it `is_cut`, the properties were only
     false at the horizon, and the replay shows whether the daemons repeat their states there.
+    `has_only_daemons` says that all other programs have ended.
     """
 
     script: RunScript
@@ -61,6 +64,7 @@ class Suspect(NamedTuple):
     found: dict[int, str]
     has_raised: bool
     is_cut: bool = False
+    has_only_daemons: bool = False
 
 
 class RunResult(NamedTuple):
@@ -187,6 +191,7 @@ class LiveWalker:
                 walk.take(event)
                 if not walk.has_raised:
                     observer.step(walk.world)
+            has_only_daemons = walk.world.happysim_phase() is not RunPhase.AWAITING
             seen: Seen = UNCAUGHT.take()
             if not walk.has_raised:
                 struck = (_FAULTS.get(each.offer.strand) for each in recorder.turns if each.offer)
@@ -200,7 +205,9 @@ class LiveWalker:
             found = {properties.index(prop): text for prop, text in checker.unsettled.items()}
         suspect = None
         if found:
-            suspect = Suspect(script, run.decisions, faults, found, walk.has_raised, is_cut)
+            suspect = Suspect(
+                script, run.decisions, faults, found, walk.has_raised, is_cut, has_only_daemons
+            )
         had_choice |= bool(run.decisions.picks) or any(each.choosing for each in walk.schedule)
         return RunResult(len(walk.schedule), walk.is_over, had_choice, suspect, seen)
 
@@ -214,12 +221,16 @@ class LiveWalker:
         if suspect.is_cut and checker.unsettled.keys() >= {*wanted}:
             return
         run, count = self.programs.repeating(suspect.decisions), len(checker.findings)
-        with interruptible(PATIENCE_SECONDS), search.setting_uses_up():
+        needs_hashes = search.bounds.needs_hashes or suspect.has_only_daemons
+        hashing = nullcontext() if needs_hashes else self.programs.single_run()
+        with interruptible(PATIENCE_SECONDS), search.setting_uses_up(), hashing:
             walk = _Walk(checker, [*search.starts.values()][suspect.script.start], run)
             while True:
                 enabled = [] if walk.is_over else walk.enabled()
                 if len(checker.findings) > count:
                     count = len(checker.findings)
+                    if not needs_hashes:
+                        self.programs.audit_reads()
                     note(suspect.script.start, walk.schedule)
                 fault = suspect.faults.get(len(walk.schedule))
                 events = [e for e in enabled if (e[0] == fault if fault else _is_own(e[0]))]
@@ -253,6 +264,11 @@ class LiveWalks:
         self.walker, self.note, self.seed = LiveWalker(search), note, seed
         self.worlds = self.steps = self.depth = 0
         self.stopped: str | None = None
+
+    @property
+    def warnings(self) -> tuple[Note, ...]:
+        """Warnings from the runs, such as that a failure did not repeat."""
+        return self.walker.warnings
 
     def run(self, number: int, policy: Any) -> None:
         """See `Walks.run`."""

@@ -98,6 +98,11 @@ class ParallelWalks:
         """See `Walks`. It covers only the runs before the workers started."""
         return self._walks.calls
 
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """Warnings from runs of programs, such as that a failure did not repeat."""
+        return getattr(self._walks, "warnings", ())
+
     def run(self, number: int, policy: RandomStrategy) -> None:
         """See `Walks`."""
         if number == self._next_look:

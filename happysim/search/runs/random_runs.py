@@ -115,7 +115,9 @@ class RandomRuns(TablePolicy):
             prop: verdict_on(prop) if prop in schedules else _undecided(prop, runs, exploration)
             for prop in search.properties
         }
-        return replace(search.report(exploration, verdicts), runs=runs, handlers=walks.handlers)
+        report = search.report(exploration, verdicts)
+        warnings = (*report.warnings, *walks.warnings)
+        return replace(report, runs=runs, handlers=walks.handlers, warnings=warnings)
 
     def walks(self, search: CheckedSearch, schedules: Schedules) -> Walks:
         """Return the fastest `Walks` that can make this strategy's runs for `search`.

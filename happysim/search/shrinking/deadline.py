@@ -29,6 +29,9 @@ _MEMORY_INTERVAL = 0.01
 _NO_MEMORY = Note(
     NoteKind.STOPPED, "shrinking ran out of memory; there may be a shorter counterexample"
 )
+TOO_COSTLY = info(
+    "this run was not shrunk, because each attempt is costly; `happysim shrink TRACE` tries"
+)
 _MAY_GO_ON = info("shrinking stopped when it no longer gained; `happysim shrink TRACE` goes on")
 # A run of at most this many steps does not get that note.
 _READABLE = 20

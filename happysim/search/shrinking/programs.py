@@ -47,9 +47,9 @@ def simplified(broken: Broken, deadline: Deadline) -> Broken:
     if script is None or broken.shortest:
         return broken
     prop = broken.of
-    bounds = Bounds(within=broken.rules.constraint, history=True).seeing_messages(
-        prop.scenario.tables
-    )
+    # The later stages of shrinking compare the states of the result.
+    bounds = Bounds(within=broken.rules.constraint, history=True, needs_hashes=True)
+    bounds = bounds.seeing_messages(prop.scenario.tables)
     search = CheckedSearch(prop.scenario, [] if prop.sort is Sort.NO_RAISE else [prop], bounds)
     walker, findings = LiveWalker(search), search.checker.findings
     failure = SameFailure(broken)

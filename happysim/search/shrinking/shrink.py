@@ -19,7 +19,7 @@ from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.search.convergence.endings import with_continuation, without_continuation
 from happysim.search.liveness.lassos import run_of, shrink_lasso
-from happysim.search.shrinking.deadline import Deadline, survives_memory_error
+from happysim.search.shrinking.deadline import TOO_COSTLY, Deadline, survives_memory_error
 from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.untimed import EFFORT_MAX, UntimedShrinker
@@ -32,6 +32,8 @@ from happysim.spec.verdict import Broken, Verdict
 from happysim.worlds.timed_world import TimedWorld
 
 _Progress = Callable[[tuple[Choice, ...]], None]
+# In the unit of `ProgramEffort.state_size`. A candidate that hashes so much takes about 10 s.
+_HASHED_SIZE_MAX = 3_000_000
 
 
 class _Method(Enum):
@@ -112,6 +114,8 @@ def shrink(
     deadline = Deadline(seconds, quick)
     match _method_for(broken):
         case _Method.UNTIMED:
+            if quick and _is_too_costly(broken):
+                return replace(broken, notes=(*broken.notes, TOO_COSTLY))
             return shrink_untimed(broken, deadline, prove_worlds, effort_max, progress, prove_by)
         case _Method.LASSO:
             searches_locally = prove_worlds > 0
@@ -130,6 +134,14 @@ def shrink(
                 f"{broken.of.name} is a liveness property that missed its deadline; a shorter "
                 "untimed run would not show that, so there is nothing to shrink; use shrink_in_time"
             )
+
+
+def _is_too_costly(broken: Broken) -> bool:
+    """Return whether the programs of `broken` are too large to hash for each candidate."""
+    if broken.of.scenario.tables.programs is None or broken.shortest:
+        return False
+    programs = run_of(broken).world.tables.programs
+    return programs is not None and programs.unhashed_size * len(broken.schedule) > _HASHED_SIZE_MAX
 
 
 def _method_for(broken: Broken) -> _Method:
@@ -187,6 +199,9 @@ def shrink_untimed(
     prove_by: Policy | None = None,
 ) -> Broken:
     """Shrink the counterexample `broken` to a safety property, ignoring time; see `shrink`."""
+    programs = broken.of.scenario.tables.programs
+    if programs is not None and programs.unhashed_size:
+        broken.of.scenario.renew()  # Candidates share their steps only if equal states merge.
     broken = without_continuation(broken)
     shrinker = UntimedShrinker(broken, deadline, effort_max, progress)  # It keeps the best run.
     shrinker.simplify_programs()  # This does nothing unless the run is of programs.

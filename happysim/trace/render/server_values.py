@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from happysim.content.styled_text import clip
 from happysim.content.value_diff import common_length
+from happysim.search.programs.server_texts import server_texts
 from happysim.search.schedule import Run
 from happysim.spec.suite import SERVER_VALUES
 from happysim.trace.render.program_steps import programs_in
@@ -26,7 +27,7 @@ def accessor_changes(run: Run) -> dict[int, list[tuple[str, str, str]]] | None:
         name = run.schedule[number - 1].node
         if name not in known:
             continue
-        for role, text in read(world[name]).items():
+        for role, text in server_texts(read, world, name).items():
             old = known[name].get(role, "")
             if text != old and (old or text not in _BLANK):
                 changes.setdefault(number, []).append((name, role, _new_part(old, text)))

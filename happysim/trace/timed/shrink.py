@@ -33,7 +33,7 @@ from happysim.model.program_node import is_program
 from happysim.model.timing import Timing
 from happysim.sandbox.intercept import patched
 from happysim.search.schedule import follow_under, initial_world
-from happysim.search.shrinking.deadline import Deadline, survives_memory_error
+from happysim.search.shrinking.deadline import TOO_COSTLY, Deadline, survives_memory_error
 from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.shrink import shrink, shrink_untimed
 from happysim.search.validation import first_valid
@@ -179,7 +179,7 @@ class _Shrinker:
         if not self.faults.are_known:
             return self.unshrunk("it has a slow disk, and not exactly one SlowDisk gives its speed")
         if self.deadline.is_quick and self.affords_few_candidates():
-            return self.unshrunk("each attempt is costly; `happysim shrink TRACE` tries")
+            return replace(self.broken, notes=(*self.broken.notes, TOO_COSTLY))
         first = next(filter(None, self.repetitions()), None)
         if first is None:
             why = "its failure did not recur when its steps were simulated again"

@@ -26,16 +26,20 @@ from happysim import (
     program,
     rpc,
     show,
+    shrink,
     simulated,
     suites,
 )
 from happysim.faults import Clog, Degrade
 from happysim.invariants import single_leader_per_term
+from happysim.programs.states.instance import Instance
 from happysim.search.liveness.lassos import run_of
+from happysim.search.shrinking.deadline import TOO_COSTLY
 from happysim.trace.render import cluster_steps
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import outline_of
-from happysim.trace.render.server_values import _new_part
+from happysim.trace.render.server_values import _new_part, accessor_changes
+from tests.programs.states.test_unhashed_cache import calls_of
 from tests.support.golden import assert_golden
 
 NAMES = ("a", "b")
@@ -240,6 +244,19 @@ def test_every_fault_is_drawn_and_a_message_only_if_it_is_new_on_its_link():
     assert len(re.findall(r"\d hear\('usual'\)", text)) == 2
 
 
+@pytest.mark.slow
+def test_more_faults_than_a_diagram_has_lines_are_all_drawn():
+    @always(lambda: World.of(program("a", Beater(), "b"), program("b", Beater(), "a")))
+    def never_leads(world):
+        return not world["a"].app.leads
+
+    faults = [at(0.1 + number / 10, Clog("a", "b"), lasting=0.01) for number in range(55)]
+    text = show(check(never_leads, by=simulated(until=8, faults=faults, runs=1)), width=80)
+    assert len(re.findall(r"\d clog a -> b", text)) == 55
+    assert len(re.findall(r"\d release a -> b", text)) == 55
+    assert "leads = True" in text
+
+
 class Usurper(Beater):
     async def run(self, peer):
         await asyncio.sleep(0.1)
@@ -252,10 +269,7 @@ class Usurper(Beater):
 
 @pytest.mark.slow
 def test_an_accessor_of_a_suite_is_drawn_also_where_the_property_does_not_read_it():
-    suite = suites.leader_election(
-        lambda name, peers: program(name, Usurper(), peers[0]), leads="app.leads", term="app.term"
-    )
-    prop = next(member for member in suite if "per_term[random_faults]" in member.name)
+    prop = next(member for member in usurpers() if "per_term[random_faults]" in member.name)
     changes = cluster_steps.cluster_of(run_of(check(prop))).changes
     assert ("term", "7") in [change[1:] for step in changes.values() for change in step]
 
@@ -263,3 +277,29 @@ def test_an_accessor_of_a_suite_is_drawn_also_where_the_property_does_not_read_i
 def test_a_long_log_shows_its_end():
     log = [("put", number) for number in range(9)]
     assert _new_part(repr(log[:-1]), repr(log)) == "[..., ('put', 7), ('put', 8)]"
+
+
+def usurpers():
+    return suites.leader_election(
+        lambda name, peers: program(name, Usurper(), peers[0]), leads="app.leads", term="app.term"
+    )
+
+
+@pytest.mark.slow
+def test_the_replay_that_saves_a_run_has_read_its_accessors(monkeypatch):
+    prop = next(member for member in usurpers() if "per_term[random_faults]" in member.name)
+    run = run_of(check(prop))
+    starts = calls_of(monkeypatch, Instance, "__init__")
+    assert accessor_changes(run)
+    assert not starts
+
+
+@pytest.mark.slow
+def test_a_check_leaves_a_costly_run_to_the_shrink_command(monkeypatch):
+    verdict = check(next(member for member in usurpers() if "per_term[openings]" in member.name))
+    assert TOO_COSTLY not in shrink(verdict, quick=True).notes
+    monkeypatch.setattr("happysim.trace.timed.shrink._CANDIDATES_MIN", 10**9)
+    left = shrink(verdict, quick=True)
+    assert left.schedule == verdict.schedule
+    assert TOO_COSTLY in left.notes
+    assert TOO_COSTLY not in shrink(verdict).notes

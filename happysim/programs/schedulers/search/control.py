@@ -12,7 +12,7 @@ from happysim.content.garbage_collection import no_collection
 from happysim.content.overriding import overriding
 from happysim.model.choice import Choice
 from happysim.model.note import LATE_POLLS, LIKELY_BUG, SET_ASIDE, SHARED_DRAW, Note, NoteKind
-from happysim.model.program_control import ProgramControl, ProgramEffort, ValuesRead
+from happysim.model.program_control import NeedsHashes, ProgramControl, ProgramEffort, ValuesRead
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
 from happysim.programs.caught_assertions import CAUGHT_ASSERTION
@@ -97,6 +97,29 @@ class Control(ProgramControl):
 
     def repeating(self, decisions: Decisions) -> GuidedRun:
         return Repeating(decisions, self._guided_by)
+
+    @contextmanager
+    def single_run(self) -> Iterator[None]:
+        with ExitStack() as stack:
+            for cache in self.caches.values():
+                stack.enter_context(overriding(cache, "is_single_run", True))
+            yield
+        self.audit_reads()
+
+    def audit_reads(self) -> None:
+        for cache in self.caches.values():
+            cache.audit_reads()
+
+    @property
+    def unhashed_size(self) -> int:
+        return max(cache.unhashed_size for cache in self.caches.values())
+
+    def _hash_from_here(self) -> None:
+        """End the effect of `single_run`. Raise `NeedsHashes` if it has had one."""
+        for cache in self.caches.values():
+            if cache.is_single_run and cache.unhashed_size:
+                raise NeedsHashes
+            cache.is_single_run = False
 
     def _guided_by(self, journal: Journal) -> AbstractContextManager[None]:
         return self._in_mode(Mode(journal.decisions.sample, journal=journal))

@@ -29,6 +29,7 @@ from happysim.programs.schedulers.search.picks import Picks
 from happysim.programs.schedulers.search.timeline import Event, PlainTimeline
 from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Transition
 from happysim.programs.shims.files.virtual_disk import first_disk
+from happysim.programs.states.large_states import LargeStateCache
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.threads.reductions import SKIPPED, record_worker_fact
@@ -133,6 +134,8 @@ class ProgramSearch(Control):
         if transition.is_over or not transition.has_only_daemons or self._world.scripts:
             return self.store(transition)
         if self._world.daemons:
+            if not transition.is_idle:  # The daemons' cycles show only in equal fingerprints.
+                self._hash_from_here()
             return self._daemon_rule.visit(transition)
         transition.end()
         return self.store(transition)
@@ -176,7 +179,10 @@ class ProgramSearch(Control):
         return [self.known[member] for member in cycle]
 
     def _cache_of(self, config: ProgramConfig, renumbers: bool) -> TransitionCache:
-        return TransitionCache(config, renumbers)
+        # A fingerprint also finds the connections to a real server that have become garbage.
+        if config.servers or config.others:
+            return TransitionCache(config, renumbers)
+        return LargeStateCache(config, renumbers)
 
     def _packet_text(self, event: Event) -> str:
         return event.text

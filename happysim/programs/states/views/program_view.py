@@ -90,11 +90,14 @@ class ProgramView:
         local, results = self._local, self._local.results
         if type(local) is LiveLocal and key not in local.run.accessors:
             local.run.accessors[key] = partial(_access, self._cache, accessor)
-        if (log := LOG.get()) is not None or key not in results:
+        log = LOG.get()
+        if key not in results or (log is not None and (local, key) not in log.accessed):
             count = log and log.count
             results[key] = _access(self._cache, accessor, local, self._instance())
             if log and log.count == count:
                 self._logged(key[0], results[key])
+            if log is not None:
+                log.accessed.add((local, key))
         return results[key]
 
     def happysim_lacks(self, key: tuple[str, Hashable]) -> bool:

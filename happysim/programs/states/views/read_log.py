@@ -34,6 +34,8 @@ class ReadLog:
     def __init__(self) -> None:
         self.values: ValuesRead = {}
         self.count = 0
+        # The states and keys of the accessors whose reads are in `values`.
+        self.accessed: set[tuple[object, object]] = set()
         self._sources: dict[int, tuple[Source, Any]] = {}
 
     def note(self, source: Source, value: Any) -> None:
