@@ -16,6 +16,7 @@ from hypothesis.internal.conjecture import providers
 import happysim
 from happysim.cluster import forked_workers
 from happysim.front.plugin.ci import CI_VARIABLES
+from happysim.front.plugin.keys import NEVER_CHECKED
 from happysim.front.policy_options import load_policies
 from happysim.search import beyond_bound
 from happysim.trace import pass_doubts
@@ -140,6 +141,12 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
                 for name in ("_WORK_OF_BFS", "_WORK_MIN", "_WORK_MAX"):
                     patch.setattr(beyond_bound, name, getattr(beyond_bound, name) // divisor)
         return (yield)
+
+
+@pytest.hookimpl(specname="pytest_collection_modifyitems")
+def pytest_allow_unchecked(config: pytest.Config) -> None:
+    """Allow unchecked properties, because many here are only inputs of the code under test."""
+    config.pluginmanager.set_blocked(NEVER_CHECKED)
 
 
 def pytest_collection_finish() -> None:

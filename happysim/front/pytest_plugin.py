@@ -46,6 +46,7 @@ from happysim.front.plugin.keys import (
     LEFT_TO_TESTS,
     LONG_PARTS,
     MARK,
+    NEVER_CHECKED,
     ROW,
     TRACE_FOLDERS,
     WHY_SEARCHED,
@@ -154,6 +155,7 @@ def _loaded(module: str) -> Any:
 def pytest_configure(config: pytest.Config) -> None:
     """Register the plugin's marks and its other hooks."""
     config.pluginmanager.register(_loaded("plugin.unchecked"))
+    config.pluginmanager.register(_loaded("plugin.never_checked").NeverChecked(), NEVER_CHECKED)
     config.pluginmanager.register(_loaded("plugin.leftover_patches"))
     config.pluginmanager.register(_loaded("plugin.ctrl_c"))
     config.pluginmanager.register(_loaded("plugin.quiet_exits"))

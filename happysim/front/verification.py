@@ -53,7 +53,7 @@ def members_of(subject: object) -> list[Property]:
     if isinstance(subject, Suite):
         return [
             replace(each, name=f"{subject.name}.{each.name}", case_of=each, is_in_suite=True)
-            for each in subject
+            for each in map(check_property, subject)
         ]
     prop = check_property(subject)
     return [replace(prop, case_of=prop)]

@@ -152,7 +152,7 @@ def _reports_of(
 
 def _check_suite(suite: Suite, options: dict[str, Any], for_runner: dict[str, Any]) -> Verdict:
     """Return the first violation in `suite`, or else its weakest verdict."""
-    groups = group_by_scenario([*suite], options.get("by"))
+    groups = group_by_scenario([*map(check_property, suite)], options.get("by"))
     for scenario, group in groups:
         if early_report := preflight(scenario, group, options):
             return _verdict_in(early_report, group[0])

@@ -37,7 +37,7 @@ from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertions.detection import checks_by_asserting, only_asserts
 from happysim.spec.assertions.helper_calls import explain_with_calls
 from happysim.spec.declarations.call_sites import guarded_truth
-from happysim.spec.declarations.records import Declaration, declare_property
+from happysim.spec.declarations.records import USE_OBSERVERS, Declaration, declare_property
 from happysim.spec.declared_bounds import stacked, under
 from happysim.spec.identity.failed_check import with_check
 from happysim.spec.identity.observation import observe
@@ -153,6 +153,7 @@ class Property(Traits):
         """
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
+            _notify_observers(self)
         try:
             answer = self.sandbox.run(function, *arguments)
         except BaseException as error:
@@ -300,6 +301,7 @@ def check_property(prop: object) -> Property:
             "@always(scenario), @reachable(scenario) or another property decorator"
         )
     _mark_used(prop)
+    _notify_observers(prop)
     return prop
 
 
@@ -318,6 +320,11 @@ def shared_bounds(scenario: Scenario, properties: Sequence[Property]) -> Bounds 
             )
         return prop.own_bounds
     return None
+
+
+def _notify_observers(prop: Property) -> None:
+    for observer in USE_OBSERVERS:
+        observer(prop)
 
 
 def _mark_used(prop: Property) -> None:

@@ -15,6 +15,9 @@ from happysim.content.reachability import reachable_from
 
 # The end of a string that names a global: "lock.py::safe" or "tests.lock:safe".
 _NAMED = re.compile(r":(\w+)(?:\[.*\])?$")
+# The prefixes of the functions that pytest calls.
+_OF_PYTEST = ("test", "pytest_", "setup")
+_OWN_GLOBALS = ("globals()", "sys.modules[__name__]")
 _AS_SCRIPT = "__name__ == '__main__'"
 # A prefix for each name that an instruction loads, to distinguish attributes from globals.
 _LOADS = {"LOAD_GLOBAL": "", "LOAD_NAME": "", "LOAD_ATTR": ".", "LOAD_METHOD": "."}
@@ -22,17 +25,18 @@ _LOADS = {"LOAD_GLOBAL": "", "LOAD_NAME": "", "LOAD_ATTR": ".", "LOAD_METHOD": "
 
 @dataclass(frozen=True)
 class ModuleNames:
-    """The names that a module binds by `import`, and those that its own code uses."""
+    """The names that a module binds by `import`, and those that its own code uses.
+
+    If its tests look up globals by a computed name, it `may_use_all`.
+    """
 
     imported: frozenset[str]
     used: frozenset[str]
+    may_use_all: bool
 
     def uses(self, name: str, in_class: bool = False) -> bool:
-        """Return whether the module uses `name`; with `in_class`, also as an attribute.
-
-        A module that inspects its own globals counts as using every name.
-        """
-        if "globals" in self.used or {".modules", "__name__"} <= self.used:
+        """Return whether the module uses `name`; with `in_class`, also as an attribute."""
+        if self.may_use_all:
             return True
         return name in self.used or (in_class and f".{name}" in self.used)
 
@@ -48,11 +52,14 @@ def names_of(source: str, properties: Container[str]) -> ModuleNames:
     imported: set[str] = set()
     reads: dict[str, set[str]] = {}
     waiting = ["pytestmark"]
+    # What tests read, and what the functions and variables read through which they get further.
+    of_tests = ["pytestmark"]
+    of_helpers: dict[str, set[str]] = {}
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")  # Importing the module has already shown them.
         tree = ast.parse(source)
         if "globals" in source or "modules" in source:  # The visit costs more than the parsing.
-            tree = _WithoutGenerated().visit(tree)
+            tree = _WithoutPlainUses().visit(tree)
         for statement in _statements(tree.body):
             if isinstance(statement, ast.Import | ast.ImportFrom):
                 imported.update(each.asname or each.name for each in statement.names)
@@ -62,21 +69,56 @@ def names_of(source: str, properties: Container[str]) -> ModuleNames:
             for name in bound:
                 reads.setdefault(name, set()).update(read)
             waiting += _expected_to_break(statement) if bound else read
-    return ModuleNames(frozenset(imported), frozenset(reachable_from(waiting, reads)))
+            if not bound and _is_run_by_pytest(statement):
+                of_tests += read
+            for name in _helpers_bound_by(statement, properties):
+                of_helpers.setdefault(name, set()).update(read)
+    reached = reachable_from(of_tests, of_helpers)
+    may_use_all = "globals" in reached or {".modules", "__name__"} <= reached
+    return ModuleNames(frozenset(imported), frozenset(reachable_from(waiting, reads)), may_use_all)
 
 
-class _WithoutGenerated(ast.NodeTransformer):
-    """Drops the statements that define globals by a computed name: `globals()[name] = ...`."""
+def _is_run_by_pytest(statement: ast.stmt) -> bool:
+    """Return whether `statement` runs on import, or defines a test, a hook or a fixture."""
+    if not isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef):
+        return True
+    decorators = " ".join(map(ast.unparse, statement.decorator_list))
+    return statement.name.lower().startswith(_OF_PYTEST) or "fixture" in decorators
 
-    def visit_Assign(self, node: ast.Assign) -> ast.stmt:
+
+def _helpers_bound_by(statement: ast.stmt, properties: Container[str]) -> list[str]:
+    """Return the names under which code reads what `statement` defines, unless it is a property."""
+    if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef):
+        names = {statement.name}
+    else:
+        names = _bound_by(statement, properties)
+    return [prefix + name for name in names if name not in properties for prefix in ("", ".")]
+
+
+class _WithoutPlainUses(ast.NodeTransformer):
+    """Drops the uses of `globals()` that only set a variable, or that read one by a fixed name."""
+
+    def visit_Subscript(self, node: ast.Subscript) -> ast.AST:
+        match node:
+            case ast.Subscript(ast.Call(ast.Name("globals")), ast.Constant(str(name)), ast.Load()):
+                return ast.copy_location(ast.Name(name, ast.Load()), node)
+        return self.generic_visit(node)
+
+    def visit_Call(self, node: ast.Call) -> ast.AST:
+        is_patch = _last_name(node.func) in ("setitem", "setattr")
+        if is_patch and node.args and ast.unparse(node.args[0]) in _OWN_GLOBALS:
+            del node.args[0]
+        return self.generic_visit(node)
+
+    def visit_Assign(self, node: ast.Assign) -> ast.AST:
         return self._unless(node, ast.unparse(node.targets[0]).startswith("globals()["))
 
-    def visit_Expr(self, node: ast.Expr) -> ast.stmt:
+    def visit_Expr(self, node: ast.Expr) -> ast.AST:
         starts = ("globals().update(", "setattr(sys.modules[__name__],")
         return self._unless(node, ast.unparse(node).startswith(starts))
 
-    def _unless(self, node: ast.stmt, is_dropped: bool) -> ast.stmt:
-        return ast.copy_location(ast.Pass(), node) if is_dropped else node
+    def _unless(self, node: ast.stmt, is_dropped: bool) -> ast.AST:
+        return ast.copy_location(ast.Pass(), node) if is_dropped else self.generic_visit(node)
 
 
 def _statements(body: list[ast.stmt]) -> Iterator[ast.stmt]:

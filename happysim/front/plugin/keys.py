@@ -30,6 +30,8 @@ BEGAN = pytest.StashKey[float]()
 BEFORE_IMPORTS_NS = pytest.StashKey[int]()
 # Stashed on the configuration: the properties that were not collected, because tests use them.
 LEFT_TO_TESTS = pytest.StashKey[list[str]]()
+# The name under which the hooks of `never_checked.py` are registered.
+NEVER_CHECKED = "happysim-never-checked"
 # The name under which the hooks of `trace_folders.py` are registered.
 TRACE_FOLDERS = "happysim-trace-folders"
 # Stashed on the configuration: the parts of a `LongSummary`, as JSON, that no report carries yet.

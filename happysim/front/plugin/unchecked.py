@@ -6,17 +6,24 @@ Every run of pytest loads this module, so it imports only what takes no time.
 from __future__ import annotations
 
 import sys
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from happysim.front.discovery.source_files import unused_declarations
+from happysim.front.discovery.source_files import (
+    FOLDER,
+    python_files,
+    seems_to_define_properties,
+    unused_declarations,
+)
 
 _FILES = pytest.StashKey[dict[Path, bool]]()
 _LINES = pytest.StashKey[list[str]]()
+# The files that a warning names as not collected.
+NAMED_FILES = pytest.StashKey[set[Path]]()
 _NAMES_MAX = 3
 
 
@@ -64,12 +71,34 @@ def pytest_collection_finish(session: pytest.Session) -> None:
     for path, names in unused_declarations(others, [*files]):
         if any(folder in path.resolve().parents for folder in folders):
             shown = path.relative_to(config.rootpath) if config.rootpath in path.parents else path
-            some = ", ".join(names[:_NAMES_MAX]) + (", ..." if len(names) > _NAMES_MAX else "")
+            config.stash.setdefault(NAMED_FILES, set()).add(path.resolve())
+            some = some_of(names)
             lines.append(
                 f"pytest did not collect {shown} ({some}); move it to a folder `properties`, "
                 "or name it on the command line"
             )
+    lines += _unvisited_folder(config, files)
     config.stash[_LINES] = getattr(config, "workeroutput", {})["happysim_unchecked"] = lines
+
+
+def _unvisited_folder(config: pytest.Config, visited: Iterable[Path]) -> list[str]:
+    """Return a warning if `testpaths` leaves out the project's folder of properties."""
+    folder = config.rootpath / FOLDER
+    if config.args_source is not pytest.Config.ArgsSource.TESTPATHS or not folder.is_dir():
+        return []
+    if any(folder in path.parents for path in visited):
+        return []
+    files = [*filter(seems_to_define_properties, python_files(folder))]
+    config.stash.setdefault(NAMED_FILES, set()).update(path.resolve() for path in files)
+    if not files or config.hook.pytest_ignore_collect(collection_path=folder, config=config):
+        return []
+    return [f"pytest did not collect the folder `{FOLDER}`; add it to testpaths or norecursedirs"]
+
+
+def some_of(names: list[str]) -> str:
+    """Return the first of `names`, and the number of the others."""
+    some = ", ".join(names[:_NAMES_MAX])
+    return f"{some} and {len(names) - _NAMES_MAX} more" if len(names) > _NAMES_MAX else some
 
 
 def _why_unchecked(item: pytest.Item) -> str:
@@ -100,10 +129,13 @@ def pytest_testnodedown(node: Any) -> None:
 
 def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
     """Print a warning for each property that was not checked or not collected."""
-    warnings = config.stash.get(_LINES, [])
-    if not warnings or config.getoption("collectonly"):
-        return
+    if not config.getoption("collectonly"):
+        for warning in config.stash.get(_LINES, []):
+            print_warning(terminalreporter, config, warning)
+
+
+def print_warning(terminal: Any, config: pytest.Config, warning: str) -> None:
+    """Print `warning` in the summary, wrapped to the width of the `terminal`."""
     screen = import_module("happysim.front.plugin.terminal").reporter_of(config).screen
-    for warning in warnings:
-        for line in screen.wrapped(f"happysim: warning: {warning}"):
-            terminalreporter.line(line)
+    for line in screen.wrapped(f"happysim: warning: {warning}"):
+        terminal.line(line)

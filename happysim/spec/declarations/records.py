@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from inspect import CO_OPTIMIZED
 from pathlib import Path
@@ -96,6 +96,17 @@ class Records:
 
 
 _RECORDS: WeakKeyDictionary[ModuleType, Records] = WeakKeyDictionary()
+# Each is called with a property when that is checked, or made a part of another.
+USE_OBSERVERS: list[Callable[[Any], None]] = []
+
+
+def declaring_modules() -> list[tuple[ModuleType, Records]]:
+    """Return the loaded modules that have created properties, with their records."""
+    return [
+        (module, records)
+        for module, records in _RECORDS.items()
+        if sys.modules.get(module.__name__) is module
+    ]
 
 
 def records_of(module: object) -> Records | None:

@@ -61,6 +61,11 @@ COLLECTED = {
     "generated globals": (
         "for n in 'bc':\n    globals()[n * 2] = small.over(counting)", ["small", "bb", "cc"]
     ),
+    "globals in a handler": ("class N(Node):\n    def go(self, f): globals()[f]()", ["small"]),
+    "a patched global": (
+        "def test_a(monkeypatch): monkeypatch.setitem(globals(), 'X', 1)", ["small"]
+    ),
+    "another global": ("def test_a(): assert globals()['counting']", ["small"]),
     "a static method": (
         "class TestC:\n    b = staticmethod(small.over(counting))", ["small", "TestC::b"]
     ),
@@ -79,7 +84,7 @@ COLLECTED = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("name", sized(["a local variable of its name", "a monitor"], COLLECTED))
+@pytest.mark.parametrize("name", sized(["globals in a handler", "a monitor"], COLLECTED))
 def test_what_is_collected(project, run, name):
     rest, wanted = COLLECTED[name]
     project.count("test_p.py", f"{HEAD}{BROKEN}\n{rest}\n")
@@ -102,6 +107,7 @@ USES = {
     "a variant": "b = small.over(counting)\ndef test_a():\n    assert check(b).broken",
     "a verdict": "V = check(small)\ndef test_a():\n    assert V.broken",
     "globals": "def test_a():\n    assert check(globals()['small']).broken",
+    "a lookup": "def get(n): return globals()[n]\ndef test_a(): assert check(get('small')).broken",
     "its module": "def test_a():\n    assert check(getattr(sys.modules[__name__], 'small')).broken",
     "a target": "def test_a():\n    assert f'{__file__}::small'",
 }  # fmt: skip
@@ -116,6 +122,8 @@ def test_a_property_that_the_module_uses_is_left_to_it_and_named(project, run, n
     result.stdout.fnmatch_lines(
         ["happysim: test_p.py::small was not collected, because tests use it"]
     )
+    is_named = "no test has checked test_p.py::small" in result.stdout.str()
+    assert is_named == (name == "a target")
 
 
 @pytest.mark.slow
