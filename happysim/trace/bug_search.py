@@ -189,8 +189,8 @@ class BugSearch:
             return found or nearby.run(int(along + states * fraction))
 
         found = plans.follow() if plans else None
-        # With a proof, the nearby search could only find a run that matches more saved steps.
-        if found is None and not (plans and plans.followed == len(trace.steps) and self._is_proved):
+        # With a proof, the nearby search could only match more saved steps, and plans count those.
+        if found is None and not (plans and self._is_proved):
             found = near(_FIRST)
         scenario, runs = ScenarioSearchResult(), 0
         if found is None and self.effort is Effort.FULL:

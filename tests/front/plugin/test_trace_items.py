@@ -256,3 +256,17 @@ def test_a_proof_by_the_propertys_own_test_spares_the_search_near_its_trace(
     monkeypatch.setattr(bug_search.PlanSearch, "run", lambda *each: calls.append(1) or run(*each))
     pytester.runpytest(*targets.split()).assert_outcomes(passed=len(targets.split()))
     assert bool(calls) is searches_near
+
+
+def test_a_trace_is_not_edited_after_its_property_is_proved(
+    project: Project, run: Runner, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    project.count("properties/p.py", "small = always(counting)(lambda world: world['a'].n < 3)")
+    run(*CHECK).assert_outcomes(failed=1)
+    project.edit("properties/p.py", ("self.n < 3", "self.n < 1 + 1"))
+    edited = []
+    monkeypatch.setattr(bug_search.PlanSearch, "run", lambda search, work: edited.append(work))
+    result = run("-rP")
+    result.assert_outcomes(passed=2, warnings=0)
+    result.stdout.fnmatch_lines(["*followed for 2 of 3 steps*: exhaustive"])
+    assert not edited
