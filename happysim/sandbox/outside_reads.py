@@ -10,10 +10,9 @@ from __future__ import annotations
 import mmap
 import os
 import sys
-from builtins import id
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from functools import update_wrapper
+from functools import lru_cache, update_wrapper
 from types import BuiltinFunctionType, FrameType
 from typing import Any, NamedTuple, TypeVar
 
@@ -58,6 +57,8 @@ _REPORTING = (
     *("warnings.", "_py_warnings.", "traceback.", "linecache.", "inspect."),
     *("_pytest.assertion.", "hypothesis.internal."),
 )
+# These look at the open files and the memory of the process, very often.
+_OWN_READERS = ("happysim.sandbox.descriptors", "happysim.kernel.")
 # The libraries that work for happysim or pytest during a search.
 _TOOLS = frozenset({"_pytest", "pluggy", "xdist", "execnet", "rich", "z3", "cloudpickle"})
 # Enough for the name of a function and a path.
@@ -192,22 +193,24 @@ def _observed_method(real: Callable[..., Any], event: str) -> Callable[..., Any]
     return method
 
 
+@lru_cache(maxsize=256)
+def _wrapper(make: Callable[[Any, str], Any], real: object, event: str) -> Any:
+    return make(real, event)
+
+
 def _install(stack: ExitStack) -> None:
     """Send all reads to `_on_event`, until `stack` is closed."""
-    wrappers: dict[int, Any] = {}
 
     def wrap(owner: Any, name: str, make: Callable[[Any, str], Any], event: str) -> None:
         real = getattr(owner, name)
-        if id(real) not in wrappers:
-            wrappers[id(real)] = make(real, event)
         stack.callback(setattr, owner, name, real)
-        setattr(owner, name, wrappers[id(real)])
+        setattr(owner, name, _wrapper(make, real, event))
 
     watch()
     stack.callback(OBSERVERS.clear)
     OBSERVERS.update(dict.fromkeys(_READ_EVENTS, _on_event))
     for module, name in UNAUDITED:
-        wrap(sys.modules[module], name, _Observed, f"{module}.{name}")
+        wrap(sys.modules[module], name, _Observed, f"os.{name}")
     for name in ("__getitem__", "__iter__"):
         wrap(os._Environ, name, _observed_method, ENVIRONMENT)
     # `import_module` calls this, also if the module is loaded and so raises no audit event.
@@ -219,6 +222,8 @@ def _on_event(event: str, args: tuple[Any, ...]) -> None:
     observer = current_observer()
     caller = sys._getframe(1).f_back
     if observer is None or observer.first or caller is None:
+        return
+    if str(caller.f_globals.get("__name__")).startswith(_OWN_READERS):
         return
     if _is_harmless(event, args, caller, observer.keyed):
         return
@@ -245,10 +250,16 @@ def _is_harmless(event: str, args: tuple[Any, ...], caller: FrameType, keyed: Ke
         asker = next((owner for owner in owners if owner is not Owner.PYTHON), None)
         return ENVIRONMENT in keyed.parts or asker is Owner.ENGINE
     if event == _IMPORT_BY_NAME:
-        return args[0].partition(".")[0] == "happysim"
+        # `mock.patch` imports a module only to write to it.
+        is_patch = any(_is_of_patch(frame) for frame in _frames_of_search(caller))
+        return is_patch or args[0].partition(".")[0] == "happysim"
     if event == "pickle.find_class":
         return _has_definition(keyed, *args)
     return False
+
+
+def _is_of_patch(frame: FrameType) -> bool:
+    return package_of(frame) == "unittest" and frame.f_code.co_name in ("__enter__", "get_original")
 
 
 def _has_definition(keyed: Keyed, module: str, name: str) -> bool:

@@ -58,7 +58,8 @@ class SharedSearch:
     def report_on(self, prop: Property) -> tuple[Property, Report] | None:
         """Return the property that `prop` is, or is a copy of, and the report of its check."""
         key = property_key(prop)
-        return next((each for each in self._checked() if property_key(each[0]) == key), None)
+        named = (pair for pair in self._checked() if pair[0].name == prop.name)
+        return next((each for each in named if property_key(each[0]) == key), None)
 
     def once(self, key: Hashable, make: Callable[[], _T]) -> _T:
         """Return `make()`, or its earlier result for the same `key`."""

@@ -70,6 +70,7 @@ def test_a_read_is_observed(design, read):
     "design",
     [
         "def step(): return 1 if Counter else pathlib.Path('step').read_text()",
+        "def step():\n    with mock.patch('math.tau', 1): return math.tau",
         "def step(): import keyed_late; return keyed_late.STEP",
         "def step(): return collections.namedtuple('Sized', 'size')(1).size",
         "def pair(): return World.of(Counter('a', count=os.path.getsize('step')))",

@@ -74,9 +74,13 @@ def digest_of(file: str) -> str:
 
 def setup_files(files: Iterable[str]) -> list[str]:
     """Return the files in the folders above `files` that run without being imported by name."""
-    folders = {folder for file in files for folder in Path(file).parents}
-    paths = (str(folder / name) for folder in folders for name in ("conftest.py", "__init__.py"))
-    return sorted(filter(stamp_of, paths))
+    return sorted(filter(stamp_of, {path for file in files for path in _setup_paths(file)}))
+
+
+@lru_cache(maxsize=4096)
+def _setup_paths(file: str) -> list[str]:
+    names = ("conftest.py", "__init__.py")
+    return [str(folder / name) for folder in Path(file).parents for name in names]
 
 
 def with_imports(modules: Iterable[str]) -> set[str]:

@@ -17,7 +17,7 @@ import sys
 from builtins import id
 from collections.abc import Callable, Iterable, Mapping
 from datetime import date
-from functools import partial
+from functools import lru_cache, partial
 from importlib.machinery import EXTENSION_SUFFIXES
 from importlib.util import resolve_name
 from operator import attrgetter
@@ -93,6 +93,8 @@ class CodeWalk:
         # The modules whose attributes any code may read, in the order of the walk.
         self._shared_modules: dict[ModuleType, None] = {}
         self._lazy_namespaces: dict[str, dict[str, Any]] = {}
+        self._split_strings: set[str] = set()
+        self._words: set[str] = set()
         self._classes: list[type] = []
         self._functions: list[FunctionType] = []
         self._scanned = set(_NOT_SCANNED)
@@ -115,11 +117,13 @@ class CodeWalk:
 
     def _add_named_in_strings(self) -> None:
         """Add the user's classes that a reached string names, or any such variable for a lookup."""
-        dotted = set(re.findall(r"[\w.]+", " ".join(self.values.strings), flags=re.ASCII))
-        words = set(".".join(dotted).split(".")) - _MODULE_RECORDS
-        modules = self.modules | dotted | {name.rpartition(".")[0] for name in dotted}
+        for text in self.values.strings - self._split_strings:
+            self._words |= _words_in(text)
+        self._split_strings |= self.values.strings
+        words = self._words - _MODULE_RECORDS
+        modules = self.modules | words
         for module in sorted(modules & sys.modules.keys()):
-            if module_owner(module) is Owner.USER:
+            if not module.startswith("happysim.") and module_owner(module) is Owner.USER:
                 namespace = getattr(sys.modules[module], "__dict__", {})
                 named = namespace.keys() & words
                 wanted = [name for name in named if self._may_be_looked_up(namespace[name])]
@@ -196,15 +200,17 @@ class CodeWalk:
         packages = set(map(package_name, self.modules)) - self._scanned
         if packages:
             self._scanned |= packages
-            for name, patch in sorted(installed.patches_of(packages).items()):
+            patches = installed.SHARED_SCANS.result(installed.patches_of, frozenset(packages))
+            for name, patch in sorted(patches.items()):
                 self._add_value(name, patch)
 
     # -- references ------------------------------------------------------------------------------
 
     def _refer(self, definition: Any) -> Any:
-        if id(definition) not in self._references:
-            self._references[id(definition)] = (self._new_reference(definition), definition)
-        return self._references[id(definition)][0]
+        address = id(definition)
+        if address not in self._references:
+            self._references[address] = (self._new_reference(definition), definition)
+        return self._references[address][0]
 
     def _new_reference(self, definition: Any) -> Any:
         if isinstance(definition, CachedResults):
@@ -256,7 +262,7 @@ class CodeWalk:
         if not issubclass(kind, BaseException):
             self._note_use(module, kind.__qualname__)
         if is_trusted(module) and is_global(kind):
-            return name + _class_constants(kind)
+            return name + installed.SHARED_SCANS.result(_class_constants, kind)
         if is_in_c(kind) and not any(
             type(member) is FunctionType for member in vars(kind).values()
         ):
@@ -403,6 +409,14 @@ class _ReachWalk(CodeWalk):
         return tuple(results.values)
 
 
+@lru_cache(maxsize=4096)
+def _words_in(text: str) -> set[str]:
+    """Return the words and dotted names in `text`, and each of those without its last part."""
+    dotted = re.findall(r"[\w.]+", text, flags=re.ASCII)
+    owners = (name.rpartition(".")[0] for name in dotted)
+    return {*dotted, *owners, *".".join(dotted).split(".")}
+
+
 def _followed_names(code: CodeType) -> frozenset[str]:
     names = names_in(code) | name_uses(code).attributes
     if owner_of_file(code.co_filename) is Owner.LIBRARY:
@@ -426,8 +440,8 @@ def _subclasses(kind: type) -> list[type]:
 
 def _class_constants(kind: type) -> str:
     """Return the public constants of the trusted class `kind` as text, in case one is patched."""
-    public = [pair for pair in vars(kind).items() if not pair[0].startswith("_")]
-    return "".join(f" {name}={value!r}" for name, value in public if type(value) in ATOMS)
+    constants = [pair for pair in vars(kind).items() if type(pair[1]) in ATOMS]
+    return "".join([f" {name}={value!r}" for name, value in constants if name[:1] != "_"])
 
 
 def _struct_options(kind: Any) -> tuple[Any, ...]:

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import cache, lru_cache, partial, partialmethod
 from importlib.util import find_spec
 from operator import is_
 from types import FunctionType, MethodType, ModuleType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 from happysim.content.describe import digest
 from happysim.sandbox.other_tools import namespace_of
@@ -22,6 +22,7 @@ from happysim.sandbox.own_definitions import IMPORTED_AT_NS, changed_definitions
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.search.search_key.outside_data import CannotKey
 
+_T = TypeVar("_T")
 # Libraries for values, logs, metrics and tests. They are too large to walk for each search.
 _TRUSTED_LIBRARIES = (
     *("attr.", "attrs.", "cryptography.", "google.protobuf.", "google._upb.", "msgspec.", "numpy."),
@@ -132,6 +133,31 @@ def _distributions_in(folder: str) -> list[str]:
 
 
 # -- patches -------------------------------------------------------------------------------------
+
+
+class _SharedScans:
+    """Reuses the results of scans while it `is_on`. Whoever turns it on calls `clear` when due."""
+
+    def __init__(self) -> None:
+        self.is_on = False
+        self._results: dict[object, Any] = {}
+
+    def clear(self) -> None:
+        """Drop all results, because code has run that may have made or undone a patch."""
+        self._results.clear()
+
+    def result(self, scan: Callable[..., _T], *args: object) -> _T:
+        """Return `scan(*args)`, or its earlier result."""
+        if not self.is_on:
+            return scan(*args)
+        call = (scan, args, len(sys.modules))  # An import may patch too.
+        if call not in self._results:
+            self._results[call] = scan(*args)
+        found: _T = self._results[call]
+        return found
+
+
+SHARED_SCANS = _SharedScans()
 
 
 def patches_of_happysim() -> dict[str, Any]:

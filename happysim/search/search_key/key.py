@@ -28,6 +28,8 @@ from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
 
+_OPTIONS = "an option"
+
 
 @dataclass(frozen=True)
 class SearchKey:
@@ -43,6 +45,10 @@ class SearchKey:
     def digest(self) -> str:
         """One digest of all parts."""
         return digest(ascii(sorted(self.parts.items())))
+
+    def with_options(self, text: str) -> SearchKey:
+        """Return the key of the same code for a search whose options are `text`."""
+        return SearchKey({**self.parts, _OPTIONS: digest(text)}, self.files)
 
     def to_json(self) -> dict[str, Any]:
         """Return the key as plain JSON values."""
@@ -105,9 +111,10 @@ def _walked(scenario: Scenario, properties: object, options: object) -> CodeWalk
     walk.add("happysim", installed.files_digest("happysim"))
     walk.add("the kernel", kernel().name)
     walk.add("the scenario", scenario.worlds)
-    for name, patch in sorted(installed.patches_of_happysim().items()):
+    patches = installed.SHARED_SCANS.result(installed.patches_of_happysim)
+    for name, patch in sorted(patches.items()):
         walk.add(name, patch)
-    walk.add("an option", (options, scenario_settings(scenario)))
+    walk.add("a setting of the scenario", scenario_settings(scenario))
     for name, value in scenario.arguments:
         # A temporary folder has a new name in each session. What was read there is in the states.
         if _is_path(value) and not is_of_suite(scenario):
@@ -115,6 +122,7 @@ def _walked(scenario: Scenario, properties: object, options: object) -> CodeWalk
         else:
             walk.add(f"the argument {name}", value)
     walk.add("a property", properties)
+    walk.add(_OPTIONS, options)
     walk.finish()
     walk.add("the scenario's function", _scenario_code(scenario, walk))
     _add_settings(walk)
@@ -156,7 +164,8 @@ def _add_settings(walk: CodeWalk) -> None:
 
 def _add_files(walk: CodeWalk) -> tuple[str, ...]:
     """Add the files behind all that was reached, and return those of the user."""
-    modules = sorted(code_files.with_imports(walk.modules))
+    reached = [module for module in walk.modules if not module.startswith("happysim.")]
+    modules = sorted(code_files.with_imports(reached))
     own = {module: code_files.file_of(module) for module in modules if code_files.is_users(module)}
     for module, file in own.items():
         if code_files.is_extension(module) and may_read(file):

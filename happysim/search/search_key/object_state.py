@@ -12,7 +12,7 @@ import sys
 import warnings
 import weakref
 from collections.abc import Callable, Iterator
-from functools import cached_property
+from functools import cached_property, lru_cache
 from inspect import isdatadescriptor
 from types import CellType, FunctionType
 from typing import Any
@@ -86,23 +86,38 @@ def state_of(value: Any) -> Any:
         raise CannotKey("uses sys.modules")
     if value is getattr(sys.modules.get("random"), "_inst", None):  # The sandbox gets its draws.
         return None
-    if str(type(value).__module__).startswith("opentelemetry."):
-        return None
-    for base in type(value).__mro__:
+    return _rule_for(type(value))(value)
+
+
+@lru_cache(maxsize=4096)
+def _rule_for(kind: type) -> Callable[[Any], Any]:
+    if str(kind.__module__).startswith("opentelemetry."):
+        return _stateless
+    for base in kind.__mro__:
         rule = _RULES.get(base) or _RULES.get(f"{base.__module__}.{base.__qualname__}")
         if rule is not None:
-            return rule(value)
+            return rule
+    base = base_in_c(kind)
+    if kind in (list, dict, set, frozenset):
+        return lambda value: _data_in_c(value, base)
     # In this order, because reading the attributes creates a `__dict__`, which pickling shows.
-    return _attributes(value), _data_in_c(value)
+    return lambda value: (_attributes(value), _data_in_c(value, base))
 
 
 def _attributes(value: Any, *omitted: str) -> tuple[Any, ...]:
+    """Return the names of the attributes of `value`, and their values."""
     attributes = attributes_of(value)
-    kind = type(value)
-    if str(kind.__module__).startswith("happysim."):
-        cached = [name for name in attributes if type(getattr(kind, name, None)) is cached_property]
-        omitted = (*omitted, *cached, *_OWN_CACHES)
-    return tuple(pair for pair in attributes.items() if pair[0] not in omitted)
+    for name in (*omitted, *_own_caches(type(value))):
+        attributes.pop(name, None)
+    return repr(list(attributes)), *attributes.values()
+
+
+@lru_cache(maxsize=4096)
+def _own_caches(kind: type) -> tuple[str, ...]:
+    if not str(kind.__module__).startswith("happysim."):
+        return ()
+    cached = [name for name in dir(kind) if type(getattr(kind, name, None)) is cached_property]
+    return *cached, *_OWN_CACHES
 
 
 def _without(*caches: str) -> Callable[[Any], Any]:
@@ -122,8 +137,7 @@ def _context_manager(manager: Any) -> tuple[Any, ...]:
     return _attributes(manager)
 
 
-def _data_in_c(value: Any) -> Any:
-    base: Any = base_in_c(type(value))
+def _data_in_c(value: Any, base: Any) -> Any:
     if base is object:
         return None
     if base in (list, tuple):
@@ -188,7 +202,8 @@ def _tables(tables: Tables) -> Any:
 
 def _site(site: Site) -> Any:
     delays = site.delays if site.initial_delays is None else site.initial_delays
-    settings = _attributes(site, "delays", "initial_delays", "assumed", "lies")
+    omitted = ("delays", "initial_delays", "assumed", "lies", *_own_caches(Site))
+    settings = [pair for pair in attributes_of(site).items() if pair[0] not in omitted]
     return sorted(settings), tuple(delays.items())
 
 

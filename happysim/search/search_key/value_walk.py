@@ -34,7 +34,7 @@ from happysim.search.search_key.outside_data import CannotKey
 # A walk of this many values takes a few seconds, which a cached pass would hardly save.
 _VALUES_MAX = 1_000_000
 _WRITTEN_AS_TEXT = frozenset({type(None), bool, float, complex, type(...)})
-_DEFINITIONS = (FunctionType, BuiltinFunctionType, type, ModuleType)
+_DEFINITIONS = (FunctionType, BuiltinFunctionType, type, ModuleType, CachedResults)
 
 
 class ValueWalk:
@@ -58,6 +58,8 @@ class ValueWalk:
         self._users: dict[str, str] = {}
         self._lines: list[str] = []
         self._count = 0
+        streams = (sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__)
+        self._output_streams = set(map(id, streams))
 
     def add_part(self, identity: Hashable, name: str, read: Callable[[], Any]) -> str:
         """Add the part with the value `read()`, once for each `identity`. Return a unique name."""
@@ -96,53 +98,52 @@ class ValueWalk:
             self.digests[self._part] = digest("\n".join(self._lines))
         self._part = ""
 
-    def _write(self, value: Any) -> None:
-        self._count += 1
+    def _write(self, *values: Any) -> None:
+        """Write `values`. Most are atoms, for which a call would cost more than the work."""
+        self._count += len(values)
         if self._count > _VALUES_MAX:
             raise CannotKey("holds too much data")
-        kind = type(value)
-        if kind is str:
-            self.strings.add(value)
-            self._lines.append(ascii(value))
-        elif kind is tuple:
-            self._lines.append(f"tuple {len(value)}")
-            for item in value:
-                self._write(item)
-        elif kind is int:
-            self._lines.append(hex(value))  # Python limits the length of decimal numbers.
-        elif kind is bytes:
+        append = self._lines.append
+        for value in values:
+            kind = type(value)
+            if kind is str:
+                self.strings.add(value)
+                append(ascii(value))
+            elif kind is tuple:
+                append(f"tuple {len(value)}")
+                self._write(*value)
+            elif kind is int:
+                append(hex(value))  # Python limits the length of decimal numbers.
+            elif kind in _WRITTEN_AS_TEXT:
+                append(repr(value))
+            else:
+                self._write_other(value, kind)
+
+    def _write_other(self, value: Any, kind: type) -> None:
+        address = id(value)
+        if kind is bytes:
             self.strings.add(value.decode("latin-1"))  # A pickle names classes.
-            self._lines.append(repr(value))
-        elif kind in _WRITTEN_AS_TEXT:
             self._lines.append(repr(value))
         elif kind is Unordered:
             self._write(tuple(sorted(value.values, key=self._sort_key)))
         elif kind is CodeType:
             self._lines.append("code")
             self._write(_code_state(value))
-        elif id(value) in ORIGINALS:
-            self._write(ORIGINALS[id(value)])
+        elif address in ORIGINALS:
+            self._write(ORIGINALS[address])
         elif issubclass(kind, _DEFINITIONS):
             self._lines.append("definition")
             self._write(self._refer(value))
-        else:
-            self._write_object(value)
-
-    def _write_object(self, value: Any) -> None:
-        if any(value is stream for stream in _output_streams()):
+        elif address in self._output_streams:
             self._lines.append("output")
-            return
-        if type(value) is CachedResults:
-            self._write(self._refer(value))
-            return
-        if id(value) in self._places:
-            self._lines.append(self._places[id(value)][0])
-            return
-        if _has_identity(type(value)):
-            self._places[id(value)] = (f"same as {self._part!a} {len(self._lines)}", value)
-        self._lines.append("object")
-        self._write(type(value))
-        self._write(state_of(value))
+        elif address in self._places:
+            self._lines.append(self._places[address][0])
+        else:
+            if _has_identity(kind):
+                self._places[address] = (f"same as {self._part!a} {len(self._lines)}", value)
+            self._lines.append("object")
+            self._write(self._refer(kind))
+            self._write(state_of(value))
 
     def _sort_key(self, element: Any) -> list[str]:
         """Return the lines of `element` alone. A tie can only make equal sets get other keys."""
@@ -169,10 +170,7 @@ def _name_of(definition: Any) -> Any:
     return definition.__module__, definition.__qualname__, getattr(definition, "__code__", None)
 
 
-def _output_streams() -> tuple[object, ...]:
-    return sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__
-
-
+@lru_cache(maxsize=4096)
 def _has_identity(kind: type) -> bool:
     """Return False for immutable classes whose equal objects are shared or not, as caches fill."""
     if issubclass(kind, tuple | frozenset | MethodType):

@@ -30,6 +30,10 @@ _BYTES_MAX = 64 << 20
 _BLOCK_BYTES = 4096
 # It is part of the checksum, so that another format is never read.
 _FORMAT = 2
+# New runs cost about as much as a small proof itself. So only this many get them in each session,
+_RECHECKED_ALWAYS = 20
+# and the others in one of this many.
+_SESSIONS_PER_RECHECK = 10
 
 UNREADABLE = "its entry in the cache cannot be read"
 
@@ -65,6 +69,7 @@ class Entries:
         self._cache = cache
         self._began_ns = began_ns
         self._has_written = False
+        self._small_proofs = 0
         self._reads: dict[object, FirstRead] = defaultdict(FirstRead)
 
     def first_read(self, scenario: Scenario) -> FirstRead:
@@ -73,6 +78,12 @@ class Entries:
         They share it because the search near a trace builds on the results of the others.
         """
         return self._reads[scenario.function]
+
+    def is_due_for_recheck(self, name: str) -> bool:
+        """Return whether the small proof `name` gets new runs in this session."""
+        self._small_proofs += 1
+        is_drawn = int(_digest([name, self._began_ns]), 16) % _SESSIONS_PER_RECHECK == 0
+        return self._small_proofs <= _RECHECKED_ALWAYS or is_drawn
 
     def observer(self, scenario: Scenario, key: SearchKey) -> ReadObserver:
         """Return the observer for a search of `scenario` with `key`."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import enum
 from collections import Counter
 from dataclasses import fields, is_dataclass
+from functools import cache
 from typing import Any
 
 from happysim._lazy import imported
@@ -100,6 +101,7 @@ def _is_own_record(kind: type) -> bool:
     return is_dataclass(kind) or (issubclass(kind, tuple) and hasattr(kind, "_fields"))
 
 
+@cache
 def _own_record(name: str) -> type[Any]:
     module, _, attribute = name.partition(":")
     if module.startswith("happysim."):

@@ -7,10 +7,12 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from happysim.front.plugin.cache.entries import Entries, why_not_stored
+from happysim.front.plugin.cache.entries import Entries, Lookup, why_not_stored
 from happysim.front.plugin.cache.guarded_key import guarded_key
 from happysim.front.plugin.cache.json_values import JsonValues
-from happysim.search.search_key import CannotKey, SearchKey
+from happysim.front.plugin.cache.key_sharing import shared_key
+from happysim.search.search_key import CannotKey
+from happysim.spec.property import Property
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace, dumps
@@ -39,16 +41,13 @@ def replay_with_cache(
     checked = shared.report_on(prop)
     name = f"{trace.source} {effort.name} {checked is not None}"
 
-    def make_key() -> SearchKey:
-        text = dumps(renamed(trace, root))
-        of_test = None
-        if checked is not None:
-            result = result_in(checked[1], checked[0])
-            # Top-ups only add runs, which leave a pass as it is.
-            of_test = result.found is None, replace(result, found=None, runs=0, whole_runs=0)
-        return guarded_key(prop.scenario, [prop], text, shared.share(trace, prop), repr(of_test))
-
-    lookup = entries.look_up(name, make_key)
+    of_test = None
+    if checked is not None:
+        result = result_in(checked[1], checked[0])
+        # Top-ups only add runs, which leave a pass as it is.
+        of_test = result.found is None, replace(result, found=None, runs=0, whole_runs=0)
+    options = ascii((dumps(renamed(trace, root)), shared.share(trace, prop), of_test))
+    lookup = _look_up(entries, name, prop, options)
     if lookup.key is None:
         replayed = replay(trace, root, effort, shared)
         entries.first_read(prop.scenario).record("a trace of its scenario has no key")
@@ -68,3 +67,12 @@ def replay_with_cache(
         except CannotKey as error:
             return CachedReplay(replayed, why_not_stored(error))
     return CachedReplay(replayed, lookup.why_missing or "its steps have led to other states")
+
+
+def _look_up(entries: Entries, name: str, prop: Property, options: str) -> Lookup:
+    if (key := shared_key(prop)) is not None:
+        lookup = entries.look_up(name, partial(key.with_options, options))
+        if lookup.result is not None:
+            return lookup
+    # A search needs a new key, because others may have memoized a read since that one.
+    return entries.look_up(name, lambda: guarded_key(prop.scenario, [prop]).with_options(options))

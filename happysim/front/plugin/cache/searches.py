@@ -16,6 +16,7 @@ from typing import NamedTuple
 from happysim.front.plugin.cache.entries import UNREADABLE, Entries, Lookup, why_not_stored
 from happysim.front.plugin.cache.guarded_key import guarded_key
 from happysim.front.plugin.cache.json_values import NotConvertible
+from happysim.front.plugin.cache.key_sharing import share_key
 from happysim.front.plugin.cache.stored_reports import ReportValues
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.runner.top_up import (
@@ -31,6 +32,9 @@ from happysim.sandbox.outside_reads import ReadObserver
 from happysim.search.search_key import CannotKey, SearchKey
 from happysim.spec.cached_pass import CachedPass
 from happysim.spec.report import Report
+
+# The search of so few states takes hardly longer than its setup.
+_SMALL_STATES = 1000
 
 
 class StoredPass(NamedTuple):
@@ -95,6 +99,8 @@ class CachedSearch:
         reads = self._entries.observer(self._search.scenario, lookup.key)
         if lookup.result is not None:
             if (cached := reads.run(self._cached_report, lookup.result, reads)) is not None:
+                if len(self._search.properties) == 1:
+                    share_key(self._search.properties[0], lookup.key)
                 return cached
             self.remove_pass()
             self._lookup = lookup._replace(result=None)
@@ -157,9 +163,10 @@ class CachedSearch:
                 self._entries.store_failing_seed(self._name, seed)
                 return report
             new_runs += report.runs - stored.report.runs
-        else:
+            self._save(self._entries.update, StoredPass(report, stored.seconds, seed, new_runs))
+        elif report.worlds > _SMALL_STATES or self._entries.is_due_for_recheck(self._name):
             recheck_proofs(self._search, report, seed)
-        self._save(self._entries.update, StoredPass(report, stored.seconds, seed, new_runs))
+            self._save(self._entries.update, stored._replace(seed=seed))
         note = CachedPass(new_runs).note
         verdicts = {
             prop: replace(verdict, notes=(*verdict.notes, note))

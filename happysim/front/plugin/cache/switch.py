@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from happysim.front.plugin.cache import key_sharing
 from happysim.front.plugin.cache.entries import Entries
 from happysim.front.plugin.ci import ci_variable
 from happysim.front.plugin.coverage_tools import is_traced
@@ -22,6 +23,7 @@ def entries_of(config: pytest.Config) -> Entries | None:
     if _ENTRIES not in config.stash:
         began_ns = config.stash.get(BEFORE_IMPORTS_NS, IMPORTED_AT_NS)
         config.stash[_ENTRIES] = Entries(config.cache, began_ns)
+        config.pluginmanager.register(key_sharing)
         config.add_cleanup(config.stash[_ENTRIES].prune)
     return config.stash[_ENTRIES]
 

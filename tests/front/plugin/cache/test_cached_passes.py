@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shutil
 import sys
+import textwrap
 from html.entities import html5
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
@@ -415,3 +416,23 @@ suite = suites.leader_election(Server, leads="impl.leads")
     project.write("test_a.py", suite.replace("os.path.exists", "os.path.isabs"))
     session(*options, code=None)
     assert len(stored()) > 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("patcher", ["@pytest.fixture(autouse=True)\ndef step", "def test_step"])
+def test_a_patch_between_two_searches_is_in_the_second_key(project, session, monkeypatch, patcher):
+    monkeypatch.setattr(textwrap.TextWrapper, "fill", textwrap.TextWrapper.fill)
+    model = "import textwrap\n" + COUNTER.replace("+= 1", "+= int(textwrap.fill('1'))") + SMALL
+    patch = f"""
+import os, pytest
+{patcher}():
+    if step := os.environ.get("STEP"):
+        textwrap.TextWrapper.fill = lambda self, text: step
+"""
+    for name in "abc":
+        project.write(f"test_{name}.py", model)
+    project.write("test_d.py", patch + model)
+    session()
+    assert "4 cached" in session()
+    monkeypatch.setenv("STEP", "2")
+    assert "3 cached" in session()
