@@ -31,6 +31,8 @@ from happysim.worlds.world import World
 _RESTING_MAX = 100
 # In cached steps: `converges` checks a state by a short run from it.
 _CONVERGENCE_COST = 20
+# To scan so many messages in flight costs one cached step.
+_MESSAGES_PER_STEP = 16
 
 
 class SafetyEnding:
@@ -61,6 +63,10 @@ class SafetyEnding:
         if self._needs_rest and not self._bring_to_rest(run):
             return None
         schedule = run.schedule
+        if isinstance(run, TimedRun):
+            # A handler that reads its clock is called again, and each step scans the lost messages.
+            in_flight = len(run.deliveries()) // _MESSAGES_PER_STEP
+            self.work += len(schedule) * (call_cost(self._world) + in_flight)
         is_passing = self._passes(schedule) and is_allowed(self._verdict, schedule)
         return schedule if is_passing else None
 

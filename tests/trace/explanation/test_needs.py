@@ -220,6 +220,42 @@ def test_a_limit_on_the_work_is_reported(monkeypatch: pytest.MonkeyPatch) -> Non
     assert lines_of(overtaken()) == ["the search for what this run needs was cut short"]
 
 
+class Beating(Node):
+    def on_start(self, host: Host) -> None:
+        host.set_timer("beat", seconds=1)
+
+    @on.timer("beat")
+    def beat(self, host: Host) -> None:
+        host.send("detector", Put())
+        self.on_start(host)
+
+
+class Detector(Node):
+    suspects: bool = False
+
+    def on_start(self, host: Host) -> None:
+        host.set_timer("suspect", seconds=70.5)
+
+    @on(Put)
+    def hear(self, host: Host, sender: str, _: Put) -> None:
+        self.on_start(host)
+
+    @on.timer("suspect")
+    def suspect(self, host: Host) -> None:
+        self.suspects = True
+
+
+@pytest.mark.slow
+def test_the_validation_of_long_timed_runs_counts_as_work() -> None:
+    @always(lambda: World.of(Beating("beating"), Detector("detector"), timing=Timing()))
+    def trusts(world: World) -> bool:
+        return not world["detector"].suspects
+
+    explanation = run_of_verdict(check(trusts))["explanation"]
+    assert explanation["cut_short"]
+    assert 0 < len(explanation["needs"]) < 40
+
+
 class HangingStore(Store):
     @on(Delete)
     def delete(self, host: Host, sender: str, _: Delete) -> None:
