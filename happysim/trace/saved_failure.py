@@ -14,7 +14,7 @@ from happysim.model.raised import Raised, raised_in, stacks_of
 from happysim.spec.failure_kinds import kind_of_failure, waiting_functions
 from happysim.spec.identity.failed_check import FailedCheck, check_in, short_digest
 from happysim.spec.identity.observation import digests_in
-from happysim.spec.identity.phrases import scopes_named_by
+from happysim.spec.identity.phrases import literals_of, scopes_named_by
 from happysim.spec.message_kinds import calls_in, kind_of_message, without_calls
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS
@@ -59,7 +59,8 @@ def _is_saved_check(trace: Trace, prop: Property, check: FailedCheck | None) -> 
     if check is None or FAILED_CHECK not in trace.setup:
         return None
     saved = trace.setup[FAILED_CHECK].split("-")
-    in_code = {*check.nearby, *digests_in(scopes_named_by(prop.function))}
+    scopes = scopes_named_by(prop.function)
+    in_code = {*check.nearby, *digests_in(scopes, literals_of(scopes))}
     for part in PARTS.of(prop.function):
         in_code.add(short_digest(part.name))
     if in_code.intersection(saved).difference(check.digests):

@@ -52,7 +52,7 @@ def test_a_counterexample_that_is_shrunk_to_another_kind_is_a_finding_too():
     verdict = check(prop)
     series.add_shrunk(verdict)
     series.add_shrunk(replace(verdict, reason="it is stale"))
-    counts = {finding.kind: finding.count for finding in series.findings.values()}
+    counts = {finding.verdict.reason: finding.count for finding in series.findings.values()}
     assert counts == {"it overflows": 1, "it is stale": 1}
 
 

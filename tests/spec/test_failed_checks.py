@@ -1,5 +1,6 @@
 """Two checks of a property are two failures, and one check is one, whatever its values."""
 
+import enum
 import json
 import pickle
 import runpy
@@ -195,6 +196,11 @@ def test_another_tracer_changes_nothing_and_stays_installed():
     finally:
         sys.settrace(before)
     assert traced == failed_check(flag, lost=(1,)) is not None
+
+
+def test_a_message_from_an_enum_keeps_its_value():
+    problem = enum.Enum("Problem", {"LOST": "it is lost"}, type=str)
+    assert always(store)(lambda world: problem.LOST).judge(store()) == "it is lost"
 
 
 def test_a_worker_can_send_the_check():

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.local.state_products import Box, with_states
+from happysim.spec.identity.observation import unobserved
 from happysim.spec.memoization.statelessness_check import StatelessnessCheck
 from happysim.spec.property import PropertyError
 from happysim.worlds.tables.rows import Cell
@@ -75,7 +76,8 @@ class PropertyEvaluator:
         ]
         raised = False
         try:
-            wrong = self.function(*worlds)
+            with unobserved():
+                wrong = self.function(*worlds)
         except HistoryNotKept:
             raise NotCoveredError("the history") from None
         except PropertyError as error:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import NamedTuple
 
 from happysim.content.describe import digest
@@ -43,6 +44,7 @@ class CheckedReason(str):
     check: FailedCheck
 
 
+@lru_cache(maxsize=4096)
 def short_digest(text: str) -> str:
     """Return the digest of a site or a phrase with the canonical form `text`."""
     return digest(ascii(text))[:DIGITS]
@@ -57,7 +59,7 @@ def with_check(message: str, check: FailedCheck | None) -> str:
     """Return `message` as a reason that carries `check`, if there is one."""
     if check is None:
         return message
-    reason = CheckedReason(message)
+    reason = CheckedReason(str.__str__(message))  # `str()` of an enum's member is its name.
     reason.check = check
     return reason
 

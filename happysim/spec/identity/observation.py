@@ -10,10 +10,13 @@ from __future__ import annotations
 import ast
 import inspect
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import lru_cache, partial
 from types import CodeType
 from typing import Any, NamedTuple
 
+from happysim.content.search_variables import search_variable
 from happysim.errors import FreezeError
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
@@ -21,14 +24,23 @@ from happysim.spec.assertions.explanation import compiled_expression
 from happysim.spec.identity.calls import Call, CallTracer
 from happysim.spec.identity.failed_check import FailedCheck, short_digest
 from happysim.spec.identity.operands import Operand
-from happysim.spec.identity.phrases import PROSE, Scopes, headline, literals_of, scopes_named_by
+from happysim.spec.identity.phrases import (
+    PROSE,
+    Literals,
+    Scopes,
+    headline,
+    literals_of,
+    scopes_named_by,
+)
 from happysim.spec.identity.sites import FunctionSites, Statement, has_line, sites_of
 from happysim.spec.judging.judged import Judged
 from happysim.spec.judging.monitor_snapshot import snapshot_of
+from happysim.spec.judging.skipped_failures import is_skipping
 from happysim.spec.judging.sort import Sort
 from happysim.spec.message_kinds import kind_of_message, without_source
 
 _compiled = lru_cache(maxsize=256)(compiled_expression)
+_IS_OFF: ContextVar[bool | None] = search_variable("unobserved")
 
 
 class _Link(NamedTuple):
@@ -36,6 +48,16 @@ class _Link(NamedTuple):
 
     call: Call
     site: str
+
+
+@contextmanager
+def unobserved() -> Iterator[None]:
+    """Save the second call in this block, whose violations are many and are not reported."""
+    token = _IS_OFF.set(True)
+    try:
+        yield
+    finally:
+        _IS_OFF.reset(token)
 
 
 def observe(
@@ -50,6 +72,8 @@ def observe(
     `function` is that of `prop`, or its monitor. It has raised `error`, which `message` explains,
     or else has returned `message`, or False if that is empty.
     """
+    if _IS_OFF.get() and not is_skipping():
+        return None
     owners = _owners_of(function)
     if owners is None:
         return None
@@ -66,8 +90,8 @@ def observe(
         scopes.update(link.call.scopes)
     names = [*arguments[0].node_classes]
     text = headline(message) if error is None else without_source(message)
-    files = _files_of_nodes(arguments[0])
-    phrases = literals_of(scopes, files).found_in(text, names)
+    literals = literals_of(scopes, _files_of_nodes(arguments[0]))
+    phrases = literals.found_in(text, names)
     wording = ""
     if not phrases and error is None:
         wording = kind_of_message(text, None, names)
@@ -75,13 +99,12 @@ def observe(
         sites=tuple(link.site for link in reversed(_without_recursion(links))),
         phrases=phrases,
         wording=wording if PROSE.search(wording) else "",
-        nearby=tuple(sorted(digests_in(scopes, files))),
+        nearby=tuple(sorted(digests_in(scopes, literals))),
     )
 
 
-def digests_in(scopes: Scopes, files: Sequence[str] = ()) -> set[str]:
-    """Return the digests of all sites and phrases of `scopes`; see `literals_of` for `files`."""
-    literals = literals_of(scopes, files)
+def digests_in(scopes: Scopes, literals: Literals) -> set[str]:
+    """Return the digests of all sites of `scopes`, and of their `literals`."""
     digests = set(map(short_digest, literals.phrases | literals.labels | literals.stored))
     for sites in filter(None, map(sites_of, scopes)):
         digests.update(sites.digests.values())

@@ -23,6 +23,11 @@ def skipping(is_unwanted: Callable[[Any, str], bool]) -> Iterator[None]:
         _SKIPS.reset(token)
 
 
+def is_skipping() -> bool:
+    """Return whether some failures may be skipped now."""
+    return _SKIPS.get() is not None
+
+
 def is_skipped(prop: Judged, reason: str) -> bool:
     """Return whether the failure of `prop` with `reason` is to be ignored; see `skipping`."""
     is_unwanted = _SKIPS.get()

@@ -74,8 +74,9 @@ def test_a_finding_is_described_by_the_message_of_its_trace(project):
 def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(project, request):
     said, first = night(project, "--new-only", "--markdown", "summary.md")
     assert said.code == 1
-    kinds = {each["kind"]: each["steps"] for each in first["findings"] if not each["known"]}
-    assert kinds == {"_ is ahead by _": 1, "_ is at _ at _": 5}
+    new = [each for each in first["findings"] if not each["known"]]
+    kinds = {each["kind"].partition("; ")[0]: each["steps"] for each in new}
+    assert kinds == {"a is ahead by {}": 1, "b is at {}, and a at {}": 5}
     assert all(each["count"] > 1 for each in first["findings"])
     assert "findings: 2 new, 0 known" in said.err
     assert (project.root / "summary.md").read_text().count("| **new** |") == 2
