@@ -194,3 +194,13 @@ def test_only_quick_shrinking_skips_a_costly_run(monkeypatch):
     monkeypatch.setattr(shrinking, "_HASHED_SIZE_MAX", 1000)
     assert TOO_COSTLY in shrink(verdict, quick=True).notes
     assert shrink(verdict).minimal
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("first", [1, 2, 3])
+def test_equal_events_have_the_names_that_a_search_gives_them(first):
+    prop = always(lambda: World.of(program("a", EqualTimers(), reorder_timers=True)))
+    verdict = check(prop(lambda world: world["a"].app.count != first), by=bfs())
+    hashed = trace_of(verdict)
+    verdict.of.scenario.renew()
+    assert trace_of(verdict).steps == hashed.steps
