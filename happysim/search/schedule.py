@@ -44,6 +44,7 @@ class Run:
         stall: If the last state is dead, why nothing moves after it; see `Broken`.
         suspicion: If it may be dead, why that could not be decided.
         continuation: For `converges`, how many of the last steps follow the end of the updates.
+        arrivals: For the engine: those of the `Course` of a simulated run.
         kind: For the engine: whether it is untimed, timed or simulated.
     """
 
@@ -56,6 +57,7 @@ class Run:
     stall: Stall | None = field(default=None, kw_only=True)
     suspicion: Suspicion | None = field(default=None, kw_only=True, compare=False)
     continuation: int = field(default=0, kw_only=True, compare=False)
+    arrivals: tuple[tuple[Choice, int], ...] = field(default=(), kw_only=True, compare=False)
     kind: RunKind | Any = field(default=None, kw_only=True, compare=False)
 
     def __post_init__(self) -> None:

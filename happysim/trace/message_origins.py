@@ -25,6 +25,28 @@ def sent_at(run: Run) -> tuple[int | None, ...]:
     return _sent(run)[0]
 
 
+def known_senders(run: Run) -> list[int | None]:
+    """Return `sent_at(run)`, corrected by the times of sending that its simulation has recorded."""
+    senders = list(sent_at(run))
+    recorded = {_trip_end(choice, choice.at): sent for choice, sent in run.arrivals}
+    ends = [_trip_end(choice, choice.at) for choice in run.schedule]
+    if recorded.keys().isdisjoint(ends):
+        return senders
+    times = [0, *(choice.at for choice in run.schedule)]
+    starts = {_trip_end(delivery, times[number]): number for delivery, number in sendings(run)}
+    for index, choice in enumerate(run.schedule):
+        if ends[index] in recorded:
+            number = starts.get(_trip_end(choice, recorded[ends[index]]))
+            if number is not None and number <= index:
+                senders[index] = number
+    return senders
+
+
+def _trip_end(choice: Choice, time: int | None) -> tuple[object, ...]:
+    """Identify the departure or the arrival of the message of `choice` at `time`."""
+    return choice.kind, choice.source, choice.node, choice.what, time
+
+
 def times_of_sending(run: Run) -> list[int | None]:
     """Return for each choice of a simulated run the time when its message was sent, or None."""
     times = [0, *(choice.at for choice in run.schedule)]

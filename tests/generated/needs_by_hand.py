@@ -71,15 +71,16 @@ def _flaw_of_delay(need: Fields, failing: list[Choice], passing: list[Choice]) -
     if not need["sent"] < need["before"] <= (need["arrives"] or len(failing)):
         return "is about a message that was not in flight"
     if rival.at is not None:
-        sent = failing[need["sent"] - 1].at if need["sent"] else 0
         latest = rival.at - (need["before"] == need["arrives"])
-        early = [step for step in passing if sent <= step.at <= latest]
+        early = [step for step in passing if step.at <= latest]
     elif passing[:index] != failing[:index]:
         return "differs before the delay"
     else:
         rest = passing[index:]
-        early = rest[: rest.index(rival, 1)] if rival in rest[1:] else rest
-    return None if message in map(_message, early) else "does not deliver the message earlier"
+        early = passing[: index + rest.index(rival, 1)] if rival in rest[1:] else passing
+    # An equal message may have arrived already.
+    before, now = ([*map(_message, steps)].count(message) for steps in (failing[:index], early))
+    return None if now > before else "does not deliver the message earlier"
 
 
 def _flaw_of_run(prop: Property, world: World, passing: list[Choice]) -> str | None:

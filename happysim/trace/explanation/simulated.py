@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from happysim.model.choice import Choice, Kind
@@ -12,7 +13,7 @@ from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.explanation.candidates import delivery_of
 from happysim.trace.explanation.endings import is_allowed
-from happysim.trace.needs import Delay, Fault, Schedule
+from happysim.trace.needs import Delay, Fault, Message, Schedule
 from happysim.trace.timed.guided import (
     GuidedReplay,
     course_of,
@@ -76,9 +77,9 @@ class SimulatedReplays:
         if isinstance(cause, Fault):
             fault = self._schedule[cause.steps[0] - 1]
             return not any(choice == fault and choice.at == fault.at for choice in schedule)
-        span = range(self._times[cause.message.sent], self._times[cause.before])
-        arrivals = (step for step in schedule if step.kind is Kind.DELIVER and step.at in span)
-        return cause.message.delivery in map(delivery_of, arrivals)
+        early = [step for step in schedule if (step.at or 0) < self._times[cause.before]]
+        original = self._schedule[: cause.before - 1]
+        return _arrivals(cause.message, early) > _arrivals(cause.message, original)
 
     def _without_fault(self, fault: Fault) -> Guide:
         first = self._schedule[fault.steps[0] - 1]
@@ -116,3 +117,10 @@ class SimulatedReplays:
         """Return the messages other than that of `choice`, which was `sent` at that time."""
         own = Trip(choice.source, choice.node, choice.what, sent, None)
         return [trip for trip in self._trips if replace(trip, came=None) != own]
+
+
+def _arrivals(message: Message, steps: Sequence[Choice]) -> int:
+    """Count the `steps` that deliver `message` or an equal one."""
+    return [delivery_of(step) for step in steps if step.kind is Kind.DELIVER].count(
+        message.delivery
+    )

@@ -20,7 +20,7 @@ from happysim.search.schedule import Run
 from happysim.search.timing.plans import Follower, Manner
 from happysim.search.timing.validation import CheckedRun, Trip
 from happysim.spec.run_rules import TIMED
-from happysim.trace.message_origins import sent_at
+from happysim.trace.message_origins import known_senders
 
 _FLOAT = re.compile(r"(?<![\w.])\d+\.\d+(?![\w.])")
 # A delay is long, and a message that has not arrived is missing, from these parts of the run on.
@@ -42,8 +42,8 @@ def facts_of(run: Run) -> TimedFacts | None:
 
 
 def senders_of(run: Run) -> Sequence[int | None]:
-    """Return `sent_at(run)`, such that each latency is within the bounds of a `Timing`."""
-    return facts.senders if (facts := facts_of(run)) else sent_at(run)
+    """Return `known_senders(run)`, such that each latency is within the bounds of a `Timing`."""
+    return facts.senders if (facts := facts_of(run)) else known_senders(run)
 
 
 _TIMED_OBJECT = re.compile(r"Adopted\(\((.*?), 'timed'\)\)", re.DOTALL)

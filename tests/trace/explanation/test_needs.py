@@ -27,10 +27,13 @@ from happysim import (
 )
 from happysim.faults import Crash, at
 from happysim.front.reporting.json_output import run_of_verdict
-from happysim.networks import duplicating, ordered
+from happysim.networks import Link, Network, constant, duplicating, ordered
+from happysim.search.liveness.lassos import run_of
 from happysim.spec.run_rules import RunKind
 from happysim.step.call_limit import can_limit_calls
 from happysim.trace.explanation import explain
+from happysim.trace.render.timed_facts import senders_of
+from happysim.trace.timed.shrink import shrink_in_time
 from tests.generated.needs_by_hand import flaws
 
 NEEDS = "this run needs:"
@@ -213,6 +216,14 @@ def test_a_simulated_run_misses_its_goal_because_of_a_crash() -> None:
     heading, need, *_ = lines_of(check(eventually(pair())(is_done), by=by))
     assert heading == NEEDS
     assert need.startswith("crash store (1)")
+
+
+def test_equal_messages_of_a_shrunk_simulation_keep_their_senders() -> None:
+    scenario = pair(retries=True, network=Network(default=Link(constant(1.5))))
+    by = simulated(runs=1, until=3, faults=[at(1.2, Crash("client"))])
+    verdict = shrink_in_time(check(always(scenario)(is_put_once), by=by))
+    assert [step.kind.value for step in verdict.schedule] == ["fire", "deliver", "deliver"]
+    assert senders_of(run_of(verdict)) == [None, 0, 1]
 
 
 def test_a_limit_on_the_work_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
