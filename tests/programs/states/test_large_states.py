@@ -4,6 +4,7 @@ import asyncio
 import threading
 from collections import defaultdict
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -71,11 +72,14 @@ def test_its_trace_is_replayed_without_a_hash_for_each_step(monkeypatch):
 
 class EqualTimers(Counter):
     async def run(self):
-        await asyncio.gather(*map(self.add, (2, 0, 3, 1)))
+        # The second timers are set in different steps, and have equal texts.
+        orders = [SimpleNamespace(amount=amount) for amount in (2, 0, 3, 1)]
+        await asyncio.gather(*map(self.add, orders))
 
-    async def add(self, amount):
-        await asyncio.sleep(1)
-        self.count += amount
+    async def add(self, order):
+        await asyncio.sleep(order.amount / 10)
+        await asyncio.sleep(2)
+        self.count += order.amount
 
 
 class OwnClient(Counter):
@@ -199,7 +203,9 @@ def test_only_quick_shrinking_skips_a_costly_run(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.parametrize("first", [1, 2, 3])
 def test_equal_events_have_the_names_that_a_search_gives_them(first):
-    prop = always(lambda: World.of(program("a", EqualTimers(), reorder_timers=True)))
+    prop = always(
+        lambda: World.of(program("a", EqualTimers(), reorder_timers=True), faults=Faults(pauses=1))
+    )
     verdict = check(prop(lambda world: world["a"].app.count != first), by=bfs())
     hashed = trace_of(verdict)
     verdict.of.scenario.renew()
