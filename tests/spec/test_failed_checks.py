@@ -103,6 +103,11 @@ def attributes(world):
     return True
 
 
+def table_of_limits(world):
+    for name, limit in LIMITS.items():
+        assert len(getattr(world["s"], name)) <= limit, f"{name}: {limit}"
+
+
 def table_with_one_message(world):
     for rule in RULES:
         if not rule(world["s"]):
@@ -110,6 +115,7 @@ def table_with_one_message(world):
     return True
 
 
+LIMITS = {"lost": 0, "twice": 0}
 RULES = [lambda node: not node.lost, lambda node: not node.twice]
 WAYS = [
     two_returns,
@@ -120,6 +126,8 @@ WAYS = [
     recursion,
     unrelated_helper,
     attributes,
+    table_of_limits,
+    lambda world: len(world["s"].lost) <= 0 <= -len(world["s"].twice),
     lambda world: all(rule(world["s"]) for rule in RULES),
     lambda world: all(
         not node.is_up or (not node.lost and not node.twice) for node in world.nodes()
@@ -172,8 +180,8 @@ def failed_check(function, **fields):
 def test_saved_digests_are_the_same_on_every_python():
     found = [failed_check(function, twice=VALUES[0]).digests for function in WAYS]
     assert " ".join(map("-".join, found)) == (
-        "9b35 e0a7 ac05 aea5-47d8 f6b1 c704-74c2 98fc 8817-ef54-b237 2777-cf5a 888e "
-        "2777-b646-040f aea5-2367-5848 6637-ebbe-d2a2"
+        "9b35 e0a7 ac05 aea5-47d8 f6b1 c704-74c2 98fc 8817-ef54-b237 c68f-ef54 d1f3 "
+        "2777-cf5a 888e 2777-b646-040f aea5-2367-5848 6637-ebbe-d2a2"
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import builtins
+from itertools import pairwise
 from typing import NamedTuple
 
 
@@ -39,6 +40,8 @@ def operands_of(node: ast.expr, fails_if: bool) -> list[Operand]:
             parts = node.values
         case ast.BoolOp():  # An implication, such as `is_down or check`.
             parts = node.values[-1:]
+        case ast.Compare(ops=[_, _, *_]) if not fails_if:
+            parts = _comparisons_in(node)
         case ast.Call(ast.Name(id=name), [ast.List(items) | ast.Tuple(items)]) if name == joiner:
             if not any(isinstance(item, ast.Starred) for item in items):
                 parts = items
@@ -46,6 +49,15 @@ def operands_of(node: ast.expr, fails_if: bool) -> list[Operand]:
             return [_over(loop, operand) for operand in operands_of(loop.elt, fails_if)]
     operands = [operand for part in parts for operand in operands_of(part, fails_if)]
     return operands or [Operand(node, fails_if)]
+
+
+def _comparisons_in(chain: ast.Compare) -> list[ast.expr]:
+    """Return `a < b` and `b < c` for the `chain` `a < b < c`."""
+    pairs = pairwise([chain.left, *chain.comparators])
+    return [
+        ast.copy_location(ast.Compare(left, [operator], [right]), chain)
+        for operator, (left, right) in zip(chain.ops, pairs, strict=True)
+    ]
 
 
 def _over(loop: ast.GeneratorExp, operand: Operand) -> Operand:

@@ -45,6 +45,7 @@ class Literals:
         stored: The words that nodes store. They are values, unless one is the whole message.
         variables: The variables whose value it may write into a message.
         tables: The variables in which it looks something up.
+        attribute_tables: The variables that list attributes, which it checks one by one.
     """
 
     phrases: set[str] = field(default_factory=set)
@@ -53,6 +54,7 @@ class Literals:
     stored: set[str] = field(default_factory=set)
     variables: set[str] = field(default_factory=set)
     tables: set[str] = field(default_factory=set)
+    attribute_tables: set[str] = field(default_factory=set)
 
     def found_in(self, message: str, names: Collection[str]) -> tuple[str, ...]:
         """Return the phrases in `message`, or else its labels. `names` are those of nodes."""
@@ -82,6 +84,7 @@ class Literals:
                 self.labels.add(name)
             case ast.For() if _loops_over_attributes(node):
                 self.phrases.update(_texts_in(node.iter))
+                self.attribute_tables.update(_variables_in(node.iter))
                 parts = [*node.body, *node.orelse]
             case ast.Subscript(value=table, slice=key):
                 parts = self._read_lookup(table, key)
@@ -110,7 +113,7 @@ def _loops_over_attributes(loop: ast.For) -> bool:
     for node in ast.walk(loop):
         match node:
             case ast.Call(func=ast.Name(id="getattr"), args=[_, ast.Name(id=name), *_]):
-                if name == getattr(loop.target, "id", None) and _is_data(loop.iter):
+                if name in _variables_in(loop.target):
                     return True
     return False
 
@@ -126,6 +129,10 @@ def _texts_in(node: ast.AST) -> Iterator[str]:
     for part in ast.walk(node):
         if isinstance(part, ast.Constant) and isinstance(part.value, str):
             yield part.value
+
+
+def _variables_in(node: ast.AST) -> set[str]:
+    return {part.id for part in ast.walk(node) if isinstance(part, ast.Name)}
 
 
 def _phrase(text: str) -> str:
@@ -166,6 +173,9 @@ def literals_of(scopes: Scopes, files: Iterable[str] = ()) -> Literals:
         total.data |= own.data
         for name in own.variables.difference(code.co_varnames):
             total.phrases.update(_phrases_of_value(outer.get(name), name in own.tables))
+        for name in own.attribute_tables.difference(code.co_varnames):
+            for entry in _entries(outer.get(name)):
+                total.phrases.update(cell for cell in entry if type(cell) is str)
         for file in {code.co_filename, *files}:
             for phrase in _stored_phrases(code, file):
                 (total.phrases if PROSE.search(phrase) else total.stored).add(phrase)
