@@ -27,6 +27,7 @@ class Fault(NamedTuple):
     """The `steps` that begin, change and end one fault, or one that delivers a message again."""
 
     steps: tuple[int, ...]
+    is_deviation: bool = False  # that of a Byzantine node
 
 
 class Delay(NamedTuple):

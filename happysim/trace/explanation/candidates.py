@@ -11,6 +11,7 @@ from happysim.model.fault_steps import Caption
 from happysim.search.schedule import Run
 from happysim.trace.message_origins import sendings
 from happysim.trace.needs import Delay, Fault, Message
+from happysim.trace.render.draws import deviates
 from happysim.trace.render.polls import is_fault
 from happysim.trace.render.program_steps import steps_of
 from happysim.trace.render.timed_facts import facts_of, senders_of
@@ -38,6 +39,13 @@ def faults_of(run: Run) -> list[Fault]:
     for episode in episodes_of(events):
         faults.append(Fault(tuple(numbers[id(event)] for event in episode.choices)))
     return sorted(faults)
+
+
+def deviations_of(run: Run) -> Iterator[Fault]:
+    """Yield the steps of `run` in which a Byzantine node deviates. No replay undoes them."""
+    for number in range(1, len(run.schedule) + 1):
+        if deviates(run, number):
+            yield Fault((number,), is_deviation=True)
 
 
 def repeats_of(run: Run) -> Iterator[Fault]:

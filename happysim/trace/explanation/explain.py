@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import Protocol
 
 from happysim.errors import HappysimError, InternalError
@@ -12,7 +13,13 @@ from happysim.spec.property import Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
 from happysim.step.call_limit import CallTooLong, can_limit_calls, limited
-from happysim.trace.explanation.candidates import Delays, faults_of, messages_of, repeats_of
+from happysim.trace.explanation.candidates import (
+    Delays,
+    deviations_of,
+    faults_of,
+    messages_of,
+    repeats_of,
+)
 from happysim.trace.explanation.endings import LivenessEnding, SafetyEnding
 from happysim.trace.explanation.replays import SearchedReplays
 from happysim.trace.needs import Delay, Explanation, Fault, Message, Need, Schedule
@@ -47,7 +54,9 @@ def explain(verdict: Broken, run: Run) -> Explanation:
     is_costly = tables.has_programs or tables.externals or may_hang or is_long
     has_candidates = not is_costly and run.schedule and (faults_of(run) or messages_of(run))
     found = _replayed(verdict, run) if has_candidates else None
-    return found or Explanation(other_faults=tuple(faults_of(run)))
+    found = found or Explanation(other_faults=tuple(faults_of(run)))
+    other_faults = sorted([*found.other_faults, *deviations_of(run)])
+    return replace(found, other_faults=tuple(other_faults))
 
 
 def _replayed(verdict: Broken, run: Run) -> Explanation | None:

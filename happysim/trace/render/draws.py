@@ -49,13 +49,25 @@ def without_honest_picks(
     run: Run, choice: Choice, draws: Sequence[Drawn]
 ) -> tuple[Sequence[Drawn], str]:
     """Return `draws` and `choice.choosing` without a Byzantine node's choices not to deviate."""
-    kinds = (node.kind for node in run.worlds[0].tables.nodes if node.name == choice.node)
-    honest = {text for kind in kinds for text in kind.happysim_honest_picks}
+    honest = _honest_picks(run, choice)
     if not honest:
         return draws, choice.choosing
     picks = re.findall(rf"((?:{QUOTED}|.)+?)(?:, |$)", choice.choosing)
     shown = [drawn for drawn in draws if drawn.line or drawn.value not in honest]
     return shown, ", ".join(pick for pick in picks if pick not in honest)
+
+
+def deviates(run: Run, number: int) -> bool:
+    """Return whether a Byzantine node deviates from its protocol in step `number` of `run`."""
+    honest = _honest_picks(run, run.schedule[number - 1])
+    if not honest:
+        return False
+    return any(not drawn.line and drawn.value not in honest for drawn in draws_of(run, number))
+
+
+def _honest_picks(run: Run, choice: Choice) -> set[str]:
+    kinds = (node.kind for node in run.worlds[0].tables.nodes if node.name == choice.node)
+    return {text for kind in kinds for text in kind.happysim_honest_picks}
 
 
 class DrawTexts:

@@ -61,7 +61,9 @@ def _fault_groups(faults: Sequence[Fault], run: Run) -> list[list[Fault]]:
     for fault in faults:
         first = run.schedule[fault.steps[0] - 1]
         key: Hashable = fault
-        if first.source and not first.crashing:
+        if fault.is_deviation:
+            key = first.node
+        elif first.source and not first.crashing:
             key = first.kind, first.source, first.node
         elif len(faults) > _LINES_MAX:
             key = first.kind, first.node, first.at
@@ -114,6 +116,8 @@ def _items(lines: list[str]) -> list[str]:
 
 def _fault_text(fault: Fault, run: Run) -> str:
     first, *later = fault.steps
+    if fault.is_deviation:
+        return f"{run.schedule[first - 1].node} deviates from its protocol ({first})"
     text = f"{_fault_name(first, run)} ({first})"
     return f"{text}, then {_fault_name(later[-1], run)} ({later[-1]})" if later else text
 

@@ -25,7 +25,7 @@ from happysim import (
     shrink,
     simulated,
 )
-from happysim.faults import Crash, at
+from happysim.faults import Crash, at, byzantine
 from happysim.front.reporting.json_output import run_of_verdict
 from happysim.networks import Link, Network, constant, duplicating, ordered
 from happysim.search.liveness.lassos import run_of
@@ -296,3 +296,11 @@ def test_the_check_by_hand_rejects_false_evidence() -> None:
     assert "the passing run fails" in next(flaws(verdict.of, run))
     need["passing_run"] = run["steps"][:2]
     assert "does not deliver the message earlier" in next(flaws(verdict.of, run))
+
+
+def test_a_byzantine_node_that_deviates_is_a_fault() -> None:
+    def mute_store() -> World:
+        return World.of(byzantine(Store, silent=1)("store"), Client("client"))
+
+    verdict = check(quiescent(mute_store)(is_done), by=bfs())
+    assert lines_of(verdict) == ["the faults of this run:", "store deviates from its protocol (1)"]
