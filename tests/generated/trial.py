@@ -21,6 +21,8 @@ _CPU_SECONDS = 8
 _CPU_SECONDS_WITH_LIMIT = 20
 # Rejections that the manual announces. They are right only before anything is found.
 _DOCUMENTED = re.compile("reduce=True|the initial states of a scenario must")
+# The documented error of `isolated`, which only a run can show.
+_ALTERED_ANSWER = "was not answered with its operations"
 _CRASHED = re.compile(r"Traceback \(most|bug in happysim|(?i:internal ?error)")
 _GAVE_UP = re.compile(r"(?m)^.*(?:not (?:be )?(?:drawn|saved)|run was discarded|did not replay).*")
 # A strategy with runs has ended without saying that it made any, and no limit has ended it.
@@ -137,6 +139,8 @@ class Trial:
             if gave_up := _GAVE_UP.search(text):
                 self.breach("finishes", gave_up[0])
             return True
+        if self.model.byzantine and _ALTERED_ANSWER in error:
+            return False
         if command not in ("check", "pytest") or "shrinking the counterexample" in text:
             self.breach("rejects-early", error)
         elif not _DOCUMENTED.search(error):
