@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import NamedTuple
 
@@ -168,11 +168,14 @@ class Findings:
             current = renamed(trace, root)
             place = current.prop.partition(":")[0], current.scenario
             searches = [(search, group) for search, group in searches if _place_of(search) == place]
-            if trace.test or not searches:
+            if not searches:
                 return
-            replayed = replay(trace, root)
+            # These searches have no fixtures, so their bugs need none.
+            replayed = replay(replace(trace, test=""), root)
         except HappysimError as error:
             self.notes.append(f"{path} was not replayed, so its bug is not known: {error}")
+            return
+        if trace.test and not replayed.broken:  # It may still fail in its test.
             return
         for search, group in searches:
             if (prop := _property_of(replayed, search)) is not None:

@@ -4,12 +4,15 @@ import json
 import os
 import shlex
 import sys
+from dataclasses import replace
 
 import pytest
 
 from happysim.cluster import job_pool
 from happysim.errors import ScheduleError
 from happysim.runner import long_check, seeded_jobs, series
+from happysim.trace.file.format import dumps
+from happysim.trace.file.storage import read
 from tests.support.few_jobs import end_after_jobs
 
 pytestmark = pytest.mark.usefixtures("short_replays")
@@ -91,6 +94,16 @@ def test_each_kind_gets_its_shortest_trace_and_is_known_until_it_is_fixed(projec
     said, third = night(project, "--new-only", verdict="a < 5 or 'a overflows'")
     assert said.code == 1
     assert [(each["text"], each["steps"]) for each in third["findings"]] == [("a overflows", 5)]
+
+
+@pytest.mark.usefixtures("one_job_here")
+def test_a_trace_that_names_its_test_is_known_if_it_fails_without_pytest(project):
+    verdict = "a < 2 or 'a overflows'"
+    [saved] = night(project, verdict=verdict)[1]["findings"]
+    path = project.root / saved["trace"]
+    path.write_text(dumps(replace(read(path), test="dials.py::any")))
+    assert night(project, "--new-only", verdict=verdict)[0].code == 0
+    assert night(project, verdict="a + b >= 0")[1]["gone"] == []
 
 
 @pytest.mark.usefixtures("one_job_here")
