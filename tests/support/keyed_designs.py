@@ -157,6 +157,13 @@ def step(): return Sized().size(0)
 @functools.lru_cache
 def size(one, other): return $N
 def step(): return size(0, "a")
+--- cached before its table has changed
+SIZES = {"step": $N}
+@functools.cache
+def size(name): return SIZES[name]
+size("step")
+SIZES["step"] = 1
+def step(): return size("step")
 --- cached settings
 @functools.cache
 def settings(name): return {}

@@ -84,6 +84,8 @@ class CodeWalk:
         self.extensions: set[str] = set()
         # Whether a library may get a module or a variable by a name that it is given.
         self._has_lookups = False
+        # Whether the user's code reads data from an outer variable, which a test may have patched.
+        self._has_outer_data = False
         # By address: what stands for a definition, and the definition, to keep that address.
         self._references: dict[int, tuple[Any, object]] = {}
         # The globals and attributes that the code of the user and of libraries names.
@@ -141,7 +143,7 @@ class CodeWalk:
     def _is_pure(self) -> bool:
         """Whether nothing that was reached has a way to read outside data."""
         trusted = {package_name(module) for module in self.modules if is_trusted(module)}
-        if self.extensions or self._has_lookups:
+        if self.extensions or self._has_lookups or self._has_outer_data:
             return False
         # Each rewritten `assert` reaches pytest.
         packages = trusted - {"happysim", "_pytest"}
@@ -318,6 +320,9 @@ class CodeWalk:
         namespace = function.__globals__
         if "globals" in used:
             used = used | namespace.keys()
+        if owner is Owner.USER:
+            outer = [*map(namespace.get, used & namespace.keys()), *closure_of(function).values()]
+            self._has_outer_data |= any(map(_may_hold_data, outer))
         builtins = cast("Any", function).__builtins__
         # A search redirects calls of `type` to a builtin of ours; see `type_calls.py`.
         others = sorted(filter(str.isidentifier, used - namespace.keys() - {"type"}))
@@ -423,6 +428,16 @@ def _followed_names(code: CodeType) -> frozenset[str]:
         # A library knows the user's modules only from strings; see `_add_named_in_strings`.
         return names - outside_data.MODULE_LOOKUPS
     return names
+
+
+def _may_hold_data(value: object) -> bool:
+    """Return False for a function, and for a trusted module or class."""
+    kind = type(value)
+    if issubclass(kind, ModuleType):
+        return not is_trusted(cast("ModuleType", value).__name__)
+    if issubclass(kind, type):
+        return not is_trusted(str(value.__module__))
+    return kind not in (FunctionType, BuiltinFunctionType) and not hasattr(kind, "cache_info")
 
 
 def _held_by(function: FunctionType) -> Any:
