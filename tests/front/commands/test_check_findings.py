@@ -102,8 +102,8 @@ def test_a_trace_that_names_its_test_is_known_if_it_fails_without_pytest(project
     [saved] = night(project, verdict=verdict)[1]["findings"]
     path = project.root / saved["trace"]
     path.write_text(dumps(replace(read(path), test="dials.py::any")))
-    assert night(project, "--new-only", verdict=verdict)[0].code == 0
     assert night(project, verdict="a + b >= 0")[1]["gone"] == []
+    assert night(project, "--new-only", verdict=verdict)[0].code == 0
 
 
 @pytest.mark.usefixtures("one_job_here")
