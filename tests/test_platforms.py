@@ -291,10 +291,12 @@ def test_pytest_caches_a_pass_until_its_code_or_data_changes(tmp_path_factory):
 
     def session():
         command = [sys.executable, "-m", "pytest", "-v"]
-        done = subprocess.run(
-            command, cwd=folder, env=environment, capture_output=True, check=False
-        )
-        return " ".join(done.stdout.decode(errors="replace").split())
+        # Not a pipe, because a service that Wine starts would keep it open.
+        with (folder / "output").open("wb") as file:
+            subprocess.run(
+                command, cwd=folder, env=environment, stdout=file, stderr=file, check=False
+            )
+        return " ".join((folder / "output").read_text(errors="replace").split())
 
     assert "test_reading.Switch.turn has used" in session()
     (folder / "test_edited.py").write_text(CACHED_DESIGN.format(value="True"))

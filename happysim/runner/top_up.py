@@ -12,7 +12,7 @@ from happysim.errors import HappysimError
 from happysim.model.note import NoteKind, RunBeyondBound, as_notes, info
 from happysim.runner.seeded_jobs import Job, JobResult, open_in, with_job
 from happysim.runner.series import Series
-from happysim.runner.worker_searches import Search
+from happysim.runner.worker_searches import Search, with_arguments
 from happysim.search.explore import explore
 from happysim.search.strategies.guided import Guided
 from happysim.search.strategies.uniform import uniform
@@ -55,7 +55,7 @@ def recheck_proofs(search: Search, report: Report, seed: int) -> None:
         if not capabilities(policy).can_pause:
             return
     elif sample := capabilities(policy).sample_beyond_bound:
-        policy = replace(sample(), seed=seed)
+        policy = with_arguments(sample(), search.scenario, {"seed": seed})
     else:
         policy = uniform(seed, runs=1 + report.worlds // _STATES_PER_RUN, workers=1)
     options = {**search.options, "by": policy, "seconds": Turn(seconds), "beyond_bound": False}

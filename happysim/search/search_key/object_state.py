@@ -86,7 +86,8 @@ def state_of(value: Any) -> Any:
         raise CannotKey("uses sys.modules")
     if value is getattr(sys.modules.get("random"), "_inst", None):  # The sandbox gets its draws.
         return None
-    return _rule_for(type(value))(value)
+    kind: type = type(value)
+    return _rule_for(kind)(value)
 
 
 @lru_cache(maxsize=4096)
@@ -107,7 +108,8 @@ def _rule_for(kind: type) -> Callable[[Any], Any]:
 def _attributes(value: Any, *omitted: str) -> tuple[Any, ...]:
     """Return the names of the attributes of `value`, and their values."""
     attributes = attributes_of(value)
-    for name in (*omitted, *_own_caches(type(value))):
+    kind: type = type(value)
+    for name in (*omitted, *_own_caches(kind)):
         attributes.pop(name, None)
     return repr(list(attributes)), *attributes.values()
 

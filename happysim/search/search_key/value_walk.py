@@ -170,7 +170,6 @@ def _name_of(definition: Any) -> Any:
     return definition.__module__, definition.__qualname__, getattr(definition, "__code__", None)
 
 
-@lru_cache(maxsize=4096)
 def _has_identity(kind: type) -> bool:
     """Return False for immutable classes whose equal objects are shared or not, as caches fill."""
     if issubclass(kind, tuple | frozenset | MethodType):
