@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Protocol
 
 from happysim.errors import HappysimError, InternalError
+from happysim.model.choice import Choice
 from happysim.search.liveness.lassos import in_space
 from happysim.search.schedule import Run, initial_world
 from happysim.spec.property import Sort
@@ -92,6 +93,7 @@ class _Trials:
         if can_limit_calls():
             self._passing_run = limited(replays.passing_run, _HANG_SECONDS)
         self._messages = messages_of(run)
+        self._lies = [run.schedule[fault.steps[0] - 1] for fault in deviations_of(run)]
         self._faults: list[Need] = []
         self._delays: dict[Message, Need] = {}
         self._is_cut_short = False
@@ -111,7 +113,7 @@ class _Trials:
         self._try_delays(delays.overtaken)
         self._try_delays(delays.unanswered)
         # Most races only decide who plays which part. They are the cause if nothing else is.
-        if not (self._faults or self._delays):
+        if not (self._faults or self._delays or self._lies):
             self._try_delays(delays.outrun)
         in_order = sorted(self._delays.values(), key=lambda need: need.cause.steps[::-1])
         needs = (*self._faults, *in_order)
@@ -151,6 +153,18 @@ class _Trials:
                 raise
             except HappysimError:  # The changed run is impossible, or has another bug.
                 continue
-            if passing_run is not None:
+            if passing_run is not None and not self._changes_a_lie(passing_run):
                 return Need(cause, passing_run)
         return None
+
+    def _changes_a_lie(self, changed: Schedule) -> bool:
+        """Return whether a Byzantine node picks otherwise in `changed`: that is a second change."""
+        for lie in self._lies:
+            picks = {step.choosing for step in changed if _event_of(step) == _event_of(lie)}
+            if picks and lie.choosing not in picks:
+                return True
+        return False
+
+
+def _event_of(step: Choice) -> Choice:
+    return Choice(step.kind, step.node, step.source, step.what)

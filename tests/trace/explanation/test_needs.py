@@ -304,3 +304,22 @@ def test_a_byzantine_node_that_deviates_is_a_fault() -> None:
 
     verdict = check(quiescent(mute_store)(is_done), by=bfs())
     assert lines_of(verdict) == ["the faults of this run:", "store deviates from its protocol (1)"]
+
+
+def test_a_late_message_is_not_blamed_for_a_lie_that_its_replay_loses() -> None:
+    class Gate(Store):
+        @on(Put)
+        def put(self, host: Host, sender: str, _: Put) -> None:
+            if not self.has_value:
+                self.has_value = True
+                host.send(sender, Done())
+
+    def rivals() -> World:
+        return World.of(byzantine(Gate, traitor=True)("store"), Client("a"), Client("b"))
+
+    def one_wins(world: World) -> bool:
+        return not (world["a"].is_done and world["b"].is_done)
+
+    heading, fault = lines_of(check(always(rivals)(one_wins), by=bfs()))
+    assert heading == "the faults of this run:"
+    assert fault.startswith("store deviates")
