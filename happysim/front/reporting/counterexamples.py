@@ -206,7 +206,9 @@ class _Picture:
     def _below_steps(self, shown: Container[int] | None) -> dict[int, list[str]]:
         """Return the lines below each step, by its number, for a diagram of the steps `shown`."""
         below = {number: list(lines) for number, lines in self._below.items()}
-        fate = "not delivered" if self.run.stall is None else "still in flight"
+        # With times, a partition may have lost them.
+        can_arrive = self.run.stall is not None and not self.run.kind.has_times
+        fate = "still in flight" if can_arrive else "not delivered"
         for number, messages in self._undelivered.items():
             # Number 0 is the initial state, which is always drawn.
             is_drawn = shown is None or number in shown or number == 0
