@@ -307,11 +307,13 @@ def test_a_byzantine_node_that_deviates_is_a_fault() -> None:
 
 
 def test_a_late_message_is_not_blamed_for_a_lie_that_its_replay_loses() -> None:
-    class Gate(Store):
+    class Gate(Node):
+        winner: str = ""
+
         @on(Put)
         def put(self, host: Host, sender: str, _: Put) -> None:
-            if not self.has_value:
-                self.has_value = True
+            if not self.winner:
+                self.winner = sender
                 host.send(sender, Done())
 
     def rivals() -> World:
