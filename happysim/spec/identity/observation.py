@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import ast
 import inspect
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import lru_cache, partial
@@ -88,9 +88,11 @@ def observe(
         return None
     for link in links:
         scopes.update(link.call.scopes)
-    names = [*arguments[0].node_classes]
+    # A test of the property may pass it a stand-in for a state.
+    node_classes = getattr(arguments[0], "node_classes", {})
+    names = [*node_classes]
     text = headline(message) if error is None else without_source(message)
-    literals = literals_of(scopes, _files_of_nodes(arguments[0]))
+    literals = literals_of(scopes, _files_of_nodes(node_classes))
     phrases = literals.found_in(text, names)
     wording = ""
     if not phrases and error is None:
@@ -123,8 +125,8 @@ def _owners_of(function: Any) -> Ownership | None:
     return Ownership.of(function)
 
 
-def _files_of_nodes(world: Any) -> list[str]:
-    kinds = {kind for kinds in world.node_classes.values() for kind in kinds}
+def _files_of_nodes(node_classes: Mapping[str, Iterable[type]]) -> list[str]:
+    kinds = {kind for kinds in node_classes.values() for kind in kinds}
     modules = map(inspect.getmodule, kinds)
     return [file for module in modules if (file := getattr(module, "__file__", None))]
 
