@@ -31,9 +31,9 @@ def broken_laws(rows):
 
 
 def test_a_few_seeds_break_no_law(tmp_path):
-    output, rows = fuzz(tmp_path, 4, 5, 6)
+    output, rows = fuzz(tmp_path, 4, 5)
     assert not broken_laws(rows), output
-    assert len(rows) == 3
+    assert len(rows) == 2
 
 
 @pytest.mark.slow

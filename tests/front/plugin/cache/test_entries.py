@@ -36,6 +36,7 @@ def test_a_damaged_entry_is_replaced(entries, tmp_path, content):
 
 def test_a_full_cache_drops_the_entries_that_were_used_longest_ago(entries, tmp_path, monkeypatch):
     monkeypatch.setattr("happysim.front.plugin.cache.entries._BYTES_MAX", 2 * 4096)
+    monkeypatch.setattr("happysim.front.plugin.cache.entries.loaded_extensions", list)
     for name in "abc":
         entries.store(name, key(), name)
     for file in tmp_path.iterdir():
