@@ -57,9 +57,8 @@ def _run_of(verdict: Broken | Holds) -> Run:
         if read is not None and world.tables.has_programs and verdict.rules.kind.has_times:
             checker = ReadingServers(checker, read)
         run = take(verdict.of, checker=checker)
-    if not run.kind.has_times:
-        run = to_its_end(run, take)
-    elif isinstance(verdict, Broken) and verdict.course is not None:
+    run = to_its_end(run, take)
+    if run.kind.has_times and isinstance(verdict, Broken) and verdict.course is not None:
         run = replace(run, arrivals=verdict.course.arrivals)
     stalls = (each.stall_at(run.world) for each in recoveries_in(verdict.of) if run.wrong)
     return replace(run, stall=next(filter(None, stalls), None))

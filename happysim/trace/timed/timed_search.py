@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from math import ceil
 
 from happysim.errors import ScheduleError
@@ -16,6 +17,7 @@ from happysim.model.choice import OF_MESSAGES, Choice, Kind
 from happysim.model.connected import Connected
 from happysim.model.host import OF_OBJECT
 from happysim.model.message_class import message_class
+from happysim.search.convergence.endings import to_its_end
 from happysim.search.schedule import Run, follow_under
 from happysim.sim.first_clocks import clocks_within
 from happysim.sim.nemesis import At
@@ -169,7 +171,8 @@ class TimedSearch:
         self.runs += 1
         self.steps += len(made.schedule) + made.later_steps + len(self._trace.steps) + _SETUP_STEPS
         if made.wrong is not None:
-            run = follow_under(SIMULATED, self._world, made.schedule, self._prop, skip_missing=True)
+            take = partial(follow_under, SIMULATED, self._world, made.schedule, skip_missing=True)
+            run = to_its_end(take(self._prop), take)
             # Some properties give their reason only in a simulation.
             reason = reason_at_deadline(self._prop, run.wrong, made.wrong)
             return self._prop, replace(run, wrong=reason)
