@@ -12,7 +12,7 @@ import pytest
 from happysim.front.discovery.marks import marks_of
 from happysim.front.discovery.property_cases import missing_arguments
 from happysim.sandbox.ownership import is_installed
-from happysim.spec.declarations.discovery import unnamed_in
+from happysim.spec.declarations.discovery import held_by_objects, unnamed_in
 from happysim.spec.declarations.records import USE_OBSERVERS, Records, declaring_modules
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
@@ -112,7 +112,7 @@ def _declared_in(module: ModuleType, records: Records) -> Iterator[tuple[str, Pr
                 continue
             if not _is_opted_out(prop, module, None):
                 yield name, prop
-    for unnamed in unnamed_in(module):
+    for unnamed in (*unnamed_in(module), *held_by_objects(module, records)):
         if not _is_opted_out(unnamed.prop, module, unnamed.holder):
             yield unnamed.name, unnamed.prop
 

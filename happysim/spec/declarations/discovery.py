@@ -70,6 +70,13 @@ def unnamed_in(module: Any) -> list[Unnamed]:
     return found
 
 
+def held_by_objects(module: ModuleType, records: Records) -> Iterator[Unnamed]:
+    """Yield the public properties of `module` that only other objects hold, such as test cases."""
+    finder = _Finder(module, records)
+    finder.find()
+    return finder.remaining()
+
+
 class _Finder:
     def __init__(self, module: ModuleType, records: Records) -> None:
         self.module, self.records = module, records
@@ -104,6 +111,16 @@ class _Finder:
         for each in [*stated, *self.found]:
             self._unstack(each)
         return self.found
+
+    def remaining(self) -> Iterator[Unnamed]:
+        """Yield the unused properties that still exist, but that `find` has not located."""
+        parents = {record.declaration.parent for record in self.records.made}
+        for declaration, record in self.open.items():
+            prop = record.original()
+            if record.variable or declaration.is_used or declaration in parents:
+                continue
+            if isinstance(prop, Property) and not prop.name.startswith("_"):
+                yield Unnamed(self._id(prop.name.strip("<>"), prop), prop, "")
 
     def _take(self, value: Any) -> Record | None:
         """Mark the property or suite `value` as found in the module, and return its record.

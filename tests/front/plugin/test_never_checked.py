@@ -28,6 +28,12 @@ opted_out = pytest.mark.happysim(collect=False)(new())
 whole_suite = Suite("whole", [new()])
 half_suite = Suite("half", [new().over(counting, name) for name in ("one", "two")])
 
+class Case:
+    def __init__(self):
+        self.prop = new()
+
+cases = [Case(), Case()]
+
 def other():
     return counting("b")
 
@@ -41,6 +47,7 @@ def test_checks():
     assert check(template.over(other), by=bfs()).holds
     assert check(together(counting, part), by=bfs()).holds
     assert check(half_suite["one"], by=bfs()).holds
+    assert check(cases[0].prop, by=bfs()).holds
     verify(whole_suite, by=bfs())
 
 def test_others():
@@ -64,6 +71,7 @@ def test_each_property_that_no_test_has_checked_is_named(project, run, options):
     result.assert_outcomes(passed=2)
     assert result.ret == 1
     own = ["mentioned", "called", "varied", "half_suite.two", "TestHidden[hidden]"]
+    own.append("lambda[counting-2]")
     others = {"helpers.py::imported", "conftest.py::shared"}
     assert named(result) == {f"test_p.py::{name}" for name in own} | others
 
