@@ -24,10 +24,10 @@ from tests.support.kernels import needs_native, one_kernel
 pytestmark = one_kernel
 
 # The costliest of the first protocols. Each takes as long as several of the others.
-LARGE = {3, 6, 11, 12, 13, 17, 20, 21, 24, 25, 26, 27}
+LARGE = {3, 6, 11, 12, 13}
 # Each of these protocols shows a planted fault, and the last has bounded proofs.
 SENSITIVE = [56, 229, 269, 426]
-SMALL = [seed for seed in range(31) if seed not in LARGE]
+SMALL = [seed for seed in range(17) if seed not in LARGE]
 SEEDS = sized(SMALL, [*range(200)]) + SENSITIVE
 _PRINTS_OUTCOMES = """
 import sys

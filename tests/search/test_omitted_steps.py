@@ -176,6 +176,7 @@ def test_an_invariant_of_fields_needs_no_such_crash() -> None:
 
 @needs_native
 @one_kernel
+@pytest.mark.slow
 def test_a_search_that_has_restarted_for_such_crashes_resumes(tmp_path: Path) -> None:
     world, file = asking(), str(tmp_path / "search.checkpoint")
     prop = always(world)(lambda world: len(world.in_flight) < 2)

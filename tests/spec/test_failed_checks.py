@@ -280,11 +280,11 @@ def is_saved(trace, verdict):
     return is_saved_failure(trace, verdict.of, verdict.reason, as_recorded=False)
 
 
-@pytest.mark.parametrize("edit", EDITS.values(), ids=EDITS)
-def test_a_trace_knows_its_check_after_a_harmless_edit(violated, edit):
+def test_a_trace_knows_its_check_after_a_harmless_edit(violated):
     trace = trace_of(violated(SOURCE, lost=(1,)))
-    assert is_saved(trace, violated(SOURCE.replace(*edit), lost=(2, 3)))
-    assert not is_saved(trace, violated(SOURCE.replace(*edit), twice=(1,)))
+    for name, edit in EDITS.items():
+        assert is_saved(trace, violated(SOURCE.replace(*edit), lost=(2, 3))), name
+        assert not is_saved(trace, violated(SOURCE.replace(*edit), twice=(1,))), name
 
 
 def test_a_reworded_message_is_the_same_check(violated):

@@ -150,6 +150,7 @@ class Detector(Node):
         host.set_timer("poll", seconds=1)
 
 
+@pytest.mark.slow
 def test_the_steps_after_a_dead_state_are_drawn_although_they_read_the_clock():
     world = World.of(Detector("d"), timing=Timing())
     found = shrink(checked(eventually_always(world)(lambda world: world["d"].is_alive)))
