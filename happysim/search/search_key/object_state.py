@@ -259,6 +259,8 @@ def _memoized(wrapper: Any) -> Any:
     is_decorated = type(function) is FunctionType and not is_global(function)
     if is_decorated and (module.startswith("happysim.") or is_trusted(module)):
         return function
+    if module.startswith("happysim.suites."):  # Only the suite's own searches fill it.
+        return function
     held: list[Any] = []
     for referent in gc.get_referents(wrapper):
         if referent is vars(wrapper):
