@@ -158,13 +158,20 @@ class Property(Traits):
             answer = self.sandbox.run(function, *arguments)
         except BaseException as error:
             return self.meaning_of_error(error, function, arguments)
-        return self.meaning(answer, function, arguments)
+        return self.meaning(answer, arguments[0], function, arguments)
 
     def meaning(
-        self, said: Any, function: Callable[..., Any], arguments: Sequence[Any]
+        self,
+        said: Any,
+        world: NodesByName | None = None,
+        function: Any = None,
+        arguments: Sequence[Any] = (),
     ) -> str | None:
-        """For the engine: interpret `said`, which `function` has returned for `arguments`."""
-        if said is None and self._checks_by_asserting(arguments[0]):
+        """For the engine: interpret `said`, which the function has returned for `world`.
+
+        Given that `function` and its `arguments`, a violation says which check has failed.
+        """
+        if said is None and self._checks_by_asserting(world):
             said = True  # None of its assertions has failed.
 
         if self.sort is _REACHABLE:
@@ -180,7 +187,7 @@ class Property(Traits):
         return self._violation(said if is_message else FOUND, None, function, arguments)
 
     def meaning_of_error(
-        self, error: BaseException, function: Callable[..., Any], arguments: Sequence[Any]
+        self, error: BaseException, function: Callable[..., Any], arguments: Sequence[Any] = ()
     ) -> str | None:
         """For the engine: interpret `error`, which `function` has raised for `arguments`."""
         raise_unless_failed_assertion(self, error, function)
@@ -202,7 +209,7 @@ class Property(Traits):
         """Return `message` with the check that has failed, or None if the search skips that."""
         # A goal is unmet in most states, so a second call would slow its search down.
         is_goal = self.sort.is_of_goal or self.is_condition
-        if not is_goal and (function is self.function or self.sort is Sort.MONITOR):
+        if arguments and not is_goal and (function is self.function or self.sort is Sort.MONITOR):
             message = with_check(message, observe(self, function, arguments, message, error))
         return unless_skipped(self, message)
 
