@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from functools import cached_property, lru_cache
 from inspect import isdatadescriptor
-from types import CellType, FunctionType
+from types import CellType, FunctionType, MethodType
 from typing import Any
 
 from happysim.content.snapshots import tree
@@ -259,7 +259,7 @@ def _memoized(wrapper: Any) -> Any:
     is_decorated = type(function) is FunctionType and not is_global(function)
     if is_decorated and (module.startswith("happysim.") or is_trusted(module)):
         return function
-    if module.startswith("happysim.suites."):  # Only the suite's own searches fill it.
+    if module.startswith("happysim.") and type(function) is MethodType:  # Only searches fill it.
         return function
     held: list[Any] = []
     for referent in gc.get_referents(wrapper):
