@@ -294,6 +294,12 @@ class TimedCheck(TurnLoop):
             return False
         schedule = schedule[: len(run.schedule)]
         verdict = search.verdict(prop, Finding(0, run.wrong), schedule, start, kind=rules.kind)
+        if isinstance(verdict, Broken) and prop.sort is Sort.NO_RAISE and rules.constraint:
+            # A handler may raise in the continuation of a stuck run, which ignores the bound.
+            follower = Follower(world, prop, rules)
+            points = follower.run(*follower.plan_for(schedule), Manner(is_patient=True))
+            if points[-1].wrong is None:
+                verdict = replace(verdict, within=rules.assumption)
         return self._decide(prop, verdict, by)
 
     def _stuck(
