@@ -182,7 +182,8 @@ def _limit(trial: Trial, option: str, value: str) -> None:
     if "max_depth" not in model.bounds:
         _includes(trial, "strategies-agree", "limited", "own")
         _includes(trial, "strategies-agree", "own", "limited")
-    if option == "--max-worlds" and model.strategy.startswith(("bfs", "dfs")):
+    # Under a timing, the count is the sum of several searches.
+    if option == "--max-worlds" and model.strategy.startswith(("bfs", "dfs")) and not model.timing:
         for name, result in trial.results["limited"].items():
             states = result["counts"].get("states") or 0
             if states > int(value):
