@@ -293,7 +293,7 @@ def _run_pytest(trial: Trial, place: str, checked: str, *paths: str) -> None:
     if not done:
         return
     for name, result in trial.results.get(checked, {}).items():
-        has_passed = re.search(rf"(?m)^PASSED \S*{name}\b", done.out)
+        has_passed = re.search(rf"(?m)^PASSED \S*::{name}\b", done.out)
         has_failed = re.search(rf"(?m)^FAILED \S*{name}\b", done.out)
         if finding(result) == "open":
             continue
