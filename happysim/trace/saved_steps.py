@@ -65,7 +65,8 @@ def _follow_timed(trace: Trace, rules: RunRules, prop: Property, world: World, c
     """Follow a liveness violation under a `Timing`. It counts only if all its steps are taken."""
     parsed = (Choice.parse(step.choice, step.at) for step in trace.steps)
     choices = [choice for choice in parsed if choice is not None]
-    violation = stuck_run(replace(rules, kind=RunKind.TIMED), world, prop, choices, cycle)
+    timed = replace(rules, kind=RunKind.TIMED)
+    violation = stuck_run(timed, world, prop, choices, cycle, may_cycle=cycle > 0)
     if violation and list(violation.schedule) == choices:
         return violation
     return follow_under(rules.beyond_bound(), world, choices, skip_missing=True)

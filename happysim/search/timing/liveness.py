@@ -129,8 +129,13 @@ class TimedStalls(Stalls):
             self._known[id(taken)] = taken, plain
         return None if plain is None else TimedPrefix(self, moment, plain, is_slow)
 
-    def violation(self, schedule: Sequence[Choice], cycle: int) -> Lasso | Violation | None:
-        """Return a counterexample near `schedule`, whose last `cycle` steps may repeat, or None."""
+    def violation(
+        self, schedule: Sequence[Choice], cycle: int, *, may_cycle: bool = True
+    ) -> Lasso | Violation | None:
+        """Return a counterexample near `schedule`, whose last `cycle` steps may repeat, or None.
+
+        Unless it `may_cycle`, the counterexample stops or is stuck.
+        """
         follower = self.follower
         clocks, plan = follower.plan_for(schedule)
         longer = plan + plan[len(plan) - cycle :] * _ROUNDS
@@ -139,7 +144,9 @@ class TimedStalls(Stalls):
             last = points[-1]
             if last.wrong is not None or last.moment.raised is not None:
                 return Violation(follower.steps.schedule_of(last.moment))
-            if found := self.lasso(points) or self.stuck(last.moment):
+            if may_cycle and (lasso := self.lasso(points)):
+                return lasso
+            if found := self.stuck(last.moment):
                 return found
         return None
 
@@ -196,7 +203,13 @@ class TimedStalls(Stalls):
         return unlimited in (faults.crashes, faults.partitions, faults.cuts)
 
     def _stopped(self, prefix: Any, run: Continuation) -> Lasso | None:
-        last = prefix.along(run.schedule)
+        # Every continuation tries the enabled actions again, so a replay would add the idle ones.
+        schedule = run.schedule
+        for effect in reversed(run.taken):
+            if not effect.idle or effect.choice.kind is not Kind.ACT:
+                break
+            schedule.pop()
+        last = prefix.along(schedule)
         rest = last and self.dead.run(last.start, Trial(), 0)
         if not rest or rest.ending is not Ending.STOPPED or not all(e.idle for e in rest.taken):
             return None
@@ -226,10 +239,18 @@ def examined(
 
 
 def stuck_run(
-    rules: RunRules, world: World, prop: Property, schedule: Sequence[Choice], cycle: int
+    rules: RunRules,
+    world: World,
+    prop: Property,
+    schedule: Sequence[Choice],
+    cycle: int,
+    *,
+    may_cycle: bool = True,
 ) -> Run | None:
     """Return the timed run near `schedule` that violates `prop`, or None; see `violation`."""
-    found = examined(world, prop, rules, lambda stalls: stalls.violation(schedule, cycle))
+    found = examined(
+        world, prop, rules, lambda stalls: stalls.violation(schedule, cycle, may_cycle=may_cycle)
+    )
     if isinstance(found, Violation):
         run = follow_under(rules.unconstrained(), world, found.schedule, prop)
         return None if run.wrong is None else run
