@@ -7,12 +7,13 @@ from typing import NamedTuple
 
 from happysim.model.choice import Choice
 from happysim.search.liveness.prefix import Prefix
+from happysim.search.liveness.probe_limit import CutShort
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.walk import Lasso, Walk
 from happysim.spec.liveness.continuation import Continuation, Ending, Start
 from happysim.spec.liveness.dead_states import ROUNDS, DeadStates, Goal, Trial
 from happysim.spec.liveness.durations import longest_declared
-from happysim.spec.liveness.stall import Stall, Suspicion
+from happysim.spec.liveness.stall import NO_BUDGET, Stall, Suspicion
 
 # A continuation is suspicious after this many rounds, or twice as many as a recovery has taken.
 _PATIENCE = 6
@@ -103,6 +104,20 @@ class Stalls:
         """Return `prefix` as a counterexample if its last state is dead under `trial`."""
         if not self.dead.seems_dead(prefix.start, trial, QUICK_RUNS, self.patience):
             return None
+        try:
+            return self._with_full_evidence(prefix, trial)
+        except CutShort:
+            self._suspect_unconfirmed(prefix)
+            raise
+
+    def _suspect_unconfirmed(self, prefix: Prefix) -> None:
+        """Note that `prefix` seems dead, unless such states have only been counting ticks."""
+        run = self.dead.last_failed
+        if run is not None and not self.dead.cleared:
+            self.dead.suspicion = Suspicion(NO_BUDGET, run.observer.unmet, len(run.taken))
+            self._note_suspicion(prefix)
+
+    def _with_full_evidence(self, prefix: Prefix, trial: Trial) -> Lasso | None:
         stall = self.dead.stall(prefix.start, trial)
         rounds = _MARGIN * self.dead.slowest
         if stall is None or (

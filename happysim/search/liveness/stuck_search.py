@@ -108,6 +108,8 @@ class Prober:
             ended = with_needed_losses(
                 ended, partial(stalls.fails_once, trial, self.probes), random
             )
+            if ended is not None and self.seen is not None:
+                self.seen |= faults_of(ended.schedule)
         else:
             if stalls.dead.goal == "once" and not ended.is_waiting:
                 return None
@@ -238,8 +240,9 @@ class StuckSearch(Prober):
             found = self.probe(self._stalls, prefix)
         except CutShort:
             self.undecided += 1
-            return None
-        self.undecided += dead.undecided > undecided
+            found = None
+        else:
+            self.undecided += dead.undecided > undecided
         self.suspicion = shortest(self.suspicion, self._stalls.suspicion)
         return found
 

@@ -74,6 +74,7 @@ class Stuck(Search):
         count_run(self.search.bounds, self.prober.seen)
         for stalls in self._stalls.values():
             self.seen_marks |= stalls.space.seen_marks
+            self.suspicion = shortest(self.suspicion, stalls.suspicion)
 
     def _stalls_of(self, steps: Steps) -> TimedStalls:
         if steps not in self._stalls:
@@ -91,7 +92,7 @@ class Stuck(Search):
         charged = surcharges.total
         if prefix and (found := self.prober.probe(stalls, prefix)):
             self._hits.append((self._prop, start, found.schedule))
-        self.suspicion, self._slowest = shortest(self.suspicion, stalls.suspicion), dead.slowest
+        self._slowest = dead.slowest
         self._probed += dead.steps_taken - taken
         self.work += TIMED_PROBE + TIMED_PROBE_STEP * (dead.steps_taken - taken)
         self.work += call_work(self.search) * (dead.steps.calls - calls)

@@ -81,6 +81,8 @@ class DeadStates:
         self.steps_taken = self.undecided = self.slowest = self.cleared = 0
         # The last run that stopped short of the goal, raised an exception or violated a monitor.
         self.disproof: Continuation | None = None
+        # The last fair run that still waited after all its rounds.
+        self.last_failed: Continuation | None = None
         self.suspicion: Suspicion | None = None
         self._recovering: set[Hashable] = set()
 
@@ -123,7 +125,10 @@ class DeadStates:
             return run.ending is Ending.STOPPED
         is_fair = all(since > run.rounds // 2 for since in run.passed_over.values())
         has_failed = is_fair and run.rounds >= rounds
-        self.undecided += not has_failed
+        if has_failed:
+            self.last_failed = run
+        else:
+            self.undecided += 1
         if is_fair and not has_failed and run.observer.wait is not None:
             self._suspect(run, TOO_LONG)
         return has_failed

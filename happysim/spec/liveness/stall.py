@@ -22,6 +22,7 @@ TOO_LONG = (
     "that run was too long to decide; make the longest timeout at most about 100 times the "
     "shortest interval"
 )
+NO_BUDGET = "the budget ran out before longer runs could decide that; raise the budget"
 COUNTS = "it may only be counting towards the limit in {}; lower that limit to decide"
 
 

@@ -4,7 +4,17 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import eventual_synchrony, explore, leads_to, portfolio
+from happysim import (
+    Node,
+    Timing,
+    World,
+    eventual_synchrony,
+    eventually,
+    explore,
+    leads_to,
+    on,
+    portfolio,
+)
 from happysim.front.reporting.rows import all_runs
 from happysim.search.liveness import probe_limit
 from happysim.search.liveness.probe_limit import CutShort, ProbeLimit
@@ -58,6 +68,46 @@ def test_a_check_ends_near_its_budget_if_each_probe_would_outlast_it(is_timed):
     report = explore(prop.scenario, prop, by=by, budget=budget, beyond_bound=False)
     assert report[prop].unknown
     assert budget.limit <= budget.work < 2 * budget.limit
+
+
+class Poller(Node):
+    polls: int = 0
+
+    def on_start(self, host):
+        host.set_timer("poll", seconds=1)
+
+    @on.timer("poll")
+    def poll(self, host):
+        self.polls += 1
+        host.set_timer("poll", seconds=1)
+
+
+class ClockPoller(Poller):
+    polled_at: float = 0.0
+
+    @on.timer("poll")
+    def poll(self, host):
+        self.polled_at = host.now_seconds
+        host.set_timer("poll", seconds=1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("node", "timing", "seconds"), [(Poller, None, 0.2), (ClockPoller, Timing(), 0.08)]
+)
+def test_a_stall_that_the_budget_cannot_confirm_gives_a_warning(node, timing, seconds):
+    def scenario():
+        return World.of(node("a"), timing=timing)
+
+    @eventually(scenario, fair=eventual_synchrony())
+    def impossible(world):
+        return False
+
+    budget = Budget(seconds, must_yield=True)
+    report = explore(scenario, impossible, by=portfolio(workers=1), budget=budget)
+    assert report[impossible].unknown
+    [warning] = [warning for warning in report.warnings if "may be stuck" in warning]
+    assert "the budget ran out" in warning
 
 
 @pytest.mark.slow
