@@ -134,7 +134,7 @@ _LIVENESS = {
         recovery(stuck_bugs.BUGS["zookeeper.orphan_lock_node"], 60), max_worlds=60
     ),
     "stall_detection": lambda: searched(stall(stalls.detection, stalls.trusts), max_worlds=300),
-    "stall_rivals": lambda: drawn(stall(stalls.rivals, stalls.both_win), work=30_000),
+    "stall_rivals": lambda: drawn(stall(stalls.rivals, stalls.both_win), work=70_000),
     "stuck_quic": lambda: shrunk(
         stuck_bugs.BUGS["quic.credit_not_retransmitted"], guided(), candidates=30, max_worlds=2000
     ),

@@ -14,6 +14,7 @@ from typing import Any
 
 from happysim.kernel.switch import kernel
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
+from happysim.search.liveness.labels import Labels
 from happysim.search.liveness.product_space import ProductSpace, State
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.meter import Meter, MeteredTables
@@ -27,13 +28,16 @@ class PlainExplorer:
     """Builds the state graph of `space` in Python. It is the reference for `graph/explorer.rs`.
 
     Of the states that have the same `space.key`, such as under the user's view, only the first is
-    kept. `meter` counts the handler calls.
+    kept. `meter` counts the handler calls, and `listed_moves` the moves of each distinct cell (a
+    local state with its inbox), which the native explorer too must list in Python.
     """
 
     def __init__(self, space: ProductSpace, graph: Graph) -> None:
         self.space, self.graph = space, graph
         self.meter = Meter(len(space.tables.names))
         self._metered = MeteredTables(space.tables, self.meter)
+        self.listed_moves = 0
+        self._listed_cells: set[tuple[int, int]] = set()
         self.states: list[State] = []
         self._numbers: dict[Hashable, int] = {}
         # With a view: the states that were merged into another, with that one's number.
@@ -57,7 +61,7 @@ class PlainExplorer:
             state, steps = self.states[index], []
             is_expanded = self._is_expanded(state)
             if is_expanded:
-                self._metered.count_steps_of(state.world)
+                self._count_moves_of(state)
             for place, offer in enumerate(space.offers(state) if is_expanded else ()):
                 to = BEYOND
                 if offer.is_held:
@@ -72,6 +76,13 @@ class PlainExplorer:
             if self.asked_label is not None and space.marks(state) & ASKED:
                 steps.append((BEYOND, self.asked_label))
             self.graph.add_steps(steps)
+
+    def _count_moves_of(self, state: State) -> None:
+        for slot, cell in enumerate(state.world.cells):
+            if (slot, cell) not in self._listed_cells:
+                self._listed_cells.add((slot, cell))
+                free, others = self._metered.moves(slot, cell)
+                self.listed_moves += len(free) + len(others)
 
     def differences(self) -> Iterator[str]:
         """Test that the states which the user's `view` abstraction merged behave alike.
@@ -143,6 +154,21 @@ class _Predicate(PropertyChecker):
         self._within = question
 
 
+class _CountedLabels:
+    """Passes `labels` to the native explorer, and counts the `moves` that it has asked about."""
+
+    def __init__(self, labels: Labels) -> None:
+        self._labels = labels
+        self.of_ledger = labels.of_ledger
+        self.waits_for = labels.waits_for
+        self.moves = 0
+
+    def of_cell(self, slot: int, cell: int) -> list[int]:
+        labels = self._labels.of_cell(slot, cell)
+        self.moves += len(labels)
+        return labels
+
+
 class NativeExplorer:
     """Builds the state graph in Rust, like `PlainExplorer`. It needs `space.is_of_worlds`."""
 
@@ -153,9 +179,10 @@ class NativeExplorer:
         if space.stays:
             questions = space.inside, MemoizedProperty("never", lambda world: ""), space.good
         self.meter = Meter(len(tables.names))
+        self._labels = _CountedLabels(space.labels)
         self._native = kernel().GraphExplorer(
             graph,
-            space.labels,
+            self._labels,
             MeteredTables(tables, self.meter),
             (len(tables.names), tables.faults.blocks_links, space.history),
             [_Predicate(space, each) for each in questions],
@@ -163,6 +190,10 @@ class NativeExplorer:
         )
         if space.stays:
             self._native.asked_label = space.labels.untakeable()
+
+    @property
+    def listed_moves(self) -> int:
+        return self._labels.moves
 
     def start(self, state: State) -> int:
         *numbers, history = state.world.numbers

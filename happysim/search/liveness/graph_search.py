@@ -282,6 +282,8 @@ class GraphSearch(TemporalTurns):
         step = prices.BUDGET_GRAPH_STEP if is_native else prices.BUDGET_PLAIN_GRAPH_STEP
         meter = self.explorer.meter
         of_graph = int(step * self.graph.steps) + self._call_price * meter.calls + meter.surcharge
+        if is_native:
+            of_graph += prices.BUDGET_GRAPH_MOVE * self.explorer.listed_moves
         return of_graph + prices.budget_of_programs(tables)
 
     def outlook(self) -> Outlook:

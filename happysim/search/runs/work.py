@@ -78,6 +78,9 @@ BUDGET_GUIDED_STEP, BUDGET_RANDOM = 3, 25
 BUDGET_GUIDED_SHARE = 0.8
 # A step of the graph for liveness, if the native kernel can build that, and otherwise.
 BUDGET_GRAPH_STEP, BUDGET_PLAIN_GRAPH_STEP = 0.4, 60
+# A move of a new local state or inbox in the native graph. Python lists and labels those, and they
+# are many if messages pile up.
+BUDGET_GRAPH_MOVE = 25
 # A step of a random run that looks for a cycle, and a unit of work of the search for dead states.
 BUDGET_LASSO_STEP, BUDGET_STUCK = 100, 9
 # In a search of programs: a state, the listing of its steps, and the computation of a new step.
