@@ -117,8 +117,11 @@ class GuidedRuns:
     def seen(self) -> Seen | None:
         """What happened in the last run, if that is observed."""
         observed, (_, steps, moments) = self._episode and self._episode.observed, self.last
-        if not (steps and moments and is_observed(self.runs)):
+        if not (steps and moments):
             return None
+        if not is_observed(self.runs):
+            # Faults are cheap to see, and a warning says that no run has injected one.
+            return None if observed else faults_of(taken.choice for taken in moments[-1].steps())
         if not observed:
             return faults_of(steps.schedule_of(moments[-1]))
         states: list[Sequence[int]] = [each.states for each in moments[::-STRIDE]]
