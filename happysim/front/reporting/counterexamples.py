@@ -206,8 +206,7 @@ class _Picture:
     def _below_steps(self, shown: Container[int] | None) -> dict[int, list[str]]:
         """Return the lines below each step, by its number, for a diagram of the steps `shown`."""
         below = {number: list(lines) for number, lines in self._below.items()}
-        # With times, a partition may have lost them.
-        can_arrive = self.run.stall is not None and not self.run.kind.has_times
+        can_arrive = self.run.stall is not None and not _may_have_lost_messages(self.run)
         fate = "still in flight" if can_arrive else "not delivered"
         for number, messages in self._undelivered.items():
             # Number 0 is the initial state, which is always drawn.
@@ -221,6 +220,14 @@ class _Picture:
         if self.length < len(self.run.schedule):
             below_violation.append(_DEAD if self.run.stall else _GOES_ON)
         return below
+
+
+def _may_have_lost_messages(run: Run) -> bool:
+    """Return whether `run` may have lost a message without a step, which only a timed run can."""
+    if not run.kind.has_times:
+        return False
+    has_fault = any(choice.kind.is_fault or choice.crashing for choice in run.schedule)
+    return has_fault or bool(run.world.tables.faults.drops)
 
 
 def _lines_below(run: Run, given: _LinesByStep | None) -> _LinesByStep:

@@ -56,7 +56,7 @@ def field_edits(before: World, after: World) -> Iterator[FieldEdit]:
 def step_edits(run: Run, number: int) -> list[FieldEdit]:
     """Return the edits of step `number` of `run`.
 
-    A crash discards an adopted object and a restart makes another. Instead of both objects, the
+    If a crash discards an adopted object, a restart makes another. Instead of both objects, the
     restart has the differences between them, which are what the crash has lost.
     """
     choice, (before, after) = run.schedule[number - 1], run.worlds[number - 1 : number + 1]
@@ -65,10 +65,16 @@ def step_edits(run: Run, number: int) -> list[FieldEdit]:
     if not (crashes := [n for n, e in enumerate(earlier) if e.is_crash and e.node == choice.node]):
         return found
     up = run.worlds[crashes[-1]]
-    adopted = {k for k, e in fields_of(up, up.tables.slot_of[choice.node]).items() if is_adopted(e)}
+    down = run.worlds[crashes[-1] + 1]
+    discarded = _adopted_fields(up, choice.node) - _adopted_fields(down, choice.node)
     since = () if choice.is_crash else field_edits(up, after)
-    lost = [e for e in since if e.node == choice.node and e.field.partition(".")[0] in adopted]
-    return [*(each for each in found if each.field not in adopted), *_essential(lost)]
+    lost = [e for e in since if e.node == choice.node and e.field.partition(".")[0] in discarded]
+    return [*(each for each in found if each.field not in discarded), *_essential(lost)]
+
+
+def _adopted_fields(world: World, node: str) -> set[str]:
+    fields = fields_of(world, world.tables.slot_of[node])
+    return {name for name, value in fields.items() if is_adopted(value)}
 
 
 def _essential(found: list[FieldEdit]) -> list[FieldEdit]:
