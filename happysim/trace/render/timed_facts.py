@@ -10,7 +10,7 @@ from functools import cached_property
 from itertools import islice
 from math import inf
 
-from happysim.errors import HappysimError
+from happysim.errors import HappysimError, ProtocolError
 from happysim.model.choice import Choice, Kind
 from happysim.model.latency import NS_PER_S
 from happysim.model.message_class import message_class
@@ -19,6 +19,7 @@ from happysim.sandbox.virtual_system import UPTIME_NS, WALL_START
 from happysim.search.schedule import Run
 from happysim.search.timing.plans import Follower, Manner
 from happysim.search.timing.validation import CheckedRun, Trip
+from happysim.spec.property import PropertyError
 from happysim.spec.run_rules import TIMED
 from happysim.trace.message_origins import known_senders
 
@@ -226,7 +227,10 @@ class TimedFacts:
             rest = run.schedule[number - 1 :]
             later = [e for e in rest if (replace(e, reading=""), e.at) != (due, due.at)]
             clocks, plan = follower.plan_for([*run.schedule[: number - 1], due, *later])
-            points = follower.follow(follower.first(clocks), plan, Manner(is_patient=True))
+            try:
+                points = follower.run(clocks, plan, Manner(is_patient=True))
+            except (ProtocolError, PropertyError):  # That order is not known to pass.
+                continue
             if all(each.wrong is None for each in points):
                 first = later[0]
                 yield (
