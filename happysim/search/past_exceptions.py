@@ -28,6 +28,7 @@ from happysim.search.engines import Subject, subject_of
 from happysim.search.validation import flaw_past_exception, run_with
 from happysim.spec.budget import CAP_FACTOR, SECOND, SECONDS, SLOW_MODELS, FinalBudget
 from happysim.spec.exception_rule import ExceptionRule
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -287,6 +288,8 @@ def _has_run(verdict: Verdict) -> bool:
 
 
 def _is_of_safety(prop: Property) -> bool:
+    if recoveries_in(prop):
+        return False
     if prop.sort is Sort.MONITOR:
         return not prop.is_of_liveness
     return prop.sort in (Sort.ALWAYS, Sort.STEP_ALWAYS) or prop.sort.is_of_clients

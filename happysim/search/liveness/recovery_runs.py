@@ -93,5 +93,7 @@ def with_undecided_recoveries(report: Report) -> Report:
                     f"from {count_of(count, 'state')}, no run to the goal was found "
                     f"within calm_worlds={each.worlds_max}; raise that limit"
                 )
+                if raised := each.raised(report.scenario.tables):
+                    reason = f"a run that may lead to the goal ends because {raised}"
                 verdicts[prop] = Unknown(prop, reason=reason)
     return replace(report, verdicts=verdicts, warnings=tuple(warnings))

@@ -132,7 +132,8 @@ def recovers(
     not a simulation.
 
     If there are too many such runs to try them all, a state is reported only if long runs in
-    virtual time all fail too. If one of those cannot be completed, the verdict is `Unknown`.
+    virtual time all fail too. If one of those cannot be completed, the verdict is `Unknown`. A
+    state is not reported either if an exception ends one of its runs.
 
     Args:
         scenario: The scenario, as for `always`.

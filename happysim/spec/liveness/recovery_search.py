@@ -11,6 +11,7 @@ from itertools import cycle, islice
 from weakref import WeakKeyDictionary
 
 from happysim.model.choice import REPAIRS, Choice, Kind
+from happysim.model.raised import Raised
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
@@ -39,13 +40,15 @@ class _Results:
 
     `known` has the result for each state that was checked, or that lies on a run to the goal.
     `undecided` has those that passed only because the search gave up, and `suspicion`
-    is about the first of them that may be dead.
+    is about the first of them that may be dead. `raised` is the first exception that has kept a
+    search from seeing all runs.
     """
 
     known: dict[_Numbers, bool | str] = field(default_factory=dict)
     stalls: dict[_Numbers, Stall] = field(default_factory=dict)
     undecided: set[_Numbers] = field(default_factory=set)
     suspicion: Suspicion | None = None
+    raised: Raised | None = None
 
 
 class RecoverySearch:
@@ -118,6 +121,10 @@ class RecoverySearch:
         """Return why one of those states may be dead, if timed runs from it did not recover."""
         return self._results[tables].suspicion if tables in self._results else None
 
+    def raised(self, tables: Tables) -> Raised | None:
+        """Return an exception that has left one of those states undecided, if there is one."""
+        return self._results[tables].raised if tables in self._results else None
+
     def stall_at(self, world: World) -> Stall | None:
         """Return why nothing moves after `world`, if only timed runs show that it is dead."""
         is_dead = self.judge(world) is not True
@@ -126,7 +133,8 @@ class RecoverySearch:
     def _search(self, first: World, results: _Results) -> bool | str:
         goal = self.goal
         before: dict[_Numbers, _Numbers | None] = {first.numbers: None}
-        worlds = _worlds_from(first, before)
+        exceptions: list[Raised] = []
+        worlds = _worlds_from(first, before, exceptions)
 
         def finds_goal(count: int) -> bool:
             for world in islice(worlds, count):
@@ -166,6 +174,11 @@ class RecoverySearch:
             aftermath = (*ends[0][1], *stall.aftermath)
             results.stalls[first.numbers] = replace(stall, aftermath=aftermath)
             why = stall.evidence
+        elif exceptions:
+            # The goal may lie beyond the step that has raised.
+            results.undecided.add(first.numbers)
+            results.raised = results.raised or exceptions[0]
+            return True
         return "; ".join(filter(None, (goal.ask(goal.function, first), why)))
 
 
@@ -217,7 +230,11 @@ def _repaired(first: World) -> list[tuple[World, tuple[Choice, ...]]]:
     while left:
         world, taken = left.pop()
         steps = filter(None, (find(world, each) for each in repairs(world)))
-        allowed = [each for each in steps if _is_fault_free(each[0], each[2])]
+        allowed = [
+            (choice, slot, move)
+            for choice, slot, move in steps
+            if _is_fault_free(choice, move) and not _raised_by(move)
+        ]
         if not allowed:
             ends.append((world, taken))
         for step in allowed:
@@ -227,8 +244,12 @@ def _repaired(first: World) -> list[tuple[World, tuple[Choice, ...]]]:
     return ends
 
 
-def _worlds_from(first: World, before: dict[_Numbers, _Numbers | None]) -> Iterator[World]:
+def _worlds_from(
+    first: World, before: dict[_Numbers, _Numbers | None], exceptions: list[Raised]
+) -> Iterator[World]:
     """Yield each state that is reachable without faults, and record its parent in `before`.
+
+    A step that raises is not taken, and its exception is added to `exceptions`.
 
     Two orders alternate. Breadth first ensures that no state is postponed forever. The other takes
     the deepest state among those with the fewest timers and actions on their path, because
@@ -245,19 +266,25 @@ def _worlds_from(first: World, before: dict[_Numbers, _Numbers | None]) -> Itera
         done.add(number)
         yield world
         for choice, slot, move in world.enabled():
-            if _is_fault_free(choice, move):
-                after = world.take(choice, slot, move)
-                if after.numbers not in before:
-                    more = timers + (choice.kind in (Kind.FIRE, Kind.ACT))
-                    entry = more, height - 1, len(before), after
-                    before[after.numbers] = world.numbers
-                    nearest.append(entry)
-                    heappush(likeliest, entry)
+            if not _is_fault_free(choice, move):
+                continue
+            if raised := _raised_by(move):
+                exceptions.append(raised)
+                continue
+            after = world.take(choice, slot, move)
+            if after.numbers not in before:
+                more = timers + (choice.kind in (Kind.FIRE, Kind.ACT))
+                entry = more, height - 1, len(before), after
+                before[after.numbers] = world.numbers
+                nearest.append(entry)
+                heappush(likeliest, entry)
+
+
+def _raised_by(move: Move | int) -> Raised | None:
+    return move.raised if isinstance(move, Move) else None
 
 
 def _is_fault_free(choice: Choice, move: Move | int) -> bool:
-    if isinstance(move, Move) and move.raised is not None:
-        return False
     # A node that has failed has to crash before it can restart.
     if not choice.is_fault or (isinstance(move, Move) and move.cost == FAIL):
         return True

@@ -15,13 +15,16 @@ from happysim import (
     World,
     action,
     bfs,
+    bounded,
     call,
     check,
+    explore,
     on,
     recovers,
     replay,
 )
 from happysim.objects import Read
+from happysim.search.past_exceptions import exception_in
 from happysim.spec.liveness import dead_states
 from happysim.spec.liveness.counting import Forecast, Outlook
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -179,3 +182,34 @@ def test_histories_that_the_goal_does_not_read_do_not_count_as_states():
 def test_a_goal_may_read_the_history(calls):
     verdict = check(recovers(readers)(lambda world: len(world.history.calls) == calls), by=bfs())
     assert verdict.holds if calls == 3 else verdict.broken
+
+
+class Stumbler(Node):
+    height: int = 0
+
+    @action(when=lambda self: self.height < 3)
+    def climb(self, host):
+        if self.height == 2:
+            raise ValueError("too high")
+        self.height += 1
+
+
+def is_on_top(world):
+    return world["s"].height == 3
+
+
+def test_a_state_is_not_dead_if_an_exception_hides_what_follows():
+    prop = recovers(World.of(Stumbler("s")))(is_on_top)
+    report = explore(prop.scenario, prop, by=bfs())
+    assert report[prop].unknown
+    assert exception_in(report)
+
+
+def test_such_an_exception_outside_the_assumption_is_named():
+    @bounded(assuming=lambda world: world["s"].height < 2)
+    def low():
+        return World.of(Stumbler("s"))
+
+    verdict = check(recovers(low)(is_on_top), by=bfs())
+    assert verdict.unknown
+    assert "ValueError: too high" in verdict.reason
