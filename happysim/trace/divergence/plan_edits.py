@@ -89,7 +89,8 @@ class PlanEditor:
     def repetitions(self) -> Iterator[Edit]:
         """Double all events of one name. Then repeat each event, alone or with its messages.
 
-        A half fix that is off by one often needs every log, term or counter to be larger.
+        A half fix that is off by one often needs every log, term or counter to be larger. Three
+        more events give a rotating role back to the same one of three nodes.
         """
         first = self._follower.first
         for name, count in Counter(_event_name(rest[0]) for _, rest in self._events).items():
@@ -100,7 +101,7 @@ class PlanEditor:
                         doubled += self._copies([step])
                     doubled.append(step)
                 yield Edit(first, self._follow(first, doubled))
-        for times, is_alone, (start, rest) in product((1, 2), (True, False), self._events):
+        for times, is_alone, (start, rest) in product((1, 2, 3), (True, False), self._events):
             yield Edit(start, self._follow(self._repeated(start, rest[0], times, is_alone), rest))
 
     def added_events(self) -> Iterator[Edit]:
