@@ -60,6 +60,7 @@ def suite_of(kind, **arguments):
     return next(make for base, make in SUITES.items() if issubclass(kind, base))(kind, **arguments)
 
 
+@pytest.mark.slow
 def test_two_stores_converge_in_an_exhaustive_search():
     suite = suites.crdt_store(stores=2, faults=Faults(crashes=1))
     verdict = check(suite["converges[2_stores]"])

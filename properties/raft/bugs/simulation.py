@@ -68,8 +68,10 @@ class WaitsForSilence(RaftNode):
         return has_vote or self.match_index.get(server, -1) >= self.commit_index
 
 
-a_server_never_gets_its_vote = must_break(
-    a_server_gets_its_vote_though_there_is_always_more.over(
-        one_takes_in_another, kind=WaitsForSilence
+a_server_never_gets_its_vote = slow(
+    must_break(
+        a_server_gets_its_vote_though_there_is_always_more.over(
+            one_takes_in_another, kind=WaitsForSilence
+        )
     )
 )

@@ -26,6 +26,7 @@ from happysim import (
     uniform,
 )
 from happysim.errors import ProtocolError
+from tests.support.tables import slow_case
 
 
 class Lamp(Node):
@@ -61,7 +62,7 @@ def test_a_failed_assert_is_a_violation_under_every_policy(by):
     assert (verdict.broken, verdict.reason) == (True, DARK)
 
 
-@pytest.mark.parametrize("by", [bfs(), swarm(1, runs=20)], ids=str)
+@pytest.mark.parametrize("by", [bfs(), slow_case(swarm(1, runs=20))], ids=str)
 def test_every_sort_of_safety_property_may_assert(by):
     @step_always(lamps)
     def stays(before, after):
