@@ -202,7 +202,7 @@ def test_a_state_is_not_dead_if_an_exception_hides_what_follows():
     prop = recovers(World.of(Stumbler("s")))(is_on_top)
     report = explore(prop.scenario, prop, by=bfs())
     assert report[prop].unknown
-    assert exception_in(report)
+    assert "too high" in exception_in(report).reason
 
 
 def test_such_an_exception_outside_the_assumption_is_named():
