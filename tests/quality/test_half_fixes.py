@@ -8,8 +8,10 @@ import pytest
 
 from benchmarks.planted.deep_bugs import BUGS
 from benchmarks.planted.deep_bugs.witnesses import WITNESSES, schedule_of, steps_of
-from benchmarks.planted.half_fixes import DEEP_HALF_FIXES
+from benchmarks.planted.half_fixes import DEEP_HALF_FIXES, of_deep, saved_trace
 from happysim import check, replay
+from happysim.trace.bug_search import PLAN_WORK
+from happysim.trace.divergence.plan_search import PlanSearch
 from properties.support.sizes import sized
 
 FIXES = {fix.trace: fix for fix in DEEP_HALF_FIXES}
@@ -57,3 +59,15 @@ def test_a_half_fix_covers_the_saved_run(bug):
 @pytest.mark.parametrize("bug", sized(["raft.commits_old_term"], [*REMAINING]))
 def test_a_half_fix_that_a_replay_misses_leaves_the_bug(bug):
     assert fails_after_half_fix(bug, REMAINING[bug])
+
+
+@pytest.mark.slow
+def test_a_replay_repeats_a_timeout_until_the_same_node_leads_again():
+    bug = "vr.forgets_view_change"
+    (fix,) = of_deep(bug, "may_rejoin", for_one_view=lambda node, view: view == node.saved_view - 1)
+    trace = saved_trace(bug)
+    prop = replace(BUGS[bug], scenario=BUGS[bug].scenario.afresh())
+    with fix.applied():
+        search = PlanSearch(trace, prop, *prop.scenario.worlds.values(), any_failure=False, speed=1)
+        assert search.follow() is None
+        assert search.run(PLAN_WORK) is not None
