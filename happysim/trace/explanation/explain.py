@@ -94,6 +94,9 @@ class _Trials:
             self._passing_run = limited(replays.passing_run, _HANG_SECONDS)
         self._messages = messages_of(run)
         self._lies = [run.schedule[fault.steps[0] - 1] for fault in deviations_of(run)]
+        self._fixed_picks = self._lies
+        if run.kind is RunKind.SIMULATED:  # A step that has moved in time picks at random.
+            self._fixed_picks = [step for step in run.schedule if step.choosing]
         self._faults: list[Need] = []
         self._delays: dict[Message, Need] = {}
         self._is_cut_short = False
@@ -153,15 +156,15 @@ class _Trials:
                 raise
             except HappysimError:  # The changed run is impossible, or has another bug.
                 continue
-            if passing_run is not None and not self._changes_a_lie(passing_run):
+            if passing_run is not None and not self._changes_a_pick(passing_run):
                 return Need(cause, passing_run)
         return None
 
-    def _changes_a_lie(self, changed: Schedule) -> bool:
-        """Return whether a Byzantine node picks otherwise in `changed`: that is a second change."""
-        for lie in self._lies:
-            picks = {step.choosing for step in changed if _event_of(step) == _event_of(lie)}
-            if picks and lie.choosing not in picks:
+    def _changes_a_pick(self, changed: Schedule) -> bool:
+        """Return whether a lie or another pick differs in `changed`: that is a second change."""
+        for fixed in self._fixed_picks:
+            picks = {step.choosing for step in changed if _event_of(step) == _event_of(fixed)}
+            if picks and fixed.choosing not in picks:
                 return True
         return False
 
