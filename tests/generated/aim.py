@@ -23,6 +23,18 @@ def aim(dice: Dice, model: Model) -> None:
                 claim.aims.append(f'world.faults_left["{dice.choice(budgets)}"] == 0')
 
 
+def forbid_shortcut(dice: Dice, model: Model) -> None:
+    """Assume that the aims are reached only after the peers have worked.
+
+    The other constraints are upper limits, which a run still obeys if steps are removed from it.
+    """
+    aims = [aim for aim in model.claims[0].aims if "faults_left" not in aim]
+    if aims and "assuming" in model.bounds and dice.chance(0.6):
+        workers = "any" if model.has("one_worker") else "all"
+        have_worked = f"{workers}(n.turns for n in peers(world))"
+        model.bounds["assuming"] = f"lambda world: {have_worked} or not {aims[0]}"
+
+
 def _aim_at_handlers(dice: Dice, model: Model) -> None:
     if model.has_liveness and dice.chance(0.6):
         _never_stop(dice, model)

@@ -6,7 +6,7 @@ changes the meaning of the seeds, so keep a find as a file in `kept/`.
 
 from __future__ import annotations
 
-from tests.generated.aim import aim
+from tests.generated.aim import aim, forbid_shortcut
 from tests.generated.draw_checks import draw_bounds, draw_claims, draw_strategy
 from tests.generated.draw_code import draw_handlers, draw_scripts
 from tests.generated.draw_faults import draw_faults, draw_timing
@@ -99,6 +99,7 @@ def draw(seed: int) -> Model:
     if dice.chance(0.85):
         aim(dice, model)
     draw_stages(dice, model)
+    forbid_shortcut(dice, model)
     return model
 
 

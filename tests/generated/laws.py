@@ -38,7 +38,7 @@ from tests.generated.trial import BUDGET, Trial, finding, has_run
 def try_model(model: Model, folder: Path, cpu_seconds: float = math.inf) -> Trial:
     """Check `model` in `folder`, replay its traces, and run its stages until a law is broken.
 
-    Only the stage "by_hand" begins once the commands have taken `cpu_seconds`.
+    Only the stages "by_hand" and "assumption" begin once the commands have taken `cpu_seconds`.
     """
     trial = Trial(model, folder)
     has_answered = trial.check("own", model)
@@ -54,9 +54,9 @@ def try_model(model: Model, folder: Path, cpu_seconds: float = math.inf) -> Tria
     for stage, arguments in model.stages.items():
         if trial.breaches:
             break
-        if trial.cpu_seconds > cpu_seconds and stage != "by_hand":
+        if trial.cpu_seconds > cpu_seconds and stage not in ("by_hand", "assumption"):
             trial.has_skipped_stages = True
-            break
+            continue
         trial.stage = stage
         STAGES[stage](trial, *arguments)
     return trial
