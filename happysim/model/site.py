@@ -25,6 +25,8 @@ class Site:
 
     # Whether the world declares a `Timing`. A step's last clock reading then stands for later ones.
     has_timing = False
+    # Whether a record can rot, and so a name that was read from the disk.
+    has_rot = False
     # On a `tcp()` network: what its handlers ask about connections, and the peers whose connections
     # to it have rising numbers.
     needs: Needs | None = None
@@ -59,6 +61,7 @@ class Site:
         made = Site(self.name, self.peers, self.receivers, self.allows)
         made.assumed, made.has_timing = self.assumed, self.has_timing
         made.has_old_clocks = self.has_old_clocks
+        made.has_rot = self.has_rot
         made.needs = self.needs
         made.numbered = self.numbered
         return made
@@ -78,7 +81,10 @@ class Site:
         return Foreign.of(sent, f"{where}, host.send")
 
     def check_receiver(self, to: object, sent: object, where: str) -> None:
-        """Raise `ProtocolError` if `to` is unknown or has no handler for the message `sent`."""
+        """Raise `ProtocolError` if `to` is unknown or has no handler for the message `sent`.
+
+        If an unknown name may have rotted, the error is a `LookupError`: a failure of the handler.
+        """
         if not isinstance(to, str):
             raise ProtocolError(
                 f"{where}: the receiver must be the name of one node, not {to!r}; use "
@@ -86,7 +92,8 @@ class Site:
             )
         if to not in self.receivers:
             known = ", ".join(self.receivers)
-            raise ProtocolError(f"{where}: there is no node {to!r} in this world; it has {known}")
+            error = LookupError if self.has_rot else ProtocolError
+            raise error(f"{where}: there is no node {to!r} in this world; it has {known}")
         handlers = self.receivers[to]
         if handlers is None:
             raise ProtocolError(

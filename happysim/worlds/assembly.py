@@ -202,6 +202,7 @@ def _processes_of(
             made.append(ScriptProcess(_with_names(each, swapped), site))
         else:
             prepare_node(each)
+            site.has_rot = bool(faults.rots)
             values = keep_names(freeze_fields(each, each.name, "World.of"), swapped)
             process = JointProcess if hasattr(type(each), "happysim_step") else NodeProcess
             made.append(process(name, type(each), values, site, faults))

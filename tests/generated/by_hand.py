@@ -161,12 +161,7 @@ def _wrong_proofs(
             continue
         seen: dict[str, bool] = {}
         noting = _property(kind, scenario, view, _noting(seen))
-        try:
-            report = explore(scenario, noting, **options)
-        except happysim.ProtocolError as error:
-            if not (walk.states[0].world.tables.faults.rots and "there is no node" in str(error)):
-                raise
-            return  # The name of a peer has rotted on the disk, which is the model's failure.
+        report = explore(scenario, noting, **options)
         if report.has_failure or not report[noting].holds:
             return
         targets = [values for values in reached if values not in seen][:_AIMED_MAX]
