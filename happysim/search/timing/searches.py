@@ -228,7 +228,7 @@ class Live(Search):
         self._hits = [(prop, start, schedule) for prop, schedule in result.hits.items()]
 
     def declines(self, error: HappysimError, is_about_time: bool) -> bool:
-        """See `Search`. A property may read what only a `World` has, such as `faults_left`."""
+        """See `Search`. A property may read what only a `World` has, such as `choices`."""
         if isinstance(error, NotInSimulation) and error.of not in self.search.properties:
             self.is_over = True  # The state constraint has read it, which each run needs.
             return True

@@ -188,6 +188,10 @@ class _Cluster(Cluster):
         self.run = run
         super().__init__(run.bounds.world, event_queue)
 
+    def faults_left(self) -> dict[str, float]:
+        first = self.initial_world
+        return World(first.tables, first.cells, self.run.fault_state, -1).faults_left
+
     def _live(self, process: Any, slot: int) -> Process:
         live: Any = super()._live(process, slot)
         if isinstance(live, LiveClient):

@@ -148,6 +148,10 @@ class Cluster:
 
     # -- starting --------------------------------------------------------------------------------
 
+    def faults_left(self) -> dict[str, float] | None:
+        """Return the remaining fault budgets, or None if this run does not obey any."""
+        return None
+
     def start(self) -> None:
         """Start the processes or, if the initial world is in mid-run, restore their state."""
         for live in self.processes.values():

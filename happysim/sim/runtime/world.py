@@ -359,12 +359,16 @@ class LiveWorld(NodesByName):
         return self._cluster.network
 
     @property
-    def faults_left(self) -> NoReturn:
-        """Raises `PropertyError`, because only a search has fault budgets."""
-        raise NotInSimulation(
-            "a simulation has no fault budgets, so world.faults_left cannot be read; count the "
-            "faults in a @monitor, or check this property with a search such as bfs()"
-        )
+    def faults_left(self) -> dict[str, float]:
+        """The remaining fault budgets of a timed check's run. Others raise `PropertyError`."""
+        left = self._cluster.faults_left()
+        if left is None:
+            raise NotInSimulation(
+                "a simulation has no fault budgets, so world.faults_left cannot be read; count the "
+                "faults in a @monitor, or check this property with a search such as bfs()"
+            )
+        self._note_present("faults_left")
+        return left
 
     @property
     def is_quiescent(self) -> bool:

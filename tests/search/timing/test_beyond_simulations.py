@@ -65,3 +65,13 @@ def test_a_timed_check_obeys_such_an_assumption(scenario):
 def test_a_simulation_rejects_such_a_property_without_a_counterexample(scenario, read):
     with pytest.raises(PropertyError, match=f"{read} (cannot be read|of the previous state)"):
         check(PROPERTIES[read](scenario), by=simulated(runs=1, until=3))
+
+
+def test_a_timed_check_finds_a_violation_that_needs_both_the_time_and_the_budgets():
+    @always(pair)
+    def has_budget_later(world):
+        return world.now_seconds < 2 or world.faults_left["crashes"] == 1
+
+    verdict = check(has_budget_later, by=uniform(runs=200))
+    assert verdict.broken
+    assert any(str(step).startswith("crash") for step in verdict.schedule)
