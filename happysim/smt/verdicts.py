@@ -20,7 +20,7 @@ from happysim.spec.determinism.hidden_state import check_hidden_state, record_hi
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.stop_reason import INTERRUPTED
+from happysim.spec.stop_reason import HANDLER_RAISED, INTERRUPTED
 from happysim.spec.suite import PROOF_LEFT_OUT
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
@@ -70,7 +70,7 @@ def report_of(
 ) -> Report:
     """Check `properties` with `prover`, and return the report of the strategy `name`.
 
-    `last` is the property that no handler raises. It is checked afterwards, if another one holds.
+    `last` is the property that no handler raises. It is checked afterwards, if there is a proof.
     """
     began = time.perf_counter()
     tables = scenario.tables
@@ -89,9 +89,12 @@ def report_of(
         verdict = verdicts[prop] = verdict_of(name, prop, prover)
         interrupted = isinstance(verdict, Unknown) and verdict.reason is INTERRUPTED
     proved = [prop for prop, verdict in verdicts.items() if verdict.holds]
-    if last is not None and proved and not interrupted:
+    unreachable = [prop for prop in verdicts if _is_unreachable(verdicts[prop])]
+    if last is not None and (proved or unreachable) and not interrupted:
         verdicts[last] = verdict_of(name, last, prover)
         verdicts |= {prop: _with_doubt(verdicts[prop], verdicts[last]) for prop in proved}
+        if verdicts[last].broken:  # The goal may lie beyond the step that raises.
+            verdicts |= {prop: Unknown(prop, reason=HANDLER_RAISED) for prop in unreachable}
     check_hidden_state(scenario, tables)
     if tables.gap:
         for prop, verdict in verdicts.items():
@@ -119,6 +122,11 @@ def report_of(
         held_fixed=tables.held_fixed,
         links=ignored_of_links(tables, properties),
     )
+
+
+def _is_unreachable(verdict: Verdict) -> bool:
+    """Return whether `verdict` is a proof that no run reaches the goal of a `reachable`."""
+    return isinstance(verdict, Broken) and verdict.schedule is None
 
 
 def _with_doubt(proof: Verdict, no_raise: Verdict) -> Verdict:

@@ -805,3 +805,10 @@ def test_earlier_checks_change_no_result() -> None:
     one = asked("lock smt", "vote smt")
     other = asked("vote bfs", "vote smt", "lock bfs", "lock smt")
     assert {name: other[name] for name in one} == one
+
+
+def test_a_goal_is_not_called_unreachable_if_an_exception_may_hide_it() -> None:
+    goal = reachable(fragile, network=duplicating())(lambda world: False)
+    report = explore(goal.scenario, goal, by=smt(search=False))
+    assert report[goal].unknown
+    assert any(prop.sort is Sort.NO_RAISE and got.broken for prop, got in report.verdicts.items())
