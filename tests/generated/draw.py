@@ -87,6 +87,8 @@ def draw(seed: int) -> Model:
     draw_faults(dice, model)
     if model.has("prefix"):  # With this budget, a node may have to start in a step of its own.
         model.faults.pop("partial_sends", None)
+    if model.has("symmetry"):  # An atlas picks nodes by their names.
+        model.faults.pop("atlas", None)
     if model.has("protocol"):
         model.protocol = dice.choice(list(PROTOCOLS))
     else:

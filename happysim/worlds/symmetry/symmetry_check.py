@@ -122,6 +122,11 @@ class SymmetryCheck:
             theirs = [self._content(each) for each in after]
             missing = (each for each in effects if self._content(each, swap) not in theirs)
             wrong = next(missing, effects[0])
+        if tables.faults.atlas is not None and wrong.choice.kind.is_fault and wrong.choice.what:
+            raise ScenarioError(
+                f"{one} and {other} are declared symmetric, but Faults(atlas=...) allows the step "
+                f"`{wrong.choice}` for only one of them; remove symmetric= or atlas="
+            )
         node = tables.names[slot]
         texts = state_texts(tables.processes[slot], tables.states[slot].values[state])
         held = ", ".join(f"{field}={text:.60}" for field, text in texts)
