@@ -16,7 +16,6 @@ from happysim.programs.states.instance import Instance
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.search.liveness.lassos import run_of
 from happysim.trace.file.record import trace_of
-from tests.support.tables import slow_case
 
 TABLE = {}
 
@@ -86,7 +85,8 @@ def test_saving_and_drawing_hash_no_heap_and_restart_no_program_for_each_state(m
     assert len(starts) < 15
 
 
-@pytest.mark.parametrize("kind", [Looping, *map(slow_case, (Counter, Threaded, Weak))])
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", [Looping, Counter, Threaded, Weak])
 def test_the_trace_is_that_of_hashed_states(monkeypatch, kind):
     unhashed = trace_of(broken(4, kind))
     monkeypatch.setattr(members, "UnhashedCache", TransitionCache)
