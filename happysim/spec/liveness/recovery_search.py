@@ -162,8 +162,13 @@ class RecoverySearch:
             return True
         if finds_goal(self.worlds_max + 1 - nearby):
             return True
+        has_more = next(worlds, None) is not None
+        if exceptions:  # The goal may lie beyond the step that has raised.
+            results.undecided.add(first.numbers)
+            results.raised = results.raised or exceptions[0]
+            return True
         why = "no calm run from here gets there"
-        if next(worlds, None) is not None:
+        if has_more:
             dead.suspicion = None
             stalls = [dead.stall(each, Trial()) for each in starts]
             if not stalls or not all(stalls):
@@ -174,11 +179,6 @@ class RecoverySearch:
             aftermath = (*ends[0][1], *stall.aftermath)
             results.stalls[first.numbers] = replace(stall, aftermath=aftermath)
             why = stall.evidence
-        elif exceptions:
-            # The goal may lie beyond the step that has raised.
-            results.undecided.add(first.numbers)
-            results.raised = results.raised or exceptions[0]
-            return True
         return "; ".join(filter(None, (goal.ask(goal.function, first), why)))
 
 

@@ -213,3 +213,15 @@ def test_such_an_exception_outside_the_assumption_is_named():
     verdict = check(recovers(low)(is_on_top), by=bfs())
     assert verdict.unknown
     assert "ValueError: too high" in verdict.reason
+
+
+def test_nor_is_it_dead_if_there_are_too_many_runs_to_try():
+    class Hasty(Node):
+        @action
+        def jump(self, host):
+            raise ValueError("too far")
+
+    world = World.of(Hasty("h"), Machine("m", tuple((at, at + 1) for at in range(40)), 0))
+    search = search_of(world, lambda world: False, calm_worlds=10)
+    assert search.judge(world) is True
+    assert "too far" in str(search.raised(world.tables))
