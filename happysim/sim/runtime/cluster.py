@@ -146,11 +146,11 @@ class Cluster:
         route.use(route.link)
         return route
 
-    # -- starting --------------------------------------------------------------------------------
-
     def faults_left(self) -> dict[str, float] | None:
         """Return the remaining fault budgets, or None if this run does not obey any."""
         return None
+
+    # -- starting --------------------------------------------------------------------------------
 
     def start(self) -> None:
         """Start the processes or, if the initial world is in mid-run, restore their state."""
