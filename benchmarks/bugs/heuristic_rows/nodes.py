@@ -63,6 +63,12 @@ ROWS = [
         partial(_guided_runs_with, "runs._FROM_START", 1),
     ),
     Row(
+        "long runs",
+        "wrapping_numbers",
+        default_on("benchmarks.planted.wrapping_numbers", "no_receiver_is_ahead"),
+        partial(_guided_runs_with, "runs._LONG_RUN", 0),
+    ),
+    Row(
         "redeliveries",
         "adopted_paxos.counts_old_promises",
         default_on("benchmarks.planted.public_bugs", "adopted_paxos.counts_old_promises"),
