@@ -109,11 +109,13 @@ class GuidedHost(LiveHost):
     def choose(self, options: Iterable[_T]) -> _T:
         """Return the recorded option, or else draw one at random."""
         kept, frozen = distinct_options(options, self._use("choose"))
+        if len(kept) == 1:
+            return kept[0]
         if not self.picks:
             self._picks_left = self.timers.guide.picks(self._site.name, self._event_queue.now)
         texts = [describe(each) for each in frozen]
         at, self._picks_left = named_option(self._picks_left, texts)
-        if len(kept) == 1 or at is None:
+        if at is None:
             return super().choose(kept)
         self.picks.append(texts[at])
         self.was_used = True

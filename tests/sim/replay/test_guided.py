@@ -104,6 +104,22 @@ def test_guided_replay_repeats_an_unchanged_run(name: str) -> None:
     assert now[:same] == told[:same]
 
 
+class Hesitant(Node):
+    said: int = 0
+
+    @action()
+    def talk(self, host: Host) -> None:
+        self.said = host.choose([0]) + host.choose(range(1000))
+
+
+def test_a_choice_without_an_alternative_uses_up_no_recorded_pick() -> None:
+    world = World.of(Hesitant("a"))
+    run = LossRecordingSimulation(world, seed=3, trace=True).run(5)
+    again = GuidedSimulation(world, Guide(run.schedule)).run(5)
+    assert run.schedule
+    assert [*map(str, again.schedule)] == [*map(str, run.schedule)]
+
+
 def test_a_run_without_a_fault_has_none_of_its_effects() -> None:
     world = initial_world(scenario_of(talk).loosened(), "")
     run = LossRecordingSimulation(world, seed=3, faults=FAULTS["clog"], trace=True).run(5)
