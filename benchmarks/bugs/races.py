@@ -34,6 +34,7 @@ PROGRAMS: dict[str, Any] = {
     "shared-handle": threads.SharedHandle,
     "seqlock": threads.Seqlock,
     "transfers": threads.Transfers,
+    "retries": threads.Retries,
     "batches": tasks.batches,
     "token": tasks.token,
     "warm-up": tasks.warm_up,

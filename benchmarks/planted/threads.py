@@ -119,3 +119,28 @@ class Transfers(Threaded):
     def workers(cls) -> list[Worker]:
         pairs = (0, 1), (4, 0), (1, 2), (5, 2), (2, 3), (3, 0)
         return [partial(cls.transfer, pair=each) for each in pairs]
+
+
+class Retries(Threaded):
+    """An optimistic reader gives up after three attempts, although each may meet a write."""
+
+    version = 0
+
+    def write(self) -> None:
+        for _ in range(6):
+            with self.lock:
+                self.version += 1
+
+    def is_unchanged(self) -> bool:
+        with self.lock:
+            seen = self.version
+        with self.lock:
+            return self.version == seen
+
+    def read(self) -> None:
+        attempts = 7 if self.fixed else 3
+        self.is_right = any(self.is_unchanged() for _ in range(attempts))
+
+    @classmethod
+    def workers(cls) -> list[Worker]:
+        return [cls.read, cls.write]

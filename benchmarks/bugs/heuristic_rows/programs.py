@@ -122,6 +122,12 @@ ROWS = [
         replaced(f"{SCHEDULER}._by_strand", lambda self, _: self.random.unit()),
     ),
     bias(
+        "uniform order",
+        "retries",
+        race("retries"),
+        replaced(f"{SCHEDULER}._uniform", lambda self, offer: self._by_strand(offer)),
+    ),
+    bias(
         "short runs",
         "a retried deposit",
         retried,
