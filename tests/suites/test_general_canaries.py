@@ -24,7 +24,7 @@ TWINS = {
     STORE: servers.Store,
     LOCK: servers.Lock,
 }
-NODES = "nodes", "timeouts", "tick", "timing"
+UNTIMED = "nodes", "timeouts", "tick"
 BY_NAME = {row.name.format(size=3): row for row in ROWS}
 # The options without which a suite lacks a scenario.
 OPTIONS = {
@@ -72,7 +72,7 @@ class Canary(NamedTuple):
 CANARIES = [
     Canary("openings", LOG, "logs_agree", CommitsAlone),
     Canary("failovers", ELECTION, "never_stuck", CampaignsOnce),
-    Canary("3_nodes_elections", LOG, "single_leader_per_term", servers.ForgetsVote, NODES),
+    Canary("3_nodes_elections", LOG, "single_leader_per_term", servers.ForgetsVote, UNTIMED),
     Canary("3_nodes_elections", LOG, "single_leader_per_term", servers.LeadsAfterRestart),
     Canary("3_nodes", CONSENSUS, "agreement", servers.CountsOldPromises, ("nodes",)),
     Canary("3_nodes", STORE, "linearizable", servers.ReadsItsCache),
@@ -105,6 +105,8 @@ CANARIES = [
     Canary("stable_after_crashes", LOG, "leader_lasts", servers.ResignsWithoutAll),
     Canary("reconnections", STORE, "linearizable", servers.TrustsOrder, ("nodes",)),
     Canary("reconnections", LOG, "logs_agree", servers.TrustsDelivery),
+    # Under a timing, guided runs find this with few seeds.
+    Canary("openings", LOG, "single_leader_per_term", servers.ForgetsVote, ("timing",)),
 ]
 # A quick scenario has only 3 to 11 runs of threads, which are too few for the first four. The
 # others take long to confirm.
