@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import dis
 from collections import deque
 from collections.abc import Callable
 from contextvars import ContextVar
 from functools import partial
+from types import CodeType
 from typing import Any, NamedTuple
 from weakref import ref
 
@@ -91,7 +93,20 @@ def call_text(function: Callable[..., Any]) -> str:
     code = function.__code__
     held = zip(code.co_freevars, function.__closure__ or (), strict=True)
     given = [f"{key}={e.cell_contents!r}" for key, e in held if type(e.cell_contents) in (str, int)]
-    return f"read({', '.join(filter(None, ['.'.join(code.co_names), *given]))})"
+    return f"read({', '.join([*_dotted_names(code), *given])})"
+
+
+def _dotted_names(code: CodeType) -> list[str]:
+    """Return the names that `code` uses, with each attribute joined to the name before it."""
+    instructions = dis.get_instructions(code)
+    global_names = {step.argval for step in instructions if step.opname == "LOAD_GLOBAL"}
+    names: list[str] = []
+    for name in code.co_names:
+        if names and name not in global_names:
+            names[-1] += f".{name}"
+        else:
+            names.append(name)
+    return names
 
 
 def _items(value: Any) -> list[tuple[Any, Any]]:
