@@ -106,7 +106,7 @@ class ProgramControl(Protocol):
 
     @property
     def injected_faults(self) -> set[str]:
-        """The names of the budgets of `Faults` that the steps of programs have used so far."""
+        """The names of the fault budgets that the steps of programs have used so far."""
 
     @property
     def changed_globals(self) -> set[str]:

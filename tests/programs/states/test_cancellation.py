@@ -6,7 +6,7 @@ import asyncio
 
 import pytest
 
-from happysim import program
+from happysim import World, explore, no_deadlock, program
 from happysim.errors import ProtocolError
 from tests.support.programs import outcomes_of, verdict_on
 
@@ -68,3 +68,11 @@ def test_the_verdict_says_if_nothing_was_cancelled() -> None:
 def test_one_name_instead_of_a_list_is_rejected() -> None:
     with pytest.raises(ProtocolError, match="expected a list"):
         program("main", nap, cancellable="reader")
+
+
+def test_a_cancellation_counts_as_an_injected_fault():
+    async def main():
+        await asyncio.gather(asyncio.sleep(1), return_exceptions=True)
+
+    prop = no_deadlock(World.of(program("main", main, cancels=1)))
+    assert explore(prop.scenario, prop).scenario.tables.programs.injected_faults == {"cancels"}

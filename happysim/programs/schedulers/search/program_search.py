@@ -385,7 +385,9 @@ class ProgramSearch(Control):
 
     @property
     def injected_faults(self) -> set[str]:
-        return self._spent.intersection(_BUDGETS)
+        # Each program has its own budget of cancellations, as in "cancels app".
+        names = {budget.partition(" ")[0] for budget in self._spent}
+        return names.intersection((*_BUDGETS, "cancels"))
 
     def _unused_budgets(self) -> list[str]:
         declared = (each for each in _BUDGETS if getattr(self.faults, each))
