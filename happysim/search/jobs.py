@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 
@@ -144,10 +144,13 @@ def run_job(scenario: Scenario, job: Job, progress: Progress | None) -> Report:
     if properties and "worlds" in vars(scenario) and scenario.tables.has_programs:
         scenario = scenario.with_endless_daemons(all(p.scenario.is_endless for p in properties))
     while True:
-        _begin_budget(scenario, properties, bounds.budget)
         try:
             counted = counted_by(seen := RunsSeen(), bounds)
-            with searching(), _keeping_crashes(scenario, counted) as watched:
+            with (
+                _spending(bounds.budget, scenario, properties),
+                searching(),
+                _keeping_crashes(scenario, counted) as watched,
+            ):
                 report = bounds.by.explore(scenario, properties, watched, progress)
             report = _with_evidence(_with_sizes(report, bounds.by), seen, bounds.budget)
             if not capabilities(bounds.by).confirms_schedules:
@@ -241,14 +244,18 @@ def _with_sizes(report: Report, policy: Policy) -> Report:
     return replace(report, verdicts={**report.verdicts, **sized})
 
 
-def _begin_budget(
-    scenario: Scenario, properties: Sequence[Property], budget: Budget | None
-) -> None:
-    if budget is not None:
-        for prop in properties:
-            for recovery in recoveries_in(prop):
-                recovery.clear_cache()
-        budget.begin(SLOW_MODELS if _is_slow_model(scenario) else 1)
+@contextmanager
+def _spending(
+    budget: Budget | None, scenario: Scenario, properties: Sequence[Property]
+) -> Iterator[None]:
+    """Begin `budget` for the search in the block."""
+    with ExitStack() as stack:
+        if budget is not None:
+            for prop in properties:
+                for recovery in recoveries_in(prop):
+                    stack.enter_context(recovery.within(budget))
+            budget.begin(SLOW_MODELS if _is_slow_model(scenario) else 1)
+        yield
 
 
 def _is_slow_model(scenario: Scenario) -> bool:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
+from happysim.model.note import Note, NoteKind
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch
@@ -20,7 +20,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.run_rules import UNTIMED
 from happysim.spec.search_size import Unit
-from happysim.spec.verdict import Holds, Unknown, Verdict, found_after
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 
 
 class RecoveryRuns:
@@ -80,20 +80,22 @@ class RecoveryRuns:
 
 
 def with_undecided_recoveries(report: Report) -> Report:
-    """Return `report` with `Unknown` for each `recovers` that passed only because it gave up."""
-    verdicts, warnings = dict(report.verdicts), list(report.warnings)
+    """Return `report` without the claims that fail if an undecided state of `recovers` is dead."""
+    verdicts = dict(report.verdicts)
+    warnings = list(report.warnings)
     for prop, verdict in report.verdicts.items():
-        if verdict.broken:
-            continue
-        for each in recoveries_in(prop):
-            if suspicion := each.suspicion(report.scenario.tables):
+        for recovery in recoveries_in(prop):
+            if reason := recovery.why_undecided(report.scenario.tables):
+                verdicts[prop] = _qualified(verdicts[prop], reason)
+            if (suspicion := recovery.suspicion(report.scenario.tables)) and not verdict.broken:
                 warnings.append(suspicion.warning(prop.name))
-            if isinstance(verdict, Holds) and (count := each.undecided(report.scenario.tables)):
-                reason = (
-                    f"from {count_of(count, 'state')}, no run to the goal was found "
-                    f"within calm_worlds={each.worlds_max}; raise that limit"
-                )
-                if raised := each.raised(report.scenario.tables):
-                    reason = f"a run that may lead to the goal ends because {raised}"
-                verdicts[prop] = Unknown(prop, reason=reason)
     return replace(report, verdicts=verdicts, warnings=tuple(warnings))
+
+
+def _qualified(verdict: Verdict, reason: str) -> Verdict:
+    """Return `verdict` for a search that has left states undecided for this `reason`."""
+    if isinstance(verdict, Holds):
+        return Unknown(verdict.of, reason=reason)
+    if isinstance(verdict, Broken):
+        return replace(verdict, shortest=verdict.shortest and not verdict.schedule)
+    return replace(verdict, notes=(*verdict.notes, Note(NoteKind.UNEXPLORED, reason)))

@@ -20,7 +20,7 @@ from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.state_limits import limits_for
 from happysim.search.strategies.bfs import Bfs
 from happysim.spec.failure_kinds import skipping_with_parts
-from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.liveness.recovery_search import has_undecided_states, recoveries_in
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -143,7 +143,8 @@ def _shortest_of_any_kind(
         # A handler reads its clock, so only a simulation can run it.
         return best
     found = report[best.of]
-    exhausted = report.stopped is None and not world.tables.gap
+    is_decided = not has_undecided_states(best.of, report.scenario.tables)
+    exhausted = report.stopped is None and is_decided and not world.tables.gap
     raised = [each for each in report.verdicts.values() if isinstance(each, Broken)]
     if best.of.sort is Sort.NO_RAISE and raised and (nearest := raised[0].schedule):
         # A raising step leads to no state, so the search also finds such runs of equal length.
@@ -161,5 +162,5 @@ def _shortest_of_any_kind(
         if measure(found.schedule) >= measure(schedule):
             return best
         # A breadth-first search finds a shortest one. Other strategies report whether they did.
-        return replace(found, shortest=found.shortest or report[best.of].broken)
+        return replace(found, shortest=found.shortest or (report[best.of].broken and is_decided))
     return replace(best, shortest=exhausted)

@@ -15,6 +15,7 @@ from happysim.search.shrinking.local_search import suits_local_search
 from happysim.search.shrinking.programs import script_of, simplified
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.shortest import shortest
+from happysim.spec.liveness.recovery_search import has_undecided_states
 from happysim.spec.policy import Policy
 from happysim.spec.verdict import Broken
 
@@ -91,4 +92,6 @@ class UntimedShrinker:
         """Put the steps in an order that is easy to read, and return the final result."""
         reordered = self._debugger.shrunk()
         is_shortest = self._best.shortest or len(reordered.schedule) <= 1
+        if reordered.schedule and has_undecided_states(reordered.of, reordered.of.scenario.tables):
+            is_shortest = False
         return replace(reordered, shortest=is_shortest, search_size=self._original.search_size)

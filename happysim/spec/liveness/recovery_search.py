@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Hashable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from heapq import heappop, heappush
 from itertools import cycle, islice
 from weakref import WeakKeyDictionary
 
+from happysim.content.plain_text import count_of
 from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.raised import Raised
 from happysim.sandbox.function_marks import FunctionMark
+from happysim.spec.budget import Budget
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
 from happysim.spec.liveness.fairness import Duty
@@ -41,7 +44,7 @@ class _Results:
     `known` has the result for each state that was checked, or that lies on a run to the goal.
     `undecided` has those that passed only because the search gave up, and `suspicion`
     is about the first of them that may be dead. `raised` is the first exception that has kept a
-    search from seeing all runs.
+    search from seeing all runs. `is_capped` says whether a budget's cap on time has ended one.
     """
 
     known: dict[_Numbers, bool | str] = field(default_factory=dict)
@@ -49,6 +52,7 @@ class _Results:
     undecided: set[_Numbers] = field(default_factory=set)
     suspicion: Suspicion | None = None
     raised: Raised | None = None
+    is_capped: bool = False
 
 
 class RecoverySearch:
@@ -59,6 +63,7 @@ class RecoverySearch:
         self._results: WeakKeyDictionary[Tables, _Results] = WeakKeyDictionary()
         # These keep their tables alive, so only the latest are kept.
         self._timed: tuple[DeadStates, MemoizedProperty] | None = None
+        self._budget: Budget | None = None
 
     def __reduce__(self) -> tuple[object, ...]:
         return RecoverySearch, (self.goal, self.worlds_max)
@@ -107,11 +112,22 @@ class RecoverySearch:
             tables.surcharges.total += _STEP * (tables.taken - taken)
         return first.numbers
 
-    def clear_cache(self) -> None:
-        """Decide each state again, so that what a search pays does not depend on earlier ones."""
+    @contextmanager
+    def within(self, budget: Budget) -> Iterator[None]:
+        """Leave states undecided while the search that has `budget` is beyond its cap on time.
+
+        That search asks its budget only between runs, and each state of one may take seconds.
+        """
+        # Decide each state again, so that what a search pays does not depend on earlier ones.
         self._timed = None
         for results in self._results.values():
             results.known.clear()
+        outer = self._budget
+        self._budget = budget
+        try:
+            yield
+        finally:
+            self._budget = outer
 
     def undecided(self, tables: Tables) -> int:
         """Return the number of states of `tables` for which the search has given up."""
@@ -121,9 +137,17 @@ class RecoverySearch:
         """Return why one of those states may be dead, if timed runs from it did not recover."""
         return self._results[tables].suspicion if tables in self._results else None
 
-    def raised(self, tables: Tables) -> Raised | None:
-        """Return an exception that has left one of those states undecided, if there is one."""
-        return self._results[tables].raised if tables in self._results else None
+    def why_undecided(self, tables: Tables) -> str | None:
+        """Return why the search has given up for some states of `tables`, if it has."""
+        if not (count := self.undecided(tables)):
+            return None
+        results = self._results[tables]
+        if results.raised:
+            return f"a run that may lead to the goal ends because {results.raised}"
+        no_run = f"from {count_of(count, 'state')}, no run to the goal was found"
+        if results.is_capped:
+            return f"{no_run} within calm_worlds={self.worlds_max} and the cap on time"
+        return f"{no_run} within calm_worlds={self.worlds_max}; raise that limit"
 
     def stall_at(self, world: World) -> Stall | None:
         """Return why nothing moves after `world`, if only timed runs show that it is dead."""
@@ -149,12 +173,13 @@ class RecoverySearch:
         nearby = min(_NEARBY, self.worlds_max)
         if finds_goal(nearby):
             return True
+        if self._budget is not None and self._budget.is_out_of_time():
+            results.undecided.add(first.numbers)
+            results.is_capped = True
+            return True
         # Programs keep their own time.
         ends = [] if first.tables.has_programs else _repaired(first)
-        if self._timed is None or self._timed[0].steps.tables is not first.tables:
-            memoized = MemoizedProperty(goal.name, partial(goal.ask, goal.function))
-            self._timed = DeadStates(first.tables, "once", lambda _: Duty(), True), memoized
-        dead, memoized = self._timed
+        dead, memoized = self._timed_runs_in(first.tables)
         dead.steps.spend = partial(_charge, first.tables)
         starts = [Start(each, partial(_Observer, memoized, each)) for each, _ in ends]
         runs = (dead.run(each, Trial(spares_writes=True), 1) for each in starts)
@@ -181,6 +206,12 @@ class RecoverySearch:
             why = stall.evidence
         return "; ".join(filter(None, (goal.ask(goal.function, first), why)))
 
+    def _timed_runs_in(self, tables: Tables) -> tuple[DeadStates, MemoizedProperty]:
+        if self._timed is None or self._timed[0].steps.tables is not tables:
+            memoized = MemoizedProperty(self.goal.name, partial(self.goal.ask, self.goal.function))
+            self._timed = DeadStates(tables, "once", lambda _: Duty(), True), memoized
+        return self._timed
+
 
 # On the function of a property that `recovers` has made.
 RECOVERY: FunctionMark[RecoverySearch | None] = FunctionMark("happysim_recovery", default=None)
@@ -191,6 +222,11 @@ def recoveries_in(prop: Property) -> list[RecoverySearch]:
     parts = PARTS.of(prop.function) or (prop,)
     found = (RECOVERY.of(each.function) for each in parts)
     return [each for each in found if each is not None]
+
+
+def has_undecided_states(prop: Property, tables: Tables) -> bool:
+    """Return whether `prop` has passed a state of `tables` only because its search gave up."""
+    return any(recovery.undecided(tables) for recovery in recoveries_in(prop))
 
 
 def _charge(tables: Tables, steps: int, calls: int, surcharge: int) -> None:

@@ -22,10 +22,13 @@ from happysim import (
     on,
     recovers,
     replay,
+    shrink,
 )
+from happysim.model.note import NoteKind
 from happysim.objects import Read
 from happysim.search.past_exceptions import exception_in
-from happysim.spec.liveness import dead_states
+from happysim.spec.budget import Budget
+from happysim.spec.liveness import dead_states, recovery_search
 from happysim.spec.liveness.counting import Forecast, Outlook
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import TOO_LONG
@@ -224,4 +227,48 @@ def test_nor_is_it_dead_if_there_are_too_many_runs_to_try():
     world = World.of(Hasty("h"), Machine("m", tuple((at, at + 1) for at in range(40)), 0))
     search = search_of(world, lambda world: False, calm_worlds=10)
     assert search.judge(world) is True
-    assert "too far" in str(search.raised(world.tables))
+    assert "too far" in search.why_undecided(world.tables)
+
+
+class Hiker(Node):
+    """Can stay only before it climbs. The higher it is, the fewer states lie ahead."""
+
+    height: int = 0
+
+    @action(when=lambda self: self.height == 0)
+    def stay(self, host):
+        self.height = -9
+
+    @action(when=lambda self: 0 <= self.height < 6)
+    def climb(self, host):
+        self.height += 1
+
+
+def test_a_run_is_not_called_shortest_if_it_has_passed_an_undecided_state():
+    world = World.of(Hiker("f"))
+
+    def found_with(calm_worlds):
+        prop = recovers(world, calm_worlds=calm_worlds)(lambda world: world["f"].height == -9)
+        found = check(prop, by=bfs())
+        return len(found.schedule), found.shortest, shrink(found).shortest
+
+    assert found_with(99) == (1, True, True)
+    assert found_with(3) == (3, False, False)
+
+
+def test_a_sample_says_that_it_has_left_states_undecided():
+    prop = recovers(World.of(Hiker("f")), calm_worlds=1)(lambda world: world["f"].height == -9)
+    verdict = check(prop, by=bfs(), max_worlds=3)
+    (note,) = (note for note in verdict.notes if note.kind is NoteKind.UNEXPLORED)
+    assert "calm_worlds=1" in note
+
+
+def test_it_gives_up_at_once_while_the_budget_is_out_of_time(monkeypatch):
+    prop = recovers(World.of(Hiker("f")))(lambda world: False)
+    monkeypatch.setattr(recovery_search, "_NEARBY", 0)
+    monkeypatch.setattr(Budget, "is_out_of_time", lambda budget: True)
+    verdict = check(prop, by=bfs(), budget=Budget())
+    assert verdict.unknown
+    assert "cap on time" in verdict.reason
+    # Whatever comes after that search, such as shrinking, decides each state.
+    assert recoveries_in(prop)[0].judge(World.of(Hiker("f"))) == NO_RUN
