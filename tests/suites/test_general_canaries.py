@@ -107,6 +107,7 @@ CANARIES = [
     Canary("reconnections", LOG, "logs_agree", servers.TrustsDelivery),
     # Under a timing, guided runs find this with few seeds.
     Canary("openings", LOG, "single_leader_per_term", servers.ForgetsVote, ("timing",)),
+    Canary("permanent_crashes", LOG, "never_stuck", servers.AwaitsCommit, ("nodes",)),
 ]
 # A quick scenario has only 3 to 11 runs of threads, which are too few for the first four. The
 # others take long to confirm.

@@ -176,6 +176,14 @@ class WaitsForAll(Log):
         return len(io.peers) + 1
 
 
+class AwaitsCommit(Log):
+    """It starts no election while it has entries that only its leader can commit."""
+
+    def stand(self, io):
+        if len(self.log) == self.commit:
+            Log.stand(self, io)
+
+
 class LeadsWhileDeaf(Log):
     def is_isolated(self, io):
         return False

@@ -168,7 +168,6 @@ lock = partial(canary, "fenced_lock")
 TIMELY = Timing(latency=(0, 0.1))
 ONE_DEATH = Faults(crashes=1, restarts=0)
 ACCEPTS = model("synod", "accept_keeps_promise", "agreement")
-DEAF = stuck_log(general.LeadsWhileDeaf, progress_under_cuts=True)
 
 OPENINGS = [
     opening("read at the old leader", store(aimed.ReadsUnconfirmed)),
@@ -207,8 +206,8 @@ OTHER_RUNS = [
     ),
     runs(
         "runs with a fault at a working leader",
-        "permanent_cuts",
-        DEAF,
+        "permanent_crashes",
+        stuck_log(general.AwaitsCommit),
         partial(patch.object, searches, "FaultsAtWork", lambda *_: None),
     ),
     runs(
