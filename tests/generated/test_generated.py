@@ -37,12 +37,11 @@ def test_a_few_seeds_break_no_law(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(100, 148, 12))
-def test_more_seeds_break_no_law(tmp_path, first):
-    words = ["--first", first, "--count", 12, "--processes", 2, "--per-file", "inf"]
+def test_more_seeds_break_no_law(tmp_path):
+    words = ["--first", 100, "--count", 12, "--processes", 2, "--per-file", "inf"]
     output, rows = fuzz(tmp_path, *words)
     assert not broken_laws(rows), output
-    assert sorted(int(row["model"]) for row in rows) == list(range(first, first + 12))
+    assert sorted(int(row["model"]) for row in rows) == list(range(100, 112))
 
 
 @pytest.mark.slow

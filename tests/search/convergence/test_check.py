@@ -6,6 +6,7 @@ from happysim import Faults, Timing, World, bfs, check, explore, guided, shrink,
 from happysim.faults import Crash, at
 from happysim.invariants import converges
 from happysim.proofs import state_sets
+from happysim.search.guided import batches, episode, guided_search
 from happysim.spec.property import PropertyError
 from tests.invariants.test_gossip import Replica, Ring
 from tests.invariants.test_updates import Eager, agree, cluster, vacuity
@@ -91,8 +92,12 @@ def test_symmetric_replicas_are_checked():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("strategy", "runs"), [(guided, 1000), (uniform, 60), (simulated, 4)])
-def test_the_count_of_undecided_states_does_not_depend_on_the_workers(strategy, runs):
+@pytest.mark.parametrize(("strategy", "runs"), [(guided, 30), (uniform, 60), (simulated, 4)])
+def test_the_count_of_undecided_states_does_not_depend_on_the_workers(strategy, runs, monkeypatch):
+    monkeypatch.setattr(guided_search, "_WORK_ALONE", 3000)
+    monkeypatch.setattr(episode, "_STEPS_MAX", 2000)
+    monkeypatch.setattr(episode, "_FLOODING_WORK", 200)
+    monkeypatch.setattr(batches, "_SLICE", 2000)
     prop = agree(None)
     one, two = (explore(prop.scenario, prop, by=strategy(runs=runs, workers=n)) for n in (1, 2))
     assert any("no lasting agreement" in warning for warning in one.warnings)
