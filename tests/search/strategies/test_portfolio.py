@@ -278,6 +278,7 @@ def after_runs(prop: Property, work: int) -> MixedRuns:
 
 
 @pytest.mark.slow
+@one_kernel
 def test_a_bug_after_many_timeouts_and_a_crash_is_found() -> None:
     crowd = World.of(*(Ticker(name) for name in "tuvw"), faults=Faults(crashes=1))
     verdict = check(is_young_or_never_fell.over(crowd), max_worlds=3_000_000)
