@@ -23,7 +23,7 @@ class Counter(Node):
 def zero(world):
     return not world["counter"].count
 
-assert "zero" in str(check(zero))
+assert check(zero).broken
 print("happysim.model.waiting.compiler" in sys.modules)
 """
 
