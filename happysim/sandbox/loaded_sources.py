@@ -10,12 +10,14 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 from types import ModuleType
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.sandbox.other_tools import are_files_faked
 from happysim.sandbox.ownership import is_installed
 
 _NOT_THE_USERS = {"happysim", "happysimulator", "__main__", "__mp_main__", *sys.stdlib_module_names}
+# By file: the syntax tree that was imported instead of its text, such as that of a mutant.
+SUBSTITUTED_TREES: dict[str, Any] = {}
 
 
 class SourceFile(NamedTuple):

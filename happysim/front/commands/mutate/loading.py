@@ -17,6 +17,7 @@ from pathlib import Path
 from types import CodeType
 
 from happysim.front.commands.mutate.syntax import Function
+from happysim.sandbox.loaded_sources import SUBSTITUTED_TREES
 
 _PROBE = "__happysim_ran__"
 _LINES_PER_CHECKSUM = 256
@@ -66,6 +67,7 @@ def substitute(file: Path, source: str, *, probes: bool = False) -> list[str]:
         tree = ast.parse(source, str(file))
         if probes:
             _add_probes(tree, is_in_function=False)
+        SUBSTITUTED_TREES[str(file)] = tree
         return compile(tree, str(file), "exec", dont_inherit=True)
 
     if probes:

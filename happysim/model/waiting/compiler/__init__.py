@@ -1,4 +1,13 @@
 """Compiles an `async def` method to a plain function that can start at any await.
 
-Read `routines.py` first. `intrinsics.py` and `aliases.py` are used while the compiled code runs.
+A coroutine cannot be copied or compared, but a label and the values of a few locals can.
+`routines.py` runs these passes over the method's syntax tree, which `source.py` finds:
+
+1. `misuses.py` makes what cannot work in a node, such as `asyncio.sleep`, raise an error.
+2. `statements.py` and `expressions.py` make each await a statement of its own.
+3. `functions.py` finds the local functions, which are made again instead of being saved.
+4. `live_locals.py` finds the locals that each await must save.
+5. `reentry.py` adds the code that leaves the function at an await, and enters it there again.
+
+`intrinsics.py` and `aliases.py` are used while the compiled code runs.
 """

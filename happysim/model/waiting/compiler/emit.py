@@ -1,0 +1,79 @@
+"""Makes a function of the rewritten statements of a method."""
+
+from __future__ import annotations
+
+import ast
+import sys
+import warnings
+from types import CellType, CodeType, FunctionType
+
+from happysim.model.waiting.compiler import intrinsics
+from happysim.model.waiting.compiler.source import Source
+from happysim.model.waiting.compiler.syntax import NOWHERE, PREFIX, Block, template, walk_scope
+
+# A global that pytest's rewritten `assert` statements use.
+_OF_PYTEST = "@pytest_ar"
+
+
+def function_with(source: Source, body: Block) -> FunctionType:
+    """Return a function with `body`, and with the globals, closure and names of `source`."""
+    original = source.function
+    code = original.__code__
+    cells = dict(zip(code.co_freevars, original.__closure__ or (), strict=True))
+    cells[PREFIX] = CellType(intrinsics)
+    _let_misuses_pass(body)
+    module = _module_with(source, list(cells), body)
+    # Python has warned about the user's code already, and it would about a `break` in `finally`.
+    with warnings.catch_warnings(action="ignore"):
+        if _OF_PYTEST in original.__globals__:
+            _rewrite_assertions(module)
+        try:
+            made = compile(module, code.co_filename, "exec", dont_inherit=True)
+        except SyntaxError as error:
+            line = max(error.lineno or 0, source.tree.lineno)
+            raise intrinsics.Misuse(
+                f"{source.where(line)}: cannot be compiled to wait ({error.msg}); await the value "
+                "in a statement of its own, or move this code into another method"
+            ) from None
+    for _ in ("outer", "class", "resume"):
+        made = next(constant for constant in made.co_consts if isinstance(constant, CodeType))
+    made = _renamed(made, made.co_qualname, code.co_qualname).replace(co_name=code.co_name)
+    closure = tuple(cells[name] for name in made.co_freevars)
+    return FunctionType(made, original.__globals__, closure=closure)
+
+
+def _module_with(source: Source, free_names: list[str], body: Block) -> ast.Module:
+    """Return a module that defines the function. Its class makes private names work."""
+    owner = source.owner or "_"
+    first = f"{source.self_name}, {source.host_name}"
+    text = f"""
+        def outer({", ".join(free_names)}):
+            {"pass" if owner in free_names else f"global {owner}"}
+            class {owner}:
+                def resume({first}, _hs_label, _hs_saved, _hs_result, _hs_error):
+                    BODY
+    """
+    start = template("_hs_is_leaving = False\n_hs_unbound = _hs.UNBOUND", NOWHERE)
+    return ast.Module(template(text, source.tree, BODY=start + body), [])
+
+
+def _let_misuses_pass(body: Block) -> None:
+    """Keep an `except Exception` in `body` from turning a misuse into a proof."""
+    for node in list(walk_scope(*body)):
+        if isinstance(node, ast.Try) and node.handlers:
+            guard = template("try: pass\nexcept _hs.Misuse: raise", node.handlers[0])[0]
+            node.handlers[:0] = guard.handlers
+
+
+def _rewrite_assertions(module: ast.Module) -> None:
+    """Let each `assert` explain its failure, as those of the other handlers in a test file do."""
+    sys.modules["_pytest.assertion.rewrite"].rewrite_asserts(module, b"")
+
+
+def _renamed(code: CodeType, old: str, new: str) -> CodeType:
+    """Return `code`, with `new` for `old` in its qualified name and those of its functions."""
+    constants = tuple(
+        _renamed(constant, old, new) if isinstance(constant, CodeType) else constant
+        for constant in code.co_consts
+    )
+    return code.replace(co_qualname=code.co_qualname.replace(old, new, 1), co_consts=constants)

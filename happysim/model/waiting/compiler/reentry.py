@@ -1,0 +1,76 @@
+"""Lets a flattened method return at each await, and be entered there again.
+
+The method keeps its structure and its line numbers. While `_hs_label` is not 0, it skips every
+statement, and enters the blocks around the await with that label. The code that skips has no line,
+so a debugger or a coverage tool sees only the lines that a coroutine would run.
+"""
+
+from __future__ import annotations
+
+import ast
+from typing import Any
+
+from happysim.model.waiting.compiler.syntax import NOWHERE, Block, expression, template, walk_scope
+
+
+def restoring(names: list[str]) -> Block:
+    """Return the statements that take the locals `names` out of `_hs_saved`."""
+    if not names:
+        return []
+    lines = [f"{', '.join(names)}, = _hs_saved"]
+    lines += [f"if {name} is _hs_unbound: del {name}" for name in names]
+    return template("\n".join(lines), NOWHERE)
+
+
+def with_reentry(body: Block, awaits: list[ast.Await]) -> Block:
+    """Return the flattened `body`, which can be entered at `awaits`. Their labels start at 1."""
+    return _Reentry(awaits).block(body)
+
+
+class _Reentry:
+    def __init__(self, awaits: list[ast.Await]) -> None:
+        self._labels = {node: label for label, node in enumerate(awaits, 1)}
+
+    def block(self, statements: Block) -> Block:
+        """Return `statements`, with a guard around each that may have to be skipped."""
+        guarded: Block = []
+        plain: Block = []
+        for statement in statements:
+            last = self._last_label([statement])
+            if not last:
+                plain.append(statement)
+                continue
+            if plain:
+                guarded += template("if not _hs_label: BODY", NOWHERE, BODY=plain)
+                plain = []
+            body = self._statement(statement)
+            guarded += template(f"if _hs_label <= {last}: BODY", NOWHERE, BODY=body)
+        return guarded + plain
+
+    def _last_label(self, statements: Block) -> int:
+        return max((self._labels.get(part, 0) for part in walk_scope(*statements)), default=0)
+
+    def _statement(self, node: Any) -> Block:
+        if isinstance(node, ast.Assign):
+            return self._await(node.targets[0], node.value)
+        if isinstance(node, ast.If):
+            source = f"_hs_label <= {self._last_label(node.body)} if _hs_label else TEST"
+            node.test = expression(source, NOWHERE, TEST=node.test)
+            node.orelse = self.block(node.orelse)
+        elif isinstance(node, ast.Try) and node.finalbody:
+            node.finalbody = template("if not _hs_is_leaving: BODY", NOWHERE, BODY=node.finalbody)
+        node.body = self.block(node.body)
+        return [ast.copy_location(node, NOWHERE)]
+
+    def _await(self, target: ast.expr, node: Any) -> Block:
+        source = f"""
+            if not _hs_label:
+                _hs_pause = _hs.Pause(({self._labels[node]}, OPERAND, _hs.locals()))
+                _hs_is_leaving = True
+                return _hs_pause
+            _hs_label = 0
+            if _hs_error is not None:
+                raise _hs_error
+            TARGET = _hs_result
+        """
+        return template(source, node, OPERAND=node.value, TARGET=target)

@@ -1,0 +1,139 @@
+"""Finds the syntax tree of a method, and the objects that the global names in it stand for."""
+
+from __future__ import annotations
+
+import ast
+import linecache
+import sys
+import warnings
+from collections.abc import Iterator
+from contextlib import suppress
+from copy import deepcopy
+from functools import lru_cache
+from pathlib import Path
+from types import FunctionType, ModuleType
+from typing import Any, NamedTuple
+
+from happysim.errors import ProtocolError
+from happysim.model.waiting.compiler.scopes import name_bound_by, parameters_of
+from happysim.sandbox.loaded_sources import SUBSTITUTED_TREES
+
+
+class _Definition(NamedTuple):
+    """An `async def`, and the name of the innermost class around it, or ""."""
+
+    tree: ast.AsyncFunctionDef
+    owner: str
+
+
+class Source:
+    """The source of an `async def` method.
+
+    Attributes:
+        function: The method.
+        tree: A copy of its definition, which the passes rewrite.
+        owner: The name of the class in which it is written, or "".
+        self_name: The name of its first parameter.
+        host_name: The name of its second parameter.
+    """
+
+    def __init__(self, function: FunctionType) -> None:
+        definition = _definition_of(function)
+        self.function = function
+        self.tree = deepcopy(definition.tree)
+        self.owner = definition.owner
+        self.self_name, self.host_name = (part.arg for part in parameters_of(self.tree)[:2])
+        self._outer = _outer_variables(function, self.tree)
+
+    def where(self, line: int) -> str:
+        """Return the start of an error message about `line`."""
+        code = self.function.__code__
+        return f"{Path(code.co_filename).name}, line {line}, in {code.co_qualname}"
+
+    def error(self, node: Any, text: str) -> ProtocolError:
+        """Return an error that says `text` about the code `node`."""
+        return ProtocolError(f"{self.where(node.lineno)}: {text}")
+
+    def mangled(self, name: str) -> str:
+        """Return `name` as Python stores it: `__x` in the class `A` is `_A__x`."""
+        prefix = self.owner.lstrip("_")
+        if prefix and name.startswith("__") and not name.endswith("__"):
+            return f"_{prefix}{name}"
+        return name
+
+    def resolve(self, node: ast.AST) -> Any:
+        """Return what a global or imported name such as `asyncio.sleep` now is, or None."""
+        if isinstance(node, ast.Name):
+            return self._outer.get(node.id)
+        if isinstance(node, ast.Attribute):
+            module = self.resolve(node.value)
+            if isinstance(module, ModuleType):
+                return vars(module).get(node.attr)
+        return None
+
+
+def _definition_of(function: FunctionType) -> _Definition:
+    code = function.__code__
+    file = code.co_filename
+    if file in SUBSTITUTED_TREES:
+        definitions = dict(_definitions_in(SUBSTITUTED_TREES[file], ""))
+    else:
+        linecache.checkcache(file)
+        definitions = _parsed("".join(linecache.getlines(file, function.__globals__)))
+    found = definitions.get(code.co_firstlineno)
+    if found is not None and found.tree.name == code.co_name:
+        return found
+    start = f"{code.co_qualname}: an `async def` method of a node is compiled from its source"
+    if Path(file).is_file():
+        raise ProtocolError(f"{start}, but {file} has changed since its import; import it again")
+    raise ProtocolError(
+        f"{start}, and {file} has none; define the class in a .py file or in a cell of a notebook"
+    )
+
+
+@lru_cache(maxsize=8)
+def _parsed(text: str) -> dict[int, _Definition]:
+    """Return the definitions in the module `text`. Python has shown its warnings already."""
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            return dict(_definitions_in(ast.parse(text), ""))
+    except SyntaxError:  # The file is being edited.
+        return {}
+
+
+def _definitions_in(node: ast.AST, owner: str) -> Iterator[tuple[int, _Definition]]:
+    """Yield each `async def` in `node` after its first line, which may be that of a decorator."""
+    if isinstance(node, ast.AsyncFunctionDef):
+        first = node.decorator_list[0] if node.decorator_list else node
+        yield first.lineno, _Definition(node, owner)
+    elif isinstance(node, ast.ClassDef):
+        owner = node.name
+    for child in ast.iter_child_nodes(node):
+        if not isinstance(child, ast.expr):
+            yield from _definitions_in(child, owner)
+
+
+def _outer_variables(function: FunctionType, tree: ast.AsyncFunctionDef) -> dict[str, Any]:
+    """Return the globals, closure and imports of `function`, except what a local may hide."""
+    found = dict(function.__globals__)
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        found.pop(name, None)
+        with suppress(ValueError):  # The cell is still empty.
+            found[name] = cell.cell_contents
+    parts = [part for child in (tree.args, *tree.body) for part in ast.walk(child)]
+    for part in parts:
+        found.pop(name_bound_by(part) or "", None)
+    for part in parts:
+        if isinstance(part, ast.Import | ast.ImportFrom):
+            for alias in part.names:
+                found[name_bound_by(alias) or ""] = _imported(part, alias)
+    return found
+
+
+def _imported(statement: ast.Import | ast.ImportFrom, alias: ast.alias) -> Any:
+    """Return what `alias` imports, or None if that is not loaded yet."""
+    if isinstance(statement, ast.Import):
+        return sys.modules.get(alias.name if alias.asname else alias.name.partition(".")[0])
+    if statement.level:
+        return None
+    return getattr(sys.modules.get(statement.module or ""), alias.name, None)
