@@ -11,13 +11,14 @@ from collections.abc import Callable, Iterator
 from copy import deepcopy
 from typing import Any
 
-from happysim.model.waiting.compiler.scopes import bound_by, defaults_of, locals_of, nonlocals_in
+from happysim.model.waiting.compiler.scopes import bound_by, nonlocals_in
 from happysim.model.waiting.compiler.source import Source
 from happysim.model.waiting.compiler.syntax import (
     COMPREHENSIONS,
     Block,
     Temporaries,
     children_in_order,
+    defaults_of,
     expression,
     replace_nodes,
     template,
@@ -46,7 +47,6 @@ class Expressions:
         self._source = source
         self._temporaries = temporaries
         self._block = block
-        self._locals = set(locals_of(source.tree))
         self._nonlocals = nonlocals_in(source.tree)
 
     def flat(self, node: Any, out: Block) -> Any:
@@ -120,9 +120,9 @@ class Expressions:
             case ast.Lambda():
                 return not defaults_of(node)
             case ast.Call(func=ast.Name(id="super")):
-                return "super" not in self._locals
+                return not self._source.is_local("super")
             case ast.Attribute(value=ast.Name(id=name)):  # Handlers may not change globals.
-                return name not in self._locals and name not in self._temporaries.texts
+                return not self._source.is_local(name)
             case ast.Attribute(value=ast.Attribute() | ast.Call() as owner):
                 return self._is_stable(owner, rebound)
         return False

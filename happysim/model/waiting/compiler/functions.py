@@ -9,13 +9,11 @@ from __future__ import annotations
 import ast
 import functools
 from copy import deepcopy
-from itertools import takewhile
 from typing import Any, NamedTuple
 
 from happysim.model.waiting.compiler.scopes import (
     Names,
     bindings,
-    defaults_of,
     locals_of,
     nonlocals_in,
     parameters_of,
@@ -26,6 +24,7 @@ from happysim.model.waiting.compiler.syntax import (
     NOWHERE,
     Block,
     Temporaries,
+    defaults_of,
     expression,
     method_called,
     replace_nodes,
@@ -105,27 +104,13 @@ def condition_of(
 ) -> ast.expr | None:
     """Return code that makes the function of `until` or of `quorum=` in `wait` again, or None.
 
-    For `gather`, the code makes a tuple with the function of each part, or None. It ends before the
-    first starred argument. `functions` are the names of the local functions.
+    `functions` are the names of the local functions.
     """
-    if isinstance(wait, ast.Call) and method_called(wait, source.host_name) == "gather":
-        written = takewhile(lambda part: not isinstance(part, ast.Starred), wait.args)
-        conditions = [_condition_of(part, source, temporaries, functions) for part in written]
-        if not any(conditions):
-            return None
-        items = [condition or expression("None", wait) for condition in conditions]
-        return ast.copy_location(ast.Tuple(items, ast.Load()), wait)
-    return _condition_of(wait, source, temporaries, functions)
-
-
-def _condition_of(
-    wait: ast.expr, source: Source, temporaries: Temporaries, functions: Names
-) -> ast.expr | None:
     node = _condition_argument(wait, source.host_name)
     match node:
         case ast.Lambda():
             parts = defaults_of(node)
-        case ast.Name(id=name) if name in functions or name not in locals_of(source.tree):
+        case ast.Name(id=name) if name in functions or not source.is_local(name):
             parts = []
         case ast.Attribute():
             parts = _receiver(node, source)
@@ -156,7 +141,7 @@ def _receiver(method: ast.Attribute, source: Source) -> list[ast.expr]:
     root = method.value
     while isinstance(root, ast.Attribute):
         root = root.value
-    is_global = isinstance(root, ast.Name) and root.id not in locals_of(source.tree)
+    is_global = isinstance(root, ast.Name) and not source.is_local(root.id)
     return [] if is_global else [method.value]
 
 

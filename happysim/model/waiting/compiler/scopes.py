@@ -55,11 +55,6 @@ def parameters_of(function: Any) -> list[ast.arg]:
     return [parameter for parameter in listed if parameter is not None]
 
 
-def defaults_of(function: Any) -> list[ast.expr]:
-    """Return the default values of the parameters of a `def` or a `lambda`."""
-    return [*function.args.defaults, *filter(None, function.args.kw_defaults)]
-
-
 def locals_of(function: Any) -> list[str]:
     """Return the locals of a `def` or a `lambda`, in the order in which they are first bound."""
     body = _body_of(function)

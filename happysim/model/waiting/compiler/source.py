@@ -15,7 +15,8 @@ from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from happysim.errors import ProtocolError
-from happysim.model.waiting.compiler.scopes import name_bound_by, parameters_of
+from happysim.model.waiting.compiler.scopes import locals_of, name_bound_by, parameters_of
+from happysim.model.waiting.compiler.syntax import PREFIX
 from happysim.sandbox.loaded_sources import SUBSTITUTED_TREES
 
 
@@ -43,6 +44,7 @@ class Source:
         self.tree = deepcopy(definition.tree)
         self.owner = definition.owner
         self.self_name, self.host_name = (part.arg for part in parameters_of(self.tree)[:2])
+        self._locals = frozenset(locals_of(self.tree))
         self._outer = _outer_variables(function, self.tree)
 
     def where(self, line: int) -> str:
@@ -53,6 +55,10 @@ class Source:
     def error(self, node: Any, text: str) -> ProtocolError:
         """Return an error that says `text` about the code `node`."""
         return ProtocolError(f"{self.where(node.lineno)}: {text}")
+
+    def is_local(self, name: str) -> bool:
+        """Return whether `name` is a local of the method, or one that the compiler has added."""
+        return name in self._locals or name.startswith(PREFIX)
 
     def mangled(self, name: str) -> str:
         """Return `name` as Python stores it: `__x` in the class `A` is `_A__x`."""

@@ -64,10 +64,13 @@ class Statements:
         if not isinstance(node.value, ast.Name):
             out.append(node)
 
-    def _return(self, node: ast.Return | ast.Raise, out: Block) -> None:
+    def _return(self, node: ast.stmt, out: Block) -> None:
         out.append(self._expressions.operation(node, out))
 
+    # These too only evaluate their operands, and then act.
     _raise = _return
+    _functiondef = _return
+    _classdef = _return
 
     def _assign(self, node: ast.Assign, out: Block) -> None:
         node.value = self._flat(node.value, out)
