@@ -20,7 +20,7 @@ from functools import cache
 from math import isfinite
 from textwrap import dedent
 from types import CodeType
-from typing import Any, TypeVarTuple
+from typing import Any, ClassVar, TypeVarTuple
 
 from happysim.content.as_code import call_code
 from happysim.content.freeze import Frozen, freeze, thaw
@@ -198,6 +198,9 @@ class Operation:
 
     client: str
     number: int
+
+    # Whether the client is a node, whose handler awaits `Host.call`.
+    _is_of_node: ClassVar[bool] = False
 
 
 @dataclass(frozen=True)

@@ -63,7 +63,7 @@ def new_host(
     if process.site.needs is not None:
         is_from_peer = event.source not in ("", process.name)
         connection = (event.stamp or FIRST) if is_from_peer else None
-        host._start = HandlerStart(state.network, event.what, connection)
+        host._start = HandlerStart(state.network, event.what, connection, event.source)
     host._bad_records = state.bad_records
     host._disk_is_full = state.full
     host._on_sync = partial(process._freeze, node, process.name, where, state.fields)

@@ -23,11 +23,15 @@ class ConnectionCall(NamedTuple):
 
 
 class HandlerStart(NamedTuple):
-    """A node's connections before a step, and the `message` that it takes from a `connection`."""
+    """A node's connections before a step, and the `message` that it takes from a `connection`.
+
+    That connection leads to the process `source`.
+    """
 
     pairs: Pairs
     message: Frozen = None
     connection: int | None = None
+    source: str = ""
 
 
 def transmit(

@@ -12,7 +12,6 @@ from happysim.model.message import freeze_message
 from happysim.model.tcp.calls import ConnectionCall, HandlerStart, transmit
 from happysim.model.tcp.connections import Endpoint
 from happysim.model.tcp.needs import Needs
-from happysim.model.tcp.notices import is_notice
 
 
 class HostConnections(HostHooks):
@@ -34,7 +33,8 @@ class HostConnections(HostHooks):
         None in a timer or an action, and for a message that the node has sent to itself.
         """
         self._use_connections("connection", Needs(numbers=True))
-        return self._message_connection()
+        number = self._request_connection()
+        return None if number is None else abs(number)
 
     def connection_to(self, peer: str) -> int | None:
         """Return the number of the connection on which this node sends to `peer`, on `tcp()`.
@@ -63,6 +63,7 @@ class HostConnections(HostHooks):
             raise ProtocolError(f"{where}: {connection!r} is not a number from host.connection")
         if connection is not None:
             self._close_connection(peer, connection)
+            self._note_close(peer, connection)
 
     def _use_connections(self, what: str, needs: Needs, *peers: str) -> str:
         """Check a call of the method `what` about `peers`. Return its place, for errors."""
@@ -84,16 +85,34 @@ class HostConnections(HostHooks):
                 raise ProtocolError(f"{where}: there is no {peer!r} in this world; it has {known}")
         return where
 
+    def _request_connection(self) -> int | None:
+        """Return the connection of the message being handled, negated if it is known to be gone."""
+        raise NotImplementedError
+
+    def _note_close(self, peer: str, number: int) -> None:
+        """Tell the handlers that wait that the connection `number` to `peer` is closed."""
+        raise NotImplementedError
+
+    def _tracks_connections(self) -> bool:
+        """Return False if this step's message has come on a connection that cannot end."""
+        assert self._start is not None
+        return self._start.pairs is not None
+
+    def _message(self) -> Frozen:
+        """Return the message that has begun this step."""
+        assert self._start is not None
+        return self._start.message
+
     def _message_connection(self) -> int | None:
         assert self._start is not None
         return self._start.connection
 
     def _current_connection(self, peer: str) -> int | None:
         assert self._start is not None
-        pairs, message, number = self._start
+        pairs, message, number, source = self._start
         endpoint = Endpoint(self._site.name, pairs, self._site.numbered)
-        if self._sender is not None and number is not None:
-            endpoint.receive(self._sender, message, number)
+        if number is not None:
+            endpoint.receive(source, message, number)
         transmit(endpoint, [to for to, _, _ in self._sends], self._connection_calls)
         return endpoint.pair(peer).current
 
@@ -102,21 +121,31 @@ class HostConnections(HostHooks):
 
     def _reply_on_old_connection(self, sender: str, reply: Any) -> bool:
         """Lose `reply` and return True, if its request's connection is not the current one."""
-        assert self._start is not None
-        pairs, request, number = self._start
-        if pairs is None or number is None or self._current_connection(sender) == number:
+        if not self._loses_answer(sender):
             return False
-        self._lose_reply(sender, number, request, reply)
-        return True
-
-    def _lose_reply(self, sender: str, number: int, request: Frozen, reply: Any) -> None:
         where = self._use("reply")
-        if is_notice(request):
+        if self._handles_notice():
             raise reply_to_notice(where)
         reply = self._site.wrapped(sender, reply, self._where)
         freeze_message(reply, where)
         self._site.check_receiver(sender, reply, where)
-        self._add_call(sender, number, is_close=False)
+        return True
+
+    def _loses_answer(self, peer: str) -> bool:
+        """Lose an answer to `peer` and return True, unless its request's connection is current."""
+        number = self._request_connection()
+        if number is None:
+            return False
+        if number < 0:
+            return True
+        if not self._tracks_connections() or self._current_connection(peer) == number:
+            return False
+        self._add_call(peer, number, is_close=False)
+        return True
+
+    def _handles_notice(self) -> bool:
+        """Return whether the message being handled says that its connection has ended."""
+        raise NotImplementedError
 
     def _add_call(self, peer: str, number: int, *, is_close: bool) -> None:
         call = ConnectionCall(is_close, peer, number, len(self._sends), len(self._syncs))

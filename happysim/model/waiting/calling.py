@@ -1,0 +1,193 @@
+"""`Caller`: sends the requests of `call` and `call_all`, and collects their answers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from happysim.errors import ProtocolError
+from happysim.model.waiting.calls import Answer, Failure, NodeCall, QuorumTimeout
+from happysim.model.waiting.conditions import function_of
+from happysim.model.waiting.gathering import Gatherer
+from happysim.model.waiting.misuse import not_a_request
+from happysim.model.waiting.task_list import new
+from happysim.model.waiting.tasks import (
+    CALL_TIMEOUT,
+    RESEND,
+    Calling,
+    Origin,
+    Quorum,
+    Resend,
+)
+
+# Pairs of a callee and its request.
+Requests = list[tuple[str, Any]]
+_LOST = "the connection has ended; the request may still take effect"
+
+
+class Caller(Gatherer):
+    """The part of `Scheduler` for calls, and for the connections that they use on `tcp()`."""
+
+    __slots__ = ()
+
+    def _begin_call(self, to: str, request: Any, timeout: Any, resend: Any) -> Calling:
+        return self._send([(to, request)], None, timeout, resend)
+
+    def _begin_call_all(
+        self, requests: Requests, needed: int | None, timeout: Any, resend: Any, is_enough: Any
+    ) -> Calling | None:
+        """Send the `requests`. Return None if no answer is needed."""
+        if not requests:
+            return None
+        quorum = new(Quorum, (needed, frozenset([to for to, _ in requests]), frozenset()))
+        if needed == 0 or (needed is None and self._check(is_enough, {})):
+            self._send(requests, quorum, None, None)
+            return None
+        return self._send(requests, quorum, timeout, resend)
+
+    def _send(
+        self, requests: Requests, quorum: Quorum | None, timeout: Any, resend: Any
+    ) -> Calling:
+        node = self._node
+        host = self._host
+        number, node.call_numbers = node.call_numbers.take()
+        self._send_requests(requests, number)
+        if timeout is not None:
+            host.set_timer(CALL_TIMEOUT, number, seconds=timeout)
+        if resend is not None:
+            host.set_timer(RESEND, number, seconds=resend)
+            resend = Resend(resend, frozenset(requests))
+        connections = None
+        if host._site.needs is not None:
+            peers = [to for to, _ in requests if to != node.name]
+            connections = frozenset([(to, host._current_connection(to)) for to in peers])
+        # A quorum usually leaves answers behind. To reuse its number if not would only add states.
+        is_reusable = resend is None and (quorum is None or quorum.needed == len(requests))
+        first, request = requests[0]
+        name = type(request).__name__
+        to = first if quorum is None else None
+        has_timeout = timeout is not None
+        items = (number, name, to, quorum, is_reusable, has_timeout, resend, connections)
+        return new(Calling, items)
+
+    def _send_requests(self, requests: Iterable[tuple[str, Any]], number: int) -> None:
+        kind = call = None
+        for to, request in requests:
+            if call is None or type(request) is not kind:
+                kind = type(request)
+                call = NodeCall(self._host._site.name, number, kind.__name__)
+            try:
+                self._host._send_call(to, request, call)
+            except ProtocolError:
+                if (problem := not_a_request(request)) is None:
+                    raise
+                raise ProtocolError(problem) from None
+
+    def _index_of_call(self, number: int) -> int | None:
+        for index, task in enumerate(self._tasks):
+            if task is not None and type(task.wait) is Calling and task.wait.number == number:
+                return index
+        return None
+
+    def receive(self, sender: str, answer: Answer) -> None:
+        """Pass `answer` to the task that waits for it, if there is one."""
+        index = self._index_of_call(answer.number)
+        if index is None:
+            return
+        result = answer.value
+        error = result.error if type(result) is Failure else None
+        is_last = answer.kept_by is None
+        self._settle(index, answer.kept_by or sender, result, error, is_last)
+
+    def _settle(
+        self, index: int, callee: str, result: Any, error: BaseException | None, is_last: bool
+    ) -> None:
+        """Give the call of task `index` the `result` or the `error` of `callee`.
+
+        If it `is_last`, no other answer of that callee can follow.
+        """
+        wait = self._tasks[index].wait
+        number, request, to, quorum, is_reusable, has_timeout, resend, connections = wait
+        is_reusable = is_reusable and is_last
+        if quorum is not None:
+            needed, missing, answers = quorum
+            if callee not in missing:
+                return
+            missing = missing - {callee}
+            if error is None:
+                answers = answers | {(callee, result)}
+            if needed is None:
+                has_ended, error = self._ask_function(index, answers, missing)
+            else:
+                has_ended = len(answers) >= needed or len(answers) + len(missing) < needed
+            if not has_ended:
+                quorum = new(Quorum, (needed, missing, answers))
+                if connections:
+                    connections = frozenset([pair for pair in connections if pair[0] != callee])
+                items = (number, request, to, quorum, is_reusable, has_timeout, resend, connections)
+                self._set_wait(index, new(Calling, items))
+                return
+            is_reusable = is_reusable and not missing
+            result = dict(sorted(answers))
+        if is_reusable and not self._host._site.may_duplicate:
+            self._node.call_numbers = self._node.call_numbers.release(number)
+        self._wake(index, result, error)
+
+    def _ask_function(
+        self, index: int, answers: frozenset[tuple[str, Any]], missing: frozenset[str]
+    ) -> tuple[bool, BaseException | None]:
+        """Return whether the call of task `index` ends, and the error of its function, if any."""
+        if not missing:
+            return True, None
+        return self._evaluate(index, dict(sorted(answers)))
+
+    def _evaluate(self, index: int, *arguments: Any) -> tuple[bool, BaseException | None]:
+        """Call the function of task `index`. Return whether the task goes on, and its error."""
+        host = self._host
+        task = self._tasks[index]
+        *_, root = index, *self._callers_of(task)
+        before = host._sender, self.origin
+        self.origin = self._tasks[root].origin or Origin()
+        host._sender = self.origin.sender
+        try:
+            function = function_of(task.frames[-1], self._routines, self._node, host)
+            return self._check(function, *arguments), None
+        except ProtocolError as error:
+            raise self._located(error, task.frames[-1]) from None
+        except Exception as error:
+            return True, error
+        finally:
+            host._sender, self.origin = before
+
+    def time_out(self, number: int) -> None:
+        """End the call `number`, whose timeout has fired."""
+        index = self._index_of_call(number)
+        assert index is not None, "a task cancels its timers when it goes on"
+        quorum = self._tasks[index].wait.quorum
+        error = TimeoutError() if quorum is None else QuorumTimeout(dict(quorum.answers))
+        self._wake(index, error=error, fired=CALL_TIMEOUT)
+
+    def resend(self, number: int) -> None:
+        """Send the requests of the call `number` again, to the callees that have not answered."""
+        index = self._index_of_call(number)
+        assert index is not None, "a task cancels its timers when it goes on"
+        wait = self._tasks[index].wait
+        requests = sorted(wait.resend.requests)
+        if wait.quorum is not None:
+            requests = [(to, request) for to, request in requests if to in wait.quorum.missing]
+        self._send_requests(requests, number)
+        self._host.set_timer(RESEND, number, seconds=wait.resend.seconds)
+
+    def end_connection(self, peer: str, connection: int) -> None:
+        """Fail the calls that use that `connection` to `peer`, in either direction."""
+        ended = peer, connection
+        if self.origin is not None and (self.origin.sender, self.origin.connection) == ended:
+            self.origin = self.origin._replace(connection=-connection)
+        for index, task in enumerate(self._tasks):
+            if task is None:
+                continue
+            origin = task.origin
+            if type(origin) is Origin and (origin.sender, origin.connection) == ended:
+                self._tasks[index] = task._replace(origin=origin._replace(connection=-connection))
+            if type(task.wait) is Calling and ended in (task.wait.connections or ()):
+                self._settle(index, peer, None, ConnectionError(_LOST), is_last=False)

@@ -1,0 +1,139 @@
+"""`Gatherer`: runs the arguments of `gather` as tasks of their own, and cancels tasks.
+
+The rules are those of `asyncio.gather`. The caller's last frame collects the results.
+"""
+
+from __future__ import annotations
+
+from asyncio import CancelledError
+from collections.abc import Iterator
+from typing import Any
+
+from happysim.model.waiting.calls import NodeCall
+from happysim.model.waiting.compiler.intrinsics import UNBOUND
+from happysim.model.waiting.conditions import saved_function
+from happysim.model.waiting.host import Misuse
+from happysim.model.waiting.misuse import SourceLine
+from happysim.model.waiting.task_list import TaskList, new
+from happysim.model.waiting.tasks import Frame, Gathering, Origin, Part, Task
+from happysim.model.waiting.waits import Wait
+
+
+class Gatherer(TaskList):
+    """The part of `Scheduler` for `gather` and `cancel`."""
+
+    __slots__ = ()
+
+    def _begin_gather(self, parts: list[Frame | Wait], return_exceptions: bool) -> Gathering | None:
+        """Add a task for each of `parts`. Return None if there is nothing to wait for."""
+        if not parts:
+            return None
+        used = [wait.number for _, wait in self._waiting_for(Gathering)]
+        number = min({*range(len(used) + 1)}.difference(used))
+        routine, label, _ = self._frames[-1]
+        label = -abs(label)
+        for position, part in enumerate(parts):
+            origin = new(Part, (number, position))
+            if isinstance(part, Wait):
+                frame = Frame(routine, label, self._saved_function(part, routine))
+                self._add(new(Task, ((frame,), None, origin, (), False)), part)
+            else:
+                self._add(new(Task, ((part,), None, origin, (), False)))
+        self._frames.append(new(Frame, (routine, label, (UNBOUND,) * len(parts))))
+        return new(Gathering, (number, return_exceptions, False))
+
+    def _saved_function(self, wait: Wait, routine: int) -> tuple[Any, ...]:
+        if wait.function is None:
+            return ()
+        saved = saved_function(wait.function, routine, self._routines, self._node, self._host)
+        if saved is None:
+            raise self._misuse(
+                f"the function of this host.{wait.method} cannot be stored; write it as a lambda "
+                "in the method that awaits host.gather",
+                SourceLine(wait.code, wait.line),
+            )
+        return saved
+
+    def _caller_of(self, part: Part) -> int:
+        """Return the index of the task that waits for `part`."""
+        for index, task in enumerate(self._tasks):
+            if (
+                task is not None
+                and type(task.wait) is Gathering
+                and task.wait.number == part.number
+            ):
+                return index
+        raise AssertionError("a part is detached when its caller goes on")
+
+    def _callers_of(self, task: Task) -> Iterator[int]:
+        """Yield the index of the task that waits for `task`, of the one that waits for that, ..."""
+        while type(task.origin) is Part:
+            index = self._caller_of(task.origin)
+            yield index
+            task = self._tasks[index]
+
+    def _parts_of(self, wait: Gathering) -> list[int]:
+        """Return the indexes of the parts for which `wait` still waits, in order of position."""
+        positions = {
+            task.origin.position: index
+            for index, task in enumerate(self._tasks)
+            if task is not None and type(task.origin) is Part and task.origin.number == wait.number
+        }
+        return [positions[position] for position in sorted(positions)]
+
+    def _end_part(self, part: Part, result: Any, error: BaseException | None) -> None:
+        """Pass the `result` or the `error` of `part` to its caller."""
+        index = self._caller_of(part)
+        frames, wait, origin, locks, _ = self._tasks[index]
+        if error is not None and not wait.return_exceptions:
+            self._detach(index)
+            self._wake(index, error=error)
+            return
+        routine, label, saved = frames[-1]
+        results = list(saved)
+        results[part.position] = result if error is None else error
+        for outcome in results:
+            if outcome is UNBOUND:
+                frames = (*frames[:-1], new(Frame, (routine, label, tuple(results))))
+                self._tasks[index] = new(Task, (frames, wait, origin, locks, False))
+                return
+        self._wake(index, tuple(results), CancelledError() if wait.is_cancelled else None)
+
+    def _detach(self, index: int) -> None:
+        """Let the parts for which task `index` waits go on without it."""
+        parts = self._parts_of(self._tasks[index].wait)
+        if not parts:
+            return
+        *_, root = index, *self._callers_of(self._tasks[index])
+        origin = self._tasks[root].origin or Origin()
+        if origin.remote is None and type(origin.operation) is NodeCall:
+            # Several tasks have the call now, so that it may get several answers.
+            origin = origin._replace(operation=origin.operation.kept(self._node.name))
+            self._tasks[root] = self._tasks[root]._replace(origin=origin)
+        detached = origin._replace(action=None, is_detached=True)
+        for part in parts:
+            self._tasks[part] = self._tasks[part]._replace(origin=detached)
+
+    def cancel(self, method: Any) -> None:
+        """Cancel the tasks that run `method`, except the running one and those that wait for it."""
+        routines = self._routines.indexes_named(getattr(method, "__name__", None))
+        if not routines or not callable(method):
+            raise Misuse(
+                f"{self._host._use('cancel')}: pass an `async def` method of this node without "
+                "calling it, as in host.cancel(self.renew)"
+            )
+        spared = [] if self.origin is None else [*self._callers_of(self._running)]
+        for index, task in enumerate(self._tasks):
+            if task is None or index in spared:
+                continue
+            if any(frame.routine in routines and frame.label >= 0 for frame in task.frames):
+                self._cancel(index)
+
+    def _cancel(self, index: int) -> None:
+        wait = self._tasks[index].wait
+        if type(wait) is not Gathering:
+            self._wake(index, error=CancelledError())
+            return
+        self._set_wait(index, wait._replace(is_cancelled=True))
+        for part in self._parts_of(wait):
+            self._cancel(part)

@@ -1,0 +1,115 @@
+"""The usage errors that show only while a handler runs, such as a forgotten `await`."""
+
+from __future__ import annotations
+
+import ast
+import linecache
+from pathlib import Path
+from types import CodeType, CoroutineType, FrameType, GeneratorType
+from typing import Any, NamedTuple
+
+from happysim.model.waiting.remote import RemoteRequest
+from happysim.model.waiting.waits import Lock, Wait
+
+_AWAITABLE = (
+    "a handler awaits host.call, call_all, gather, sleep and until, and its node's `async def` "
+    "methods, as in `await self.method(host, ...)`"
+)
+_INSTEAD_OF_ASYNCIO = {
+    "sleep": "write `await host.sleep(seconds)`",
+    "wait_for": "pass timeout= to host.call, call_all or until",
+    "wait": "use host.gather, host.call_all(..., quorum=) or host.until",
+    "acquire": "write `async with host.lock():`",
+}
+
+
+class SourceLine(NamedTuple):
+    """A `line` in the user's `code`."""
+
+    code: CodeType
+    line: int
+
+    @classmethod
+    def of(cls, frame: FrameType) -> SourceLine:
+        """Return the line at which `frame` is."""
+        return cls(frame.f_code, frame.f_lineno)
+
+    def __str__(self) -> str:
+        return f"{Path(self.code.co_filename).name}, line {self.line}, in {self.code.co_name}"
+
+    def is_in_await(self) -> bool:
+        """Return whether this line is a part of an `await` expression."""
+        source = "".join(linecache.getlines(self.code.co_filename))
+        try:
+            tree = ast.parse(source)
+        except SyntaxError:  # The file has changed, or is a cell of a notebook.
+            return False
+        awaits = (node for node in ast.walk(tree) if isinstance(node, ast.Await))
+        return any(node.lineno <= self.line <= (node.end_lineno or 0) for node in awaits)
+
+
+def unawaited_wait(method: str) -> str:
+    """Return what is wrong if the result of the host's `method` was not awaited in its step."""
+    return (
+        f"host.{method}(...) lacks `await`; write `await host.{method}(...)` in an `async def` "
+        "method. It cannot be stored and awaited later: to wait for several things at once, write "
+        "`await host.gather(...)`"
+    )
+
+
+def unawaited_method(name: str) -> str:
+    """Return what is wrong if a call of the `async def` method `name` has never begun."""
+    return (
+        f"{name}(...) lacks `await`, so it never runs; write `await self.{name}(host, ...)`, or "
+        f"`host.start(self.{name}(host, ...))` to run it in the background. It cannot be stored "
+        "and awaited later: to wait for several things at once, write `await host.gather(...)`"
+    )
+
+
+def not_awaitable(value: Any, method: str) -> str:
+    """Return why `value` cannot be passed to that `method` of the host, or else be awaited."""
+    if type(value) is CoroutineType:
+        return _foreign_coroutine(value)
+    if method == "gather" and isinstance(value, list | tuple | GeneratorType):
+        return "pass its parts one by one, or unpack them, as in host.gather(*parts)"
+    if type(value) is Lock:
+        return "use a lock only as `async with host.lock():`"
+    if type(value) is Wait and method == "start":
+        return (
+            f"it starts an `async def` method of this node; await host.{value.method}(...) in such "
+            "a method, or use host.send for a request that needs no answer"
+        )
+    if type(value) is Wait:
+        return f"this host.{value.method}(...) was already awaited; call it again"
+    if isinstance(value, RemoteRequest):
+        method = type(value).__qualname__.rpartition("<locals>.")[2]
+        return f"{method}(...) only builds a request; write `await host.call(name, {method}(...))`"
+    if callable(value) and hasattr(value, "__name__"):
+        return f"cannot wait for the function {value.__name__} itself; {_AWAITABLE}"
+    shown = "None" if value is None else f"a {type(value).__name__}"
+    return f"cannot wait for {shown}; {_AWAITABLE}. Call anything else without `await`"
+
+
+def _foreign_coroutine(value: Any) -> str:
+    name = value.cr_code.co_name
+    if value.cr_frame is None:
+        return f"this call of {name} was already awaited or started; call the method again"
+    if value.cr_frame.f_globals.get("__package__") == "asyncio":
+        return f"cannot wait for {name} of asyncio; {_INSTEAD_OF_ASYNCIO.get(name, _AWAITABLE)}"
+    return (
+        f"cannot wait for {value.cr_code.co_qualname}; make it a method of this node's class, "
+        f"`async def {name}(self, host, ...)`, and pass it the host"
+    )
+
+
+def not_a_request(value: Any) -> str | None:
+    """Return what to write if `value` is a likely mistake for a request, and otherwise None."""
+    if isinstance(value, type) and issubclass(value, RemoteRequest):
+        method = value.__qualname__.rpartition("<locals>.")[2]
+        return f"{method} lacks its parentheses; write {method}(...), with the method's arguments"
+    if type(value) is CoroutineType or value is None:
+        return (
+            "the request is the result of a local call; name the class of a @remote method and "
+            'leave out the host, as in host.call("store", Store.get("k"))'
+        )
+    return None

@@ -1,0 +1,79 @@
+"""`Routines`: the compiled `async def` methods of one node class."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from types import CodeType, FunctionType
+from typing import Any
+
+from happysim.model.waiting.compiler.routines import Routine, compile_routine
+from happysim.model.waiting.methods import functions_of, is_coroutine
+from happysim.model.waiting.tasks import Frame
+from happysim.sandbox.cpython import closure_of, nested_code
+from happysim.sandbox.function_marks import FunctionMark
+
+_ROUTINE: FunctionMark[Any] = FunctionMark("happysim_routine", default=None)
+
+
+class Routines(dict[int, Routine]):
+    """Gives the routine for the index of a method. Indexes follow the order of definition.
+
+    Those of the `used` methods are compiled at once, so that their errors come with the class. Any
+    other is compiled if it is ever awaited or started.
+    """
+
+    def __init__(self, kind: type, used: Collection[FunctionType]) -> None:
+        super().__init__()
+        functions = (function for _, function in functions_of(kind) if is_coroutine(function))
+        self.functions = list(dict.fromkeys(functions))
+        self.names = [function.__name__ for function in self.functions]
+        # By the identity of their code, because that of two methods with one source is equal.
+        self._by_code: dict[int, list[int]] = {}
+        for index, function in enumerate(self.functions):
+            if function in used and takes_host(function):
+                self.__missing__(index)
+
+    def __missing__(self, index: int) -> Routine:
+        function = self.functions[index]
+        if not _ROUTINE.is_on(function):
+            _ROUTINE.put(function, compile_routine(function))
+        routine: Routine = _ROUTINE.of(function)
+        self[index] = routine
+        return routine
+
+    def index_of(self, code: CodeType, variables: Mapping[str, Any]) -> int | None:
+        """Return the index of the method that a coroutine runs, from its `code` and `variables`."""
+        indexes = self._by_code.get(id(code))
+        # The sandbox may have replaced the code of a function since the last call.
+        if indexes is None or self.functions[indexes[0]].__code__ is not code:
+            methods = enumerate(self.functions)
+            indexes = [index for index, method in methods if method.__code__ is code]
+            if not indexes or not takes_host(self.functions[indexes[0]]):
+                return None
+            self._by_code[id(code)] = indexes
+        if not code.co_freevars:
+            return indexes[0]
+        for index in indexes:  # One decorator gives the same code to each method.
+            closure = closure_of(self.functions[index])
+            if all(variables.get(name) is value for name, value in closure.items()):
+                return index
+        return None
+
+    def indexes_named(self, name: object) -> list[int]:
+        """Return the index of the method `name`, and those of the methods that it overrides."""
+        return [index for index, method in enumerate(self.names) if method == name]
+
+    def local_names(self, frame: Frame) -> tuple[str, ...]:
+        """Return the user's name or code for each value that `frame` has saved, or else ""."""
+        if frame.label < 0:
+            return ("",) * len(frame.saved)
+        return self[frame.routine].points[frame.label].texts
+
+    def inner_code(self, index: int) -> list[CodeType]:
+        """Return the code of method `index`, and that of the functions which are written in it."""
+        return list(nested_code(self[index].resume.__code__))
+
+
+def takes_host(function: FunctionType) -> bool:
+    """Return whether the method `function` has a parameter after `self`, which may be the host."""
+    return function.__code__.co_argcount >= 2

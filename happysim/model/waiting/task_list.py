@@ -1,0 +1,172 @@
+"""`TaskList`: the tasks of one node during one step, with their timers and locks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any
+
+from happysim.errors import ProtocolError
+from happysim.model.waiting.compiler import aliases
+from happysim.model.waiting.misuse import SourceLine
+from happysim.model.waiting.routine_table import Routines
+from happysim.model.waiting.tasks import (
+    CALL_TIMEOUT,
+    RESEND,
+    SLEEP,
+    UNTIL_TIMEOUT,
+    Calling,
+    Frame,
+    Locking,
+    Origin,
+    Sleeping,
+    Task,
+    Until,
+)
+
+if TYPE_CHECKING:
+    from happysim.model.host import Host
+    from happysim.model.waiting.waits import Wait
+
+# `new(Task, items)` is `Task(*items)` in half the time. It needs every item.
+new = tuple.__new__
+
+
+class TaskList:
+    """The base of `Scheduler`. It takes the tasks out of `node`, whose handler has `host`.
+
+    A task that runs, or has ended, is None in `_tasks`, so that the others keep their indexes.
+
+    Attributes:
+        origin: What began the running task, or the handler whose `gather` it is a part of. It is
+            None while a plain handler runs.
+        is_checking: Whether the function of an `until` or a `call_all` runs.
+    """
+
+    __slots__ = (
+        "_frames",
+        "_host",
+        "_locks",
+        "_node",
+        "_ready",
+        "_routines",
+        "_running",
+        "_tasks",
+        "_unawaited",
+        "_was_packed",
+        "dropped",
+        "is_checking",
+        "origin",
+    )
+
+    # Of the running task: its record from before it went on, its frames and its locks.
+    _running: Task
+    _frames: list[Frame]
+    _locks: tuple[Any, ...]
+
+    def __init__(self, node: Any, host: Host) -> None:
+        self._node = node
+        self._host = host
+        self._routines: Routines = node.happysim_routines
+        stored = node.awaiting
+        self._was_packed = bool(stored) and stored[0].is_packed
+        self._tasks: list[Any] = aliases.load(node) if stored else []
+        # By index, in the order in which they will run: the result or the error of a task's await.
+        # A part of a `gather` that has not begun has its `Wait` as the result.
+        self._ready: dict[int, tuple[Any, BaseException | None]] = {}
+        self._unawaited: list[Wait] = []
+        # The calls of `async def` methods that were dropped before they began, each with its line.
+        self.dropped: tuple[tuple[str, SourceLine], ...] = ()
+        self.origin: Origin | None = None
+        self.is_checking = False
+
+    def _waiting_for(self, kind: type) -> Iterator[tuple[int, Any]]:
+        """Yield the index and the wait of each task whose wait is of this `kind`."""
+        for index, task in enumerate(self._tasks):
+            if task is not None and type(task.wait) is kind:
+                yield index, task.wait
+
+    def _set_wait(self, index: int, wait: Any) -> None:
+        frames, _, origin, locks, _ = self._tasks[index]
+        self._tasks[index] = new(Task, (frames, wait, origin, locks, False))
+
+    def _add(self, task: Task, wait: Wait | None = None) -> None:
+        """Add a `task` that begins in this step, with its first frame or else with `wait`."""
+        self._ready[len(self._tasks)] = wait, None
+        self._tasks.append(task)
+
+    def _wake(
+        self, index: int, result: Any = None, error: BaseException | None = None, fired: str = ""
+    ) -> None:
+        """Let the await of task `index` return `result` or raise `error` later in this step.
+
+        This cancels the task's timers, except the one that has `fired`.
+        """
+        wait = self._tasks[index].wait
+        self._set_wait(index, None)
+        self._ready[index] = result, error
+        kind = type(wait)
+        if kind is Calling:
+            if wait.has_timeout and not fired:
+                self._host.cancel_timer(CALL_TIMEOUT, wait.number)
+            if wait.resend is not None:
+                self._host.cancel_timer(RESEND, wait.number)
+        elif kind is Locking:
+            for other, queued in self._waiting_for(Locking):
+                if queued.name == wait.name and queued.place > wait.place:
+                    self._set_wait(other, Locking(queued.name, queued.place - 1))
+        elif kind in (Sleeping, Until) and wait.timer is not None and not fired:
+            self._host.cancel_timer(SLEEP if kind is Sleeping else UNTIL_TIMEOUT, wait.timer)
+
+    def _set_own_timer(self, timer: str, seconds: Any) -> str:
+        """Set `timer` for the running task. Its data is the method's name, numbered if in use."""
+        used = [getattr(task.wait, "timer", None) for task in self._tasks if task is not None]
+        name = self._routines.names[self._frames[0].routine]
+        data = name
+        number = 1
+        while data in used:
+            number += 1
+            data = f"{name} {number}"
+        self._host.set_timer(timer, data, seconds=seconds)
+        return data
+
+    def _is_held(self, name: Any) -> bool:
+        """Return whether a task other than the running one holds the lock `name`."""
+        return any(task is not None and name in task.locks for task in self._tasks)
+
+    def _acquire(self, name: Any) -> Locking | None:
+        """Give the running task the lock `name`, or else return its place in the queue."""
+        place = sum(queued.name == name for _, queued in self._waiting_for(Locking))
+        if place or name in self._locks or self._is_held(name):
+            return Locking(name, place)
+        self._locks += (name,)
+        return None
+
+    def release(self, name: Any) -> None:
+        """Take the lock `name` from the running task."""
+        self._locks = tuple([held for held in self._locks if held != name])
+
+    def _check(self, function: Callable[..., object], *arguments: Any) -> bool:
+        """Return whether `function` is true of `arguments`. It may not use the host."""
+        self.is_checking = True
+        self._host._set_closed(True)
+        try:
+            return bool(function(*arguments))
+        finally:
+            self.is_checking = False
+            self._host._set_closed(False)
+
+    def _line_of(self, frame: Frame) -> SourceLine:
+        """Return the line of the await at which `frame` is."""
+        routine = self._routines[frame.routine]
+        return SourceLine(routine.resume.__code__, routine.points[abs(frame.label)].line)
+
+    def _misuse(self, problem: str, line: SourceLine) -> ProtocolError:
+        """Return the usage error for a `problem` at that `line` of the user's code."""
+        return ProtocolError(
+            f"{type(self._node).__name__} on {self._node.name}: {problem} ({line})"
+        )
+
+    def _located(self, error: ProtocolError, frame: Frame) -> ProtocolError:
+        """Add the line of the await at `frame` to `error`, whose traceback lacks that."""
+        error.args = (f"{error} ({self._line_of(frame)})",)
+        return error
