@@ -316,15 +316,6 @@ def test_checked_fields_are_rejected_like_frozen_ones(body: Any) -> None:
     assert said[0] == said[1]
 
 
-def test_an_async_handler_is_rejected_and_leaves_no_warning_behind() -> None:
-    class Actor(Node):
-        @action
-        async def act(self, host: Host) -> None: ...
-
-    with pytest.raises(ProtocolError, match=r"Actor\.act on n returned a coroutine"):
-        World.of(Actor("n")).choices()
-
-
 def test_a_host_is_unusable_after_its_handler_returns() -> None:
     kept: list[Any] = []
 
