@@ -11,6 +11,7 @@ from tests.generated.draw_checks import draw_bounds, draw_claims, draw_strategy
 from tests.generated.draw_code import draw_handlers, draw_scripts
 from tests.generated.draw_faults import draw_faults, draw_timing
 from tests.generated.draw_stages import draw_stages
+from tests.generated.draw_waits import draw_waits
 from tests.generated.model import Dice, Model
 from tests.generated.protocols import PROTOCOLS
 
@@ -93,6 +94,7 @@ def draw(seed: int) -> Model:
         model.protocol = dice.choice(list(PROTOCOLS))
     else:
         draw_handlers(dice, model)
+    draw_waits(seed, model)
     draw_timing(dice, model)
     draw_scripts(dice, model)
     draw_bounds(dice, model)

@@ -34,6 +34,7 @@ def _options(words: list[str] | None) -> argparse.Namespace:
     add("models", nargs="*", metavar="MODEL", help="a seed, or the JSON file of a model")
     add("--first", type=int, help="the first of consecutive seeds; by default a fresh one")
     add("--count", type=int, help="the number of seeds")
+    add("--feature", help="skip the seeds whose models lack this feature, such as waits")
     add("--minutes", type=float, help="begin no file after this time; 10 without a count")
     add("--processes", type=int, default=1)
     add("--out", type=Path, default=Path("build/fuzz"), help="the folder for rows and failures")
@@ -55,6 +56,8 @@ def _options(words: list[str] | None) -> argparse.Namespace:
     for name in options.models:
         if not name.isdecimal() and not Path(name).is_file():
             parser.error(f"{name} is neither a seed nor a file")
+    if options.feature and not any(draw(seed).has(options.feature) for seed in range(1000)):
+        parser.error(f"--feature: no model has {options.feature}")
     if options.processes < 1:
         parser.error("--processes must be at least 1")
     if options.checkout:
@@ -76,8 +79,10 @@ def _load(name: str) -> Model:
 
 
 def _names(options: argparse.Namespace) -> Iterable[str]:
-    seeds = itertools.islice(itertools.count(options.first), options.count)
-    return options.models or map(str, seeds)
+    seeds: Iterable[int] = itertools.count(options.first)
+    if options.feature:
+        seeds = (seed for seed in seeds if draw(seed).has(options.feature))
+    return options.models or map(str, itertools.islice(seeds, options.count))
 
 
 def _work(options: argparse.Namespace, taken: Any) -> None:

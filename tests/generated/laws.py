@@ -1,6 +1,7 @@
 """Takes a model through the commands, and checks laws that need no reference model.
 
 no-crash          There is no traceback, internal error or unknown exit code.
+own-names         No output has a name that the lowering of handlers that wait has made up.
 accepts-legal     A check rejects only what the manual says that it rejects.
 rejects-early     Nothing is rejected after a find, and no command rejects a saved trace.
 makes-runs        A timed check does not give up its runs because a clock is read.

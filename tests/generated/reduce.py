@@ -6,6 +6,7 @@ import copy
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 
+from tests.generated import draw_waits
 from tests.generated.model import Model
 from tests.generated.write import source
 
@@ -17,6 +18,7 @@ _USES_OF_HANDLERS = {
     "tick": '"tick"',
     "later": '"later"',
     "work": '"work"',
+    **draw_waits.USES,
 }
 
 

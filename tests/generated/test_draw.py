@@ -41,6 +41,17 @@ def test_each_network_fault_option_and_kind_of_property_is_drawn_or_has_a_reason
     assert missing == NOT_DRAWN.keys()
 
 
+def test_each_way_to_wait_is_drawn_and_compiles():
+    ways = ["call", "call_all", "gather", "lock", "sleep", "until", "start", "cancel"]
+    missing = {*(f"host.{name}(" for name in ways), "timeout=", "resend=", "quorum=", "@remote"}
+    for model in map(draw, range(200)):
+        if model.has("waits"):
+            text = source(model)
+            compile(text, "model.py", "exec")
+            missing = {code for code in missing if code not in text}
+    assert not missing
+
+
 @pytest.mark.slow
 def test_many_files_are_timed_and_half_run_on_each_kernel():
     models = [draw(seed) for seed in range(2000)]

@@ -25,6 +25,9 @@ _DOCUMENTED = re.compile("reduce=True|the initial states of a scenario must")
 _ALTERED_ANSWER = "was not answered with its operations"
 _CRASHED = re.compile(r"Traceback \(most|bug in happysim|(?i:internal ?error)")
 _GAVE_UP = re.compile(r"(?m)^.*(?:not (?:be )?(?:drawn|saved)|run was discarded|did not replay).*")
+_INTERNAL_NAME = re.compile(
+    r".{0,80}(?:\b(?:awaiting|call_numbers|Answer|NodeCall|Failure)\b|\((?:answer|remote)\)).*"
+)
 # A strategy with runs has ended without saying that it made any, and no limit has ended it.
 _NO_RUNS = "no violation was found; not proved, because a handler reads its clock)"
 
@@ -119,6 +122,8 @@ class Trial:
         text = done.err if "--json" in words or "--format" in words else done.out + done.err
         with (self.folder / "log.txt").open("a", encoding="utf-8") as log:
             log.write(f"$ [{place}, {kernel}] {shlex.join(words)} -> {done.code}\n{text}\n")
+        if self.model.has("waits") and (name := _INTERNAL_NAME.search(done.out + done.err)):
+            self.breach("own-names", name[0])
         if done.is_cut_short:
             if has_limit:
                 self.breach("obeys-limit", f"it still ran after {seconds} CPU seconds")

@@ -15,8 +15,8 @@ _IMPORTS = {
     "Transact ViewService World action adopt always bfs bounded call consistent delays dfs durable "
     "eventual_synchrony eventually eventually_always every_call_is_answered ghost guided isolated "
     "leads_to linearizable message monitor must_break no_deadlock on patient pct quiescent "
-    "reachable recovers simulated sleep smt step_always strongly_fair swarm together unfair "
-    "uniform unlimited weakly_fair " + " ".join(PROTOCOLS),
+    "reachable recovers remote simulated sleep smt step_always strongly_fair swarm together "
+    "unfair uniform unlimited weakly_fair " + " ".join(PROTOCOLS),
     "happysim.clients": "choose",
     "happysim.faults": "at byzantine randomly",
     "happysim.invariants": "agreement committed_on_quorum converges fencing_monotonic logs_agree "

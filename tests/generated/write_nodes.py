@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from textwrap import indent
 
+from tests.generated import draw_waits
 from tests.generated.model import Model
 from tests.generated.protocols import PROTOCOLS
 
@@ -157,8 +158,10 @@ def _plain(model: Model) -> list[str]:
         bodies["on_start"] = ["self.lives += 1", *bodies.get("on_start", [])]
     if "write" in bodies:
         bodies["read"] = ["host.respond(self.value or None)"]
-    heads = _HEADS | {"work": _work_head(model, "self")}
-    methods = [block(heads[name], body) for name, body in bodies.items()]
+    heads = _HEADS | draw_waits.HEADS | {"work": _work_head(model, "self")}
+    for name in bodies.keys() & draw_waits.RETURNS.keys():
+        bodies[name] = [*bodies[name], draw_waits.RETURNS[name]]
+    methods = [block(draw_waits.head_for(heads[name], body), body) for name, body in bodies.items()]
     if model.has("transactions"):
         methods.append(_TRANSACT)
     parts.append(block("class Peer(Node):", ["\n".join(fields), *methods], "\n\n"))
