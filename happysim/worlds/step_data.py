@@ -14,6 +14,7 @@ from happysim.model.foreign import Foreign
 from happysim.model.message_class import message_class
 from happysim.model.program_node import is_program
 from happysim.model.timer import DataTimer, name_of
+from happysim.model.waiting.text import result_of
 from happysim.sandbox.annotations import signature
 from happysim.step.guards import action_arguments
 from happysim.step.local_step import is_response, response_parts
@@ -34,6 +35,8 @@ class Step:
     a timer                        the timer's name    its data, if any, by parameter
     a delivery                     the message's class the message's fields
     a response to a client script  `answer`            `call` and `result`
+    an answer to a node's call     `get.returns`       `call` and `result`
+    the same, with an exception    `get.raises`        `call` and `error`, as text
     invoke, drop, duplicate        that word           `message`
     partition                      that word           `sides`
     cut, mend                      that word           `source` and `target`
@@ -67,9 +70,12 @@ class Step:
     def message(self) -> Any:
         """A copy of the message that is delivered, dropped, duplicated or invoked; else None.
 
-        For a response to a client script, it is the result.
+        For a response to a client script, it is the result. For an answer to a node's call, it is
+        the result, or the text of the exception.
         """
         frozen = self._frozen_message
+        if result := result_of(frozen):
+            return result.text if result.has_raised else result.value
         value = thaw(response_parts(frozen)[1] if is_response(frozen) else frozen)
         return value.value if type(value) is Foreign else value
 
@@ -78,6 +84,8 @@ class Step:
         """Copies of the step's arguments, by name."""
         if self.kind is Kind.DELIVER and is_response(self._frozen_message):
             return {"call": response_parts(self._frozen_message)[0], "result": self.message}
+        if self.kind is Kind.DELIVER and (result := result_of(self._frozen_message)):
+            return {"call": result.call, "error" if result.has_raised else "result": self.message}
         if self._frozen_message is not None:
             return (
                 fields_of(self.message) if self.kind is Kind.DELIVER else {"message": self.message}

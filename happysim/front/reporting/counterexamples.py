@@ -43,6 +43,7 @@ from happysim.trace.render.outline import Outline, outline_of
 from happysim.trace.render.polls import polls_of
 from happysim.trace.render.timed_facts import readable
 from happysim.trace.render.values_read import last_values
+from happysim.trace.render.waiting_handlers import still_waiting_lines
 
 # The most lines of a diagram with its conclusion. With its explanation and all else that a command
 # prints about a failure, they are about 100.
@@ -85,9 +86,8 @@ def show(verdict: Verdict | Run, *, fold: bool = True, **look: Any) -> str:
 
     Args:
         verdict: The result of `check`, or a run, of which all steps are drawn.
-        fold: Of a long run, draw only the steps that its violation depends on. Draw related steps
-            of programs, such as a request and its reply, in one row. With False, every step has a
-            row.
+        fold: Of a long run, draw only the steps that its violation depends on. Draw related
+            steps, such as a request and its reply, in one row. With False, every step has a row.
         **look: `width` is the longest line, in characters; by default that of the terminal.
             `ascii=True` uses only ASCII characters, and `color=True` adds ANSI colors.
     """
@@ -134,6 +134,7 @@ class _Picture:
         self, verdict: Broken | Holds, reason: str, render: Callable[..., str], look: dict[str, Any]
     ) -> None:
         self.verdict = verdict
+        self.ending = "broken" if verdict.broken else "reached"
         self._render = render
         self._look = look
 
@@ -192,7 +193,7 @@ class _Picture:
             shown=shown,
             below=below,
             explanation=self.explanation,
-            ending="broken" if self.verdict.broken else "reached",
+            ending=self.ending,
             **(self._look | options),
         )
 
@@ -273,6 +274,7 @@ def _fitted(picture: _Picture, lines: int, spare: int) -> str:
     """Draw as much of `picture` as fits into `lines`, or all of a short run with `spare` more."""
     verdict = picture.verdict
     lines += len(explanation_lines(picture.explanation, picture.run))
+    lines += len(still_waiting_lines(picture.run, picture.ending))
     steps = len(picture.run.schedule)
     # The routine steps of an untimed run were not shrunk away, so they are needed.
     needed = _last_first(0 if verdict.rules.kind.has_times else picture.length)

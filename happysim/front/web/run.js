@@ -117,7 +117,7 @@ function openRun(run, { lasso, report }, choose, fades = false) {
   byId("lasso").classList.toggle("stall", Boolean(lasso?.stall));
   byId("lasso").textContent = lasso ? lassoText(run.steps.length, lasso) : "";
   byId("needs").textContent = report?.explanation.join("\n") ?? "";
-  byId("notes").textContent = report?.notes.join("\n") ?? "";
+  byId("notes").textContent = [...report?.notes ?? [], ...run.waiting ?? []].join("\n");
   const faults = run.steps.flatMap((step, at) =>
     step.fault ? new Option(`${at + 1}: ${step.choice.slice(0, 60)}`, at + 1) : []);
   fill(byId("jump"), [new Option(`Jump to a fault (${faults.length})`, ""), ...faults]);

@@ -36,6 +36,7 @@ from happysim.trace.render.program_steps import columns_of
 from happysim.trace.render.timed_facts import facts_of, readable, senders_of
 from happysim.trace.render.tracebacks import cause_lines
 from happysim.trace.render.values_read import changes_read
+from happysim.trace.render.waiting_handlers import still_waiting_lines, waits_text
 from happysim.worlds import world_lines
 from happysim.worlds.world import World
 
@@ -163,6 +164,7 @@ def page_data(run: Run, title: str, ending: str, report: Any = None) -> dict[str
         "wrong": [report["at"] if report else len(steps)] if is_wrong and not run.cycle else [],
         "lasso": lasso_data(run, report),
         "ending": ending if run.wrong is not None else "raised" if error is not None else "",
+        "waiting": [*map(plain, still_waiting_lines(run, ending))],
         "reason": plain(error or "" if run.wrong is None else run.wrong),
     }
 
@@ -197,6 +199,9 @@ def _cells(world: World) -> Iterator[_Cell]:
             yield from ((node, name + at, text) for at, text in _attributes(held) or [("", value)])
         else:
             yield *programs.get((node, name), (node, name)), value
+    for node, kinds in world.node_classes.items():
+        if any(kind.happysim_routines for kind in kinds):
+            yield node, "(waiting)", waits_text(world, node)
 
 
 @lru_cache(256)

@@ -21,6 +21,7 @@ from happysim.content.names import Name
 from happysim.errors import FreezeError
 from happysim.model.faults import unlimited
 from happysim.model.program_node import ProgramNode, is_program
+from happysim.model.waiting.text import result_of
 from happysim.search.schedule import Run
 from happysim.step.local_step import NodeState, ScriptState, is_response, response_parts
 from happysim.step.process import NodeProcess
@@ -162,6 +163,10 @@ def _programs(world: World) -> Iterator[list[Any]]:
 
 
 def _message(message: Frozen) -> Any:
+    if answer := result_of(message):
+        outcome = answer.text if answer.has_raised else value_of(freeze(answer.value))
+        key = "error" if answer.has_raised else "result"
+        return _variant("answer", {"call": value_of(answer.call), key: outcome})
     if not is_response(message):
         return value_of(message)
     number, result = response_parts(message)

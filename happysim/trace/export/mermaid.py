@@ -12,6 +12,7 @@ from happysim.trace.export.steps import loop_start
 from happysim.trace.render.captions import Caption, Look, captions
 from happysim.trace.render.participants import participants_of
 from happysim.trace.render.tracebacks import outcome_of
+from happysim.trace.render.waiting_handlers import still_waiting_lines
 
 _ARROWS = {Kind.DELIVER: "->>", Kind.DROP: "--x", Kind.DUPLICATE: "--)"}
 # All but these characters mean something to Mermaid, to HTML or to Markdown in some place. A colon
@@ -42,6 +43,8 @@ def mermaid(run: Run, *, title: str = "", ending: str = "broken") -> str:
         lines += ["loop forever", *(_INDENT + line for line in cycle), "end"]
     if outcome := outcome_of(run, ending):
         lines.append(_note(ids, ": ".join(filter(None, outcome))))
+    if waiting := still_waiting_lines(run, ending):
+        lines.append(_note(ids, "\n".join(" ".join(line.split()) for line in waiting)))
     return "\n".join(["sequenceDiagram", *(_INDENT + line for line in lines)])
 
 

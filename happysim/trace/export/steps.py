@@ -8,6 +8,7 @@ from happysim.content.json_form import json_form
 from happysim.search.schedule import Run
 from happysim.trace.changes import changes, raised
 from happysim.trace.render.program_captions import program_caption
+from happysim.trace.render.waiting_handlers import waiting_notes
 
 
 def step_records(run: Run) -> list[dict[str, Any]]:
@@ -21,6 +22,7 @@ def step_records(run: Run) -> list[dict[str, Any]]:
         program = program_caption(choice, before, after)
         drawn = choice if program is None else program.drawn
         changed = () if program or after is None else changes(before, after)
+        notes = [] if after is None else waiting_notes(before, choice, after)
         records.append(
             {
                 "number": number,
@@ -37,7 +39,7 @@ def step_records(run: Run) -> list[dict[str, Any]]:
                     {"node": node, "field": field, "before": was, "after": now}
                     for node, field, was, now in changed
                 ],
-                "notes": [] if program is None else list(program.notes),
+                "notes": notes if program is None else list(program.notes),
                 "raised": raised(run) if after is None else None,
             }
         )

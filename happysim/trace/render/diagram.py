@@ -8,6 +8,7 @@ explanation shows that this delay does not matter.
 
       ●◄──┤   *<--+   a message arrives
       ●◄╌╌┤   *<..+   ... late
+      ●◄─►●   *<->*   a request arrives, and then its answer
       │×──┤   |x--+   a message is dropped
       │«══╡   |<==+   a message is duplicated
       ◆       @       a timer fires
@@ -43,6 +44,7 @@ from happysim.trace.render.polls import are_polls
 from happysim.trace.render.shortening import abridged
 from happysim.trace.render.timed_facts import facts_of
 from happysim.trace.render.tracebacks import cause_lines, outcome_of
+from happysim.trace.render.waiting_handlers import still_waiting_lines
 
 _WIDTH = 100
 # Distances between columns: the minimum for an arrow, a readable one, and the preferred range.
@@ -87,7 +89,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         ending: What the last step did to the property: "broken", or "reached" for a witness.
         shown: The numbers of the steps to draw, from 1; by default all.
         below: Lines to print in full under a step, by its number. 0 is the initial state.
-        fold: Draw related steps of programs, such as a request and its reply, in one row.
+        fold: Draw related steps, such as a request and its reply, in one row.
         brief: Names of fields. If given, a step gets at most two lines for its event and two for
             its changes. Changes of these fields come first, and are not cut.
         detailed: The steps that `brief` cuts less, or in programs not at all.
@@ -387,6 +389,9 @@ class _Diagram:
             tails = stroke.tail_left if left else stroke.tail_right
             marks[self.at[source]] = tails[caption.states[source]]
             marks[self.at[target] + (1 if left else -1)] = head
+        if caption.is_answered:
+            marks[self.at[source]] = glyphs.marks[Kind.DELIVER]
+            marks[self.at[source] + (-1 if left else 1)] = stroke.heads[not left]
         if choice.kind not in STRAY:
             fails = self.error is not None and caption.number == self.last
             marks[self.at[target]] = glyphs.marks[
@@ -459,6 +464,7 @@ class _Diagram:
         causes = cause_lines(self.run, self.error or self.run.wrong or "")
         below = [*causes, *(self.run.stall.lines(read) if self.run.stall else ())]
         lines = [f"  {line}" for line in below] + explanation_lines(self.explanation, self.run)
+        lines += still_waiting_lines(self.run, self.ending)
         return rows + [row for line in lines for row in self._paragraph(line, "")]
 
 

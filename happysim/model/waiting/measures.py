@@ -1,0 +1,57 @@
+"""What can grow in a node whose handlers wait, in the form in which a bound reads it.
+
+A view of such a node has `open_calls` and `waiting_in`, so the code that a hint offers needs no
+import.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from types import SimpleNamespace
+from typing import Any
+
+from happysim.content.freeze import freeze
+from happysim.errors import ProtocolError
+from happysim.model.waiting.waiters import Waiter, waiters_of
+
+Runs = tuple[SimpleNamespace, ...]
+
+
+def open_calls(node: Any) -> int:
+    """Return the number of calls of `node` whose numbers are in use, as an answer may come."""
+    highest, free = node.call_numbers
+    return int(highest) - len(free)
+
+
+def waiting_in(node: Any, method: str) -> Runs:
+    """Return the live locals of each run of `method` that waits in `node`, as attributes."""
+    runs = runs_in(node).get(method, ())
+    if not runs and not hasattr(node.__class__, method):
+        kind = node.__class__.__name__
+        raise ProtocolError(f"{node.name}.waiting_in({method!r}): {kind} has no such method")
+    return runs
+
+
+def runs_in(node: Any) -> dict[str, Runs]:
+    """Return `waiting_in` for each method that waits in `node`, which may be a view."""
+    fields = {name: freeze(getattr(node, name), name) for name in node.happysim_fields}
+    return runs_by_method(waiters_of(node.__class__, fields))
+
+
+def runs_by_method(waiters: Sequence[Waiter]) -> dict[str, Runs]:
+    """Return the live locals of each paused run of a method among `waiters`, by its name."""
+    found: dict[str, Runs] = {}
+    for waiter in waiters:
+        if runs_a_method(waiter, waiters):
+            for place in waiter.places:
+                run = SimpleNamespace(**place.locals)
+                found[place.method] = (*found.get(place.method, ()), run)
+    return found
+
+
+def runs_a_method(waiter: Waiter, waiters: Sequence[Waiter]) -> bool:
+    """Return False if `waiter`, one of `waiters`, is only a call or a wait inside a `gather`."""
+    if waiter.caller is None or len(waiter.places) > 1 or waiter.place.locals:
+        return True
+    gather = waiters[waiter.caller].place
+    return (waiter.place.file, waiter.place.line) != (gather.file, gather.line)
