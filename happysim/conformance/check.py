@@ -23,6 +23,7 @@ from happysim.conformance.values import differences
 from happysim.conformance.verdict import LogVerdict, shown
 from happysim.content.garbage_collection import rare_collection
 from happysim.model.external_control import children_stopped
+from happysim.model.node import own_fields
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.intercept import patched
 from happysim.search.run_checker import checker_of
@@ -258,8 +259,8 @@ def _mismatch(search: Search, scenario: Scenario) -> LogVerdict:
     made.differences, made.possible, made.notes = [*wrong], possible, [reason] if doubt else []
     if not has_step and entry.node in world.node_classes:
         view = world[entry.node]
-        fields = (f"{name}={shown(getattr(view, name))}" for name in view.happysim_fields)
-        if view.happysim_fields:
+        fields = (f"{name}={shown(getattr(view, name))}" for name in own_fields(view))
+        if own_fields(view):
             made.notes.append(f"{entry.node} has {', '.join(fields)}")
     is_allowed = any({"crash"} < each.names for chain in search.chains for each in chain.entries)
     if "restart" in entry.names | entry.previous and not is_allowed:

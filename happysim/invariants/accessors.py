@@ -13,7 +13,7 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.shipped import default_accessor
-from happysim.model.node import Node
+from happysim.model.node import Node, own_fields
 from happysim.model.program_node import is_program
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import EXACT_ATOMS
@@ -212,7 +212,7 @@ def _is_key(name: str, value: Any) -> bool:
 
 def _fields_text(classes: Iterable[type[Node]]) -> str:
     return "; ".join(
-        f"the fields of {kind.__name__} are {', '.join(kind.happysim_fields) or 'none'}"
+        f"the fields of {kind.__name__} are {', '.join(own_fields(kind)) or 'none'}"
         for kind in dict.fromkeys(classes)
     )
 

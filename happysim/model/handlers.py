@@ -166,6 +166,13 @@ class Handlers:
     is_open: ClassVar[bool] = False
 
     @property
+    def message_names(self) -> list[str]:
+        """The names of the message classes that the user's handlers take."""
+        # The name of a handler that serves the waits of the others is in parentheses.
+        own = (kind for kind, handler in self.messages.items() if not handler.startswith("("))
+        return [kind.__name__ for kind in own if kind is not HostPing]
+
+    @property
     def receives(self) -> dict[type, str]:
         """The name of the handler method for each accepted message class, including `HostPing`."""
         found = {**self.messages, HostPing: "_answer_host_ping"}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from happysim.model.node import Node
 from happysim.model.timer import DataTimer
@@ -23,10 +23,15 @@ from happysim.step.local_step import NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.tables import Tables
 
+if TYPE_CHECKING:
+    from happysim.front.reporting.growing_waits import Growing
+
 # At most _STATES_MAX states are examined, in the order visited. Fewer than _STATES_MIN show no
 # trend.
 _STATES_MAX, _STATES_MIN = 20_000, 20
 _PARTS = 4
+# Of a node whose handlers wait, about so many states are examined, because that is slower.
+_WAITING_STATES_MAX = 2_000
 # The values of `Report.stopped` that an infinite state space can cause.
 _OUT_OF_BUDGET = ("seconds", "memory", "worlds", "budget")
 
@@ -122,6 +127,8 @@ def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) 
             limits.append(f"all({value} <= {_bound(most)} for each in world.nodes({kind}))")
         advice = _remedy_for_field(scenario, fields[0][1], " and ".join(limits))
         causes.append(f"{_grown(*fields[0])}; {advice}")
+    elif waits := _growth_of_waits(scenario, tables):
+        causes.append(waits)
     if causes:
         return ". ".join(causes)
     for process, states in _in_order(tables):
@@ -138,6 +145,37 @@ def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) 
             "@bounded(max_depth=20)"
         )
     return ""
+
+
+def _growth_of_waits(scenario: Scenario, tables: Tables) -> str:
+    """Describe the calls, runs or locals that keep growing in nodes whose handlers wait."""
+    found = _growing_waits(tables)
+    if not found:
+        return ""
+    # A loop that no bound can limit must be rewritten first.
+    first = min(found, key=lambda growing: (bool(growing.condition), -found[growing]))
+    text = first.text.format(found[first])
+    if not first.condition:
+        return text
+    limits = (growing.condition.format(_bound(most)) for growing, most in found.items())
+    return f"{text}; if that is unbounded, {_advice(scenario, ' and '.join(limits))}"
+
+
+def _growing_waits(tables: Tables) -> dict[Growing, int]:
+    """Return the largest size of each part of the nodes' waits that keeps growing."""
+    found: dict[Growing, int] = {}
+    for process, visited in _in_order(tables):
+        if not isinstance(process, NodeProcess) or process.kind.happysim_routines is None:
+            continue
+        from happysim.front.reporting.growing_waits import sizes_in  # noqa: PLC0415 - seldom needed
+
+        states = [state for state in visited if not state.version]
+        states = states[:: len(states) // _WAITING_STATES_MAX + 1]
+        measured = [sizes_in(process.kind, state.fields, _measure) for state in states]
+        for growing in dict.fromkeys(growing for sizes in measured for growing in sizes):
+            if _grows(series := [sizes.get(growing, 0) for sizes in measured]):
+                found[growing] = max(found.get(growing, 0), *series)
+    return found
 
 
 def _remedy_for_field(scenario: Scenario, field: str, condition: str) -> str:

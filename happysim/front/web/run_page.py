@@ -200,7 +200,7 @@ def _cells(world: World) -> Iterator[_Cell]:
         else:
             yield *programs.get((node, name), (node, name)), value
     for node, kinds in world.node_classes.items():
-        if any(kind.happysim_routines for kind in kinds):
+        if any(kind.happysim_routines is not None for kind in kinds):
             yield node, "(waiting)", waits_text(world, node)
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.errors import ProtocolError
-from happysim.model.waiting.waiters import Waiter, waiters_of
+from happysim.model.waiting.waiters import Place, Waiter, waiters_of
 
 Runs = tuple[SimpleNamespace, ...]
 
@@ -32,6 +32,13 @@ def waiting_in(node: Any, method: str) -> Runs:
     return runs
 
 
+def view_members(kind: Any) -> dict[str, Any]:
+    """Return the members that views of the class `kind` gain. Its own names come first."""
+    members = {"open_calls": property(open_calls), "waiting_in": waiting_in}
+    taken = {*dir(kind), *kind.happysim_fields}
+    return {name: member for name, member in members.items() if name not in taken}
+
+
 def runs_in(node: Any) -> dict[str, Runs]:
     """Return `waiting_in` for each method that waits in `node`, which may be a view."""
     fields = {name: freeze(getattr(node, name), name) for name in node.happysim_fields}
@@ -44,9 +51,14 @@ def runs_by_method(waiters: Sequence[Waiter]) -> dict[str, Runs]:
     for waiter in waiters:
         if runs_a_method(waiter, waiters):
             for place in waiter.places:
-                run = SimpleNamespace(**place.locals)
+                run = SimpleNamespace(**variables_of(place))
                 found[place.method] = (*found.get(place.method, ()), run)
     return found
+
+
+def variables_of(place: Place) -> dict[str, Any]:
+    """Return the live locals at `place`, without the values that only an expression names."""
+    return {name: value for name, value in place.locals.items() if name.isidentifier()}
 
 
 def runs_a_method(waiter: Waiter, waiters: Sequence[Waiter]) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from happysim.content.plain_text import count_of
-from happysim.model.node import Node
+from happysim.model.node import Node, own_fields
 from happysim.model.note import Note
 from happysim.search.state_sets.bound_evidence import is_essential
 from happysim.search.state_sets.growth import Growth
@@ -16,6 +16,8 @@ from happysim.search.state_sets.sizes import (
     INTEGER,
     ITEMS,
     MAPPING,
+    OPEN_CALLS,
+    RUNS,
     VALUES,
     Quantity,
 )
@@ -47,12 +49,21 @@ def notes_on_bound(proof: BoundedProof, lacks: Sequence[Lack]) -> tuple[Note, ..
 
 
 def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
-    field, *steps = quantity.path
+    root, *steps = quantity.path
+    method, _, field = root.rpartition(".")
     name = field + "".join("[...]" if each in (ITEMS, VALUES) else f".{each}" for each in steps)
     subject, limit = f"every `{name}`", growth.limit(quantity)
-    if _kinds_in(scenario) != {quantity.kind}:
-        plain = "a plain " if _has_subclass(scenario, quantity.kind) else ""
-        subject += f" of {plain}{quantity.kind.__name__}"
+    owner = quantity.kind.__name__
+    plain = "a plain " if _has_subclass(scenario, quantity.kind) else ""
+    node = f"every plain {owner}" if plain else f"every {owner}"
+    if field == RUNS:
+        return f"{node} has at most {count_of(limit, 'waiting run')} of `{method}`"
+    if root == OPEN_CALLS and root not in own_fields(quantity.kind):
+        return f"{node} has at most {count_of(limit, 'open call')}"
+    if method:
+        subject = f"every local `{name}` of {plain}{owner}.{method}"
+    elif _kinds_in(scenario) != {quantity.kind}:
+        subject += f" of {plain}{owner}"
     if quantity.is_length:
         return f"{subject} has at most {count_of(limit, 'item')}"
     if quantity in growth.sizes.negative:
@@ -73,6 +84,12 @@ def _as_code(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
     """Return a condition on `world` that limits `quantity`, and skips values of other types."""
     kind, path, forms = quantity.kind, quantity.path, growth.sizes.forms
     clauses, value = [f"for each in {_nodes(scenario, kind)}"], f"each.{path[0]}"
+    method, _, local = path[0].rpartition(".")
+    if local == RUNS:
+        value = f"len(each.waiting_in({method!r}))"
+    elif method:
+        clauses.append(f"for run in each.waiting_in({method!r}) if hasattr(run, {local!r})")
+        value = f"run.{local}"
     # A value of another type may pass a test: text has items, and a tuple has an `index`.
     is_mixed = False
     for depth, step in enumerate(path[1:], 1):
@@ -80,7 +97,7 @@ def _as_code(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
         if is_mixed:
             clauses.append(f"if {_test_for(value, step)}")
         if step in (ITEMS, VALUES):
-            item = "item" if value.startswith("each") else f"item{depth}"
+            item = "item" if value.startswith(("each", "run")) else f"item{depth}"
             clauses.append(f"for {item} in {value}{'.values()' if step == VALUES else ''}")
             value = item
         else:

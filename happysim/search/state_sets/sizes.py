@@ -15,6 +15,10 @@ from happysim.worlds.world import World
 
 # The steps of a path that are not names of attributes.
 ITEMS, VALUES = "[items]", "[values]"
+# For a node whose handlers wait, a path may also begin with `OPEN_CALLS`, with a method and one of
+# its locals, as in `renew.attempt`, or with a method and `RUNS`, which stands for those that wait.
+OPEN_CALLS = "open_calls"
+RUNS = "[runs]"
 # What a value is, if it is not an object with attributes.
 INTEGER, MAPPING, COLLECTION, OTHER = "integer", "mapping", "collection", "other"
 ENUM = "enum"
@@ -58,6 +62,7 @@ class Sizes:
         self.forms: defaultdict[tuple[type[Node], Path], set[Any]] = defaultdict(set)
         self.negative: set[Quantity] = set()
         self._of_fields: dict[tuple[Any, ...], dict[Quantity, int]] = {}
+        self._of_waits: dict[tuple[Any, ...], dict[Quantity, int]] = {}
 
     def of(self, slot: int, state: int) -> Iterator[tuple[Quantity, int]]:
         """Yield each quantity of process `slot` in `state`, with its largest size there."""
@@ -77,6 +82,25 @@ class Sizes:
                 self._of_fields[key] = _largest(self._measure(kind, (name,), getattr(view, name)))
             self._graph.work += 1
             yield from self._of_fields[key].items()
+        if kind.happysim_routines is not None:
+            key = kind, slot, world.state_number(slot)
+            if key not in self._of_waits:
+                self._of_waits[key] = _largest(self._measure_waits(kind, view))
+            yield from self._of_waits[key].items()
+
+    def _measure_waits(self, kind: type[Node], view: Any) -> Iterator[tuple[Quantity, int]]:
+        """Yield the sizes of the calls, the runs that wait and their locals in the node `view`."""
+        from happysim.model.waiting import measures  # noqa: PLC0415 - few models need it
+
+        members = measures.view_members(kind)
+        if OPEN_CALLS in members:
+            yield from self._measure(kind, (OPEN_CALLS,), view.open_calls)
+        if "waiting_in" in members:
+            for method, runs in measures.runs_in(view).items():
+                yield from self._measure(kind, (f"{method}.{RUNS}",), len(runs))
+                for run in runs:
+                    for name, value in vars(run).items():
+                        yield from self._measure(kind, (f"{method}.{name}",), value)
 
     def _measure(self, kind: type[Node], path: Path, value: Any) -> Iterator[tuple[Quantity, int]]:
         self._graph.work += _VALUE_PRICE

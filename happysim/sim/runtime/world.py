@@ -13,7 +13,7 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
-from happysim.model.node import Node
+from happysim.model.node import Node, own_fields
 from happysim.model.program_node import ProgramNode
 from happysim.model.script import Request
 from happysim.model.topology import Network
@@ -457,6 +457,6 @@ class LiveWorld(NodesByName):
         return [
             f"{view.name}.{name} = {describe(freeze(value, name))}"
             for view in self.nodes()
-            for name in view.happysim_fields
+            for name in own_fields(view)
             if (value := getattr(view, name)) is not None or name not in view.happysim_optional
         ]

@@ -7,18 +7,18 @@ from __future__ import annotations
 
 import ast
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from happysim.content.codec import field_names
 from happysim.model.actions import action_name
 from happysim.model.choice import OF_CUTS, OF_MESSAGES, Choice, Kind
 from happysim.model.fault_steps import OfCut
-from happysim.model.host_ping import HostPing
 from happysim.model.message_class import declared_class
 from happysim.model.node import Handlers
 from happysim.model.tcp.notices import NOTICE_NAMES
 from happysim.model.tcp.text import split_connection
 from happysim.model.timer import is_named
+from happysim.model.waiting.text import is_answer, is_answer_name
 from happysim.step.process import NodeProcess
 from happysim.trace.file.canonical_values import is_too_large
 from happysim.trace.file.spelling import suggested_spelling
@@ -93,12 +93,14 @@ def handlers_of(world: World, name: str) -> Iterator[Handlers]:
             yield each.kind.happysim_handlers
 
 
-def _message(target: str, text: str, handlers: Iterable[Handlers]) -> str:
+def _message(target: str, text: str, handlers: Sequence[Handlers]) -> str:
     kinds = dict.fromkeys(kind for each in handlers for kind in each.receives)
     name = declared_class(text)
+    if is_answer_name(name) and any(map(is_answer, kinds)):
+        return ""  # The step of its request names the method.
     fields = [field_names(kind) for kind in kinds if kind.__name__ == name]
     if not fields:
-        declared = [kind.__name__ for kind in kinds if kind is not HostPing]
+        declared = [known for each in handlers for known in each.message_names]
         return f"{target} no longer handles {name}; it handles {_listed(declared)}"
     named = _fields_in(text)
     # A message that has only gained fields can still be matched.

@@ -14,7 +14,7 @@ from happysim.content.snapshots.snapshot import displayed
 from happysim.content.styled_text import clip
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import DataTimer
-from happysim.model.waiting.measures import runs_a_method
+from happysim.model.waiting.measures import runs_a_method, variables_of
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
 from happysim.model.waiting.text import result_of
 from happysim.model.waiting.waiters import Place, Waiter, WaitsFor, waiters_of
@@ -57,7 +57,7 @@ def waiters_in(world: World, name: str) -> list[Waiter]:
     if slot is None or not isinstance(process, NodeProcess):
         return []
     kind = process.at(world.tables.states[slot].values[world.state_number(slot)]).kind
-    return waiters_of(kind, fields_of(world, slot)) if kind.happysim_routines else []
+    return [] if kind.happysim_routines is None else waiters_of(kind, fields_of(world, slot))
 
 
 def timer_captions(world: World, name: str) -> dict[str, str]:
@@ -145,7 +145,7 @@ def _shown(waiters: Sequence[Waiter]) -> Iterator[_Shown]:
 
 def _locals(waiter: Waiter) -> Iterator[tuple[str, str, str]]:
     for place in waiter.places:
-        for name, value in place.locals.items():
+        for name, value in variables_of(place).items():
             frozen = freeze(value, name)
             yield place.method, name, with_plain_sets(displayed(describe(frozen), frozen))
 

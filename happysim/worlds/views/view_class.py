@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopting_nodes import with_current_fields
-from happysim.model.node import Node
+from happysim.model.node import Node, own_fields
 from happysim.sandbox.type_calls import View, redirect_type_calls
 
 if TYPE_CHECKING:
@@ -39,6 +39,9 @@ class NodeView(_View):
 
     - It has `is_up` and `timers`. If the class defines one of them with a different value, reading
       it is an error.
+    - If its handlers wait, it has `open_calls` and `waiting_in(method)`, for use in a bound. The
+      first counts its calls that may still be answered. The second returns an object for each run
+      of that method that waits, whose attributes are the locals that it still needs.
     - Assignment and `del` raise `AttributeError`.
     - In a search, each read of a mutable field returns a fresh copy. In a simulation it returns the
       field itself, which you must not change.
@@ -86,7 +89,7 @@ class NodeView(_View):
         if hasattr(kind, name):
             # A property raised AttributeError, which Python has dropped: raise it again.
             return object.__getattribute__(self, name)
-        fields = ", ".join(kind.happysim_fields) or "none"
+        fields = ", ".join(own_fields(kind)) or "none"
         raise AttributeError(
             f"{self.name} ({kind.__name__}) has no field {name!r}; its fields are {fields}"
         )
@@ -125,6 +128,7 @@ def view_class(
     namespace = {
         **_adapted(base, kind, members),
         **own,
+        **_members_for_waits(kind),
         **with_current_fields(kind, fields),
         "happysim_is_view": True,
         "__slots__": slots,
@@ -139,6 +143,14 @@ def view_class(
     metaclass: Any = type(kind)
     new: Any = ABCMeta.__new__ if isinstance(kind, ABCMeta) else type.__new__
     return new(metaclass, kind.__name__, bases, namespace)
+
+
+def _members_for_waits(kind: type[Node]) -> dict[str, object]:
+    if kind.happysim_routines is None:
+        return {}
+    from happysim.model.waiting.measures import view_members  # noqa: PLC0415 - few models need it
+
+    return view_members(kind)
 
 
 def _adapted(base: type[NodeView], kind: type[Node], members: dict[str, Any]) -> dict[str, object]:
