@@ -57,6 +57,16 @@ def unawaited_wait(method: str) -> str:
     )
 
 
+def shared_local(name: str, owner: object) -> str:
+    """Return the problem of the local `name`, which shares an object with the inside of `owner`."""
+    local = f"`{name}`" if name else "a value"
+    return (
+        f"{local} is used after this await, but shares a mutable object with the inside of a "
+        f"{owner.__class__.__name__}, which is saved as a copy; read it again after the await, or "
+        "make a copy, as in list(...)"
+    )
+
+
 def unawaited_method(name: str) -> str:
     """Return what is wrong if a call of the `async def` method `name` has never begun."""
     return (

@@ -27,9 +27,11 @@ class Routines(dict[int, Routine]):
         functions = (function for _, function in functions_of(kind) if is_coroutine(function))
         self.functions = list(dict.fromkeys(functions))
         self.names = [function.__name__ for function in self.functions]
-        # By the identity of their code, because that of two methods with one source is equal.
-        self._by_code: dict[int, list[int]] = {}
+        # No address is kept, because the key of a cached pass has all of this.
+        self._by_code_name: dict[str, list[int]] = {}
         for index, function in enumerate(self.functions):
+            if takes_host(function):
+                self._by_code_name.setdefault(function.__code__.co_name, []).append(index)
             if function in used and takes_host(function):
                 self.__missing__(index)
 
@@ -43,19 +45,14 @@ class Routines(dict[int, Routine]):
 
     def index_of(self, code: CodeType, variables: Mapping[str, Any]) -> int | None:
         """Return the index of the method that a coroutine runs, from its `code` and `variables`."""
-        indexes = self._by_code.get(id(code))
-        # The sandbox may have replaced the code of a function since the last call.
-        if indexes is None or self.functions[indexes[0]].__code__ is not code:
-            methods = enumerate(self.functions)
-            indexes = [index for index, method in methods if method.__code__ is code]
-            if not indexes or not takes_host(self.functions[indexes[0]]):
-                return None
-            self._by_code[id(code)] = indexes
-        if not code.co_freevars:
-            return indexes[0]
-        for index in indexes:  # One decorator gives the same code to each method.
-            closure = closure_of(self.functions[index])
-            if all(variables.get(name) is value for name, value in closure.items()):
+        for index in self._by_code_name.get(code.co_name, ()):
+            function = self.functions[index]
+            if function.__code__ is not code:
+                continue
+            if not code.co_freevars:
+                return index
+            # One decorator gives the same code to each method.
+            if all(variables.get(name) is value for name, value in closure_of(function).items()):
                 return index
         return None
 

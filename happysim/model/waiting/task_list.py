@@ -52,7 +52,6 @@ class TaskList:
         "_running",
         "_tasks",
         "_unawaited",
-        "_was_packed",
         "dropped",
         "is_checking",
         "origin",
@@ -67,9 +66,7 @@ class TaskList:
         self._node = node
         self._host = host
         self._routines: Routines = node.happysim_routines
-        stored = node.awaiting
-        self._was_packed = bool(stored) and stored[0].is_packed
-        self._tasks: list[Any] = aliases.load(node) if stored else []
+        self._tasks: list[Any] = aliases.load(node) if node.awaiting else []
         # By index, in the order in which they will run: the result or the error of a task's await.
         # A part of a `gather` that has not begun has its `Wait` as the result.
         self._ready: dict[int, tuple[Any, BaseException | None]] = {}

@@ -319,3 +319,11 @@ def test_interrupted_trials_leave_no_process() -> None:
     assert next(ending).job.key == 0
     ending.close()
     assert set(multiprocessing.active_children()) <= set(before)
+
+
+def test_the_body_of_a_handler_that_waits_is_mutated(lamp: Project) -> None:
+    waiting = "async def switch(self, host):\n        await host.sleep(1)"
+    lamp.edit("lamp.py", ("def switch(self, host):", waiting))
+    said = lamp.run("mutate", "lamp.py", "--show", "--workers", "1")
+    assert "lamp.py:10: killed: Lamp.switch: self.state = 'on' -> nothing" in said.out
+    assert "lamp.py:11: survived: Lamp.switch: self.log = 'switched' -> nothing" in said.out

@@ -9,5 +9,6 @@ A coroutine cannot be copied or compared, but a label and the values of a few lo
 4. `live_locals.py` finds the locals that each await must save.
 5. `reentry.py` adds the code that leaves the function at an await, and enters it there again.
 
-`intrinsics.py` and `aliases.py` are used while the compiled code runs.
+`emit.py` makes a function of the result. While that runs, it uses `intrinsics.py`. Between steps,
+`aliases.py` and `placeholders.py` keep its locals as plain data.
 """

@@ -9,10 +9,29 @@ from types import CellType, CodeType, FunctionType
 
 from happysim.model.waiting.compiler import intrinsics
 from happysim.model.waiting.compiler.source import Source
-from happysim.model.waiting.compiler.syntax import NOWHERE, PREFIX, Block, template, walk_scope
+from happysim.model.waiting.compiler.syntax import (
+    NOWHERE,
+    PREFIX,
+    Block,
+    template,
+    walk_scope,
+    with_followers,
+)
 
 # A global that pytest's rewritten `assert` statements use.
 _OF_PYTEST = "@pytest_ar"
+_PASSING_EXCEPT = """
+    try: pass
+    except _hs.Misuse:
+        _hs_is_leaving = True
+        raise
+"""
+_PASSING_WITH = """
+    try: BODY
+    except _hs.Misuse as _hs_raised:
+        _hs_misuse = _hs_raised
+        raise
+"""
 
 
 def function_with(source: Source, body: Block) -> FunctionType:
@@ -21,8 +40,7 @@ def function_with(source: Source, body: Block) -> FunctionType:
     code = original.__code__
     cells = dict(zip(code.co_freevars, original.__closure__ or (), strict=True))
     cells[PREFIX] = CellType(intrinsics)
-    _let_misuses_pass(body)
-    module = _module_with(source, list(cells), body)
+    module = _module_with(source, list(cells), _with_misuses_passing(body))
     # Python has warned about the user's code already, and it would about a `break` in `finally`.
     with warnings.catch_warnings(action="ignore"):
         if _OF_PYTEST in original.__globals__:
@@ -53,16 +71,22 @@ def _module_with(source: Source, free_names: list[str], body: Block) -> ast.Modu
                 def resume({first}, _hs_label, _hs_saved, _hs_result, _hs_error):
                     BODY
     """
-    start = template("_hs_is_leaving = False\n_hs_unbound = _hs.UNBOUND", NOWHERE)
+    start = template(
+        "_hs_is_leaving = False\n_hs_misuse = None\n_hs_unbound = _hs.UNBOUND", NOWHERE
+    )
     return ast.Module(template(text, source.tree, BODY=start + body), [])
 
 
-def _let_misuses_pass(body: Block) -> None:
-    """Keep an `except Exception` in `body` from turning a misuse into a proof."""
+def _with_misuses_passing(body: Block) -> Block:
+    """Return `body`, in which no `except` and no context manager can swallow a `Misuse`."""
+    checked: dict[ast.AST, Block] = {}
     for node in list(walk_scope(*body)):
         if isinstance(node, ast.Try) and node.handlers:
-            guard = template("try: pass\nexcept _hs.Misuse: raise", node.handlers[0])[0]
-            node.handlers[:0] = guard.handlers
+            node.handlers[:0] = template(_PASSING_EXCEPT, node.handlers[0])[0].handlers
+        elif isinstance(node, ast.With):
+            node.body = template(_PASSING_WITH, NOWHERE, BODY=node.body)
+            checked[node] = template("if _hs_misuse is not None: raise _hs_misuse", node)
+    return with_followers(body, checked)
 
 
 def _rewrite_assertions(module: ast.Module) -> None:

@@ -30,6 +30,7 @@ from happysim.model.waiting.compiler.syntax import (
     replace_nodes,
     template,
     walk_scope,
+    with_followers,
 )
 
 
@@ -61,9 +62,9 @@ def local_functions(source: Source, temporaries: Temporaries) -> dict[str, Local
             test = f"if CURRENT == {number}: AGAIN"
             remake += template(test, NOWHERE, CURRENT=current, AGAIN=[again])
             recorded = template(f"CURRENT = {number}", statement, CURRENT=current)
-            followers.setdefault(statement, [statement]).extend(recorded)
+            followers.setdefault(statement, []).extend(recorded)
         found[name] = LocalFunction(remake, reads(*remake))
-    replace_nodes(tree, followers)
+    tree.body = with_followers(tree.body, followers)
     return found
 
 

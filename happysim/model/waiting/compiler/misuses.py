@@ -72,7 +72,7 @@ def reject_misuses(source: Source) -> None:
         replace_nodes(parent, {node: checked})
     replacements: dict[ast.AST, Any] = {}
     for node, text in misuses:
-        raising = rejection(source, node, text)
+        raising = _rejection(source, node, text)
         if isinstance(node, ast.AsyncFunctionDef):
             # The name must stay a local.
             target = ast.copy_location(ast.Name(node.name, ast.Store()), node)
@@ -81,7 +81,7 @@ def reject_misuses(source: Source) -> None:
     replace_nodes(source.tree, replacements)
 
 
-def rejection(source: Source, node: Any, text: str) -> ast.expr:
+def _rejection(source: Source, node: Any, text: str) -> ast.expr:
     """Return an expression that raises `Misuse`, with `text` about the code `node`."""
     message = f"{source.where(node.lineno)}: {text}"
     raising: ast.expr = expression(f"_hs.reject({message!r})", node)
@@ -96,7 +96,7 @@ def advice_for_async_with(source: Source, manager: ast.expr) -> str:
     return f"for a lock, {_LOCK}, and otherwise use `try` and `finally`"
 
 
-def stored_waits(source: Source) -> dict[str, ast.Call]:
+def _stored_waits(source: Source) -> dict[str, ast.Call]:
     """Return the locals that only ever hold a wait of the host, each with one such wait."""
     waits_by_target = {}
     for node in walk_scope(*source.tree.body):
@@ -110,22 +110,13 @@ def stored_waits(source: Source) -> dict[str, ast.Call]:
     return found
 
 
-def stored_wait_text(name: str, call: ast.Call) -> str:
-    """Return the error for the wait `call`, which the local `name` keeps across another await."""
-    return (
-        f"`{name}` holds `{ast.unparse(call.func)}(...)` of line {call.lineno}, which begins only "
-        "when it is awaited, and cannot be kept across this await; await it at once, or write "
-        "`await host.gather(first, second)` to wait for several together"
-    )
-
-
 class _Finder:
     """Finds the misuses in the method `source`."""
 
     def __init__(self, source: Source) -> None:
         self._source = source
         self._parents = _parents_in(source.tree)
-        self._stored = stored_waits(source)
+        self._stored = _stored_waits(source)
         self._may_await_later = any(map(self._takes_stored_waits, self._parents))
 
     def misuses(self) -> Iterator[tuple[Any, str]]:

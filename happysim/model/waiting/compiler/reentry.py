@@ -22,14 +22,18 @@ def restoring(names: list[str]) -> Block:
     return template("\n".join(lines), NOWHERE)
 
 
-def with_reentry(body: Block, awaits: list[ast.Await]) -> Block:
-    """Return the flattened `body`, which can be entered at `awaits`. Their labels start at 1."""
-    return _Reentry(awaits).block(body)
+def with_reentry(body: Block, saved: dict[ast.Await, tuple[str, ...]]) -> Block:
+    """Return the flattened `body`, which can be left and entered at each of its awaits.
+
+    `saved` has those in order, each with the locals that it saves. Their labels start at 1.
+    """
+    return _Reentry(saved).block(body)
 
 
 class _Reentry:
-    def __init__(self, awaits: list[ast.Await]) -> None:
-        self._labels = {node: label for label, node in enumerate(awaits, 1)}
+    def __init__(self, saved: dict[ast.Await, tuple[str, ...]]) -> None:
+        self._saved = saved
+        self._labels = {node: label for label, node in enumerate(saved, 1)}
 
     def block(self, statements: Block) -> Block:
         """Return `statements`, with a guard around each that may have to be skipped."""
@@ -57,20 +61,31 @@ class _Reentry:
             source = f"_hs_label <= {self._last_label(node.body)} if _hs_label else TEST"
             node.test = expression(source, NOWHERE, TEST=node.test)
             node.orelse = self.block(node.orelse)
-        elif isinstance(node, ast.Try) and node.finalbody:
+        else:
+            # The line of `while True` or `try` is shown only if that is not being skipped.
+            node.body[:0] = template("pass", node)
+        if isinstance(node, ast.While):
+            node.test = expression("True", NOWHERE)
+        if isinstance(node, ast.Try) and node.finalbody:
             node.finalbody = template("if not _hs_is_leaving: BODY", NOWHERE, BODY=node.finalbody)
         node.body = self.block(node.body)
         return [ast.copy_location(node, NOWHERE)]
 
     def _await(self, target: ast.expr, node: Any) -> Block:
+        names = self._saved[node]
         source = f"""
             if not _hs_label:
-                _hs_pause = _hs.Pause(({self._labels[node]}, OPERAND, _hs.locals()))
+                _hs_operand = _hs_OPERAND
+                try:
+                    _hs_saved = ({"".join(f"{name}, " for name in names)})
+                except _hs.NameError:
+                    _hs_saved = _hs.values_of(_hs.locals(), {names!r})
                 _hs_is_leaving = True
-                return _hs_pause
+                return _hs.Pause(({self._labels[node]}, _hs_operand, _hs_saved))
             _hs_label = 0
             if _hs_error is not None:
                 raise _hs_error
-            TARGET = _hs_result
+            _hs_TARGET = _hs_result
         """
-        return template(source, node, OPERAND=node.value, TARGET=target)
+        # The keys have the prefix because `source` has the user's names.
+        return template(source, node, _hs_OPERAND=node.value, _hs_TARGET=target)

@@ -346,7 +346,8 @@ class Statements:
                         raise
                     ERROR = _hs_raised
                 finally:
-                    break
+                    if not _hs_is_leaving:
+                        break
             FINAL
             if ERROR is not None:
                 raise ERROR
