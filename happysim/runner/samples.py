@@ -60,6 +60,12 @@ def _unused_in_timed_runs(report: Report, budget: Budget) -> list[Note]:
     return evidence_notes(reached, _TIMED_FAULTS, in_runs(report.runs), tables.faults)
 
 
+def _what_may_grow(report: Report) -> str:
+    if any(node.kind.happysim_routines is not None for node in report.scenario.tables.nodes):
+        return "a field, a local or the number of calls"
+    return "a field"
+
+
 def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> Unknown:
     faults = _injected(report, budget)
     is_stopped = report.stopped == "budget"
@@ -72,7 +78,7 @@ def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> 
         if may_be_finite:
             advice = "; it may be finite"
         elif is_stopped and budget.keeps_growing:
-            advice = "; a field keeps growing"
+            advice = f"; {_what_may_grow(report)} keeps growing"
         elif is_stopped and is_endless:
             advice = "; this search cannot end with a proof"
         reason = replace(stop, after=stop.after + occurred, advice=advice).reason

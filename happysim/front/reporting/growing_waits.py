@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,11 +20,13 @@ Measure = Callable[[Frozen], tuple[int, bool]]
 class Growing(NamedTuple):
     """Something that may grow. `text` and `condition` have `{}` in place of its size.
 
-    `condition` limits it, as code for `within=`. If that is empty, `text` has another remedy.
+    `condition` limits it, as code for `within=`. If that is empty, `text` has another remedy. It
+    `is_of_copies` if it counts the runs of a remote method for the requests of one caller.
     """
 
     text: str
     condition: str = ""
+    is_of_copies: bool = False
 
 
 def sizes_in(kind: type[Node], fields: Sequence[Frozen], measure: Measure) -> dict[Growing, int]:
@@ -55,13 +58,15 @@ def _each(kind: type[Node]) -> str:
 def _runs_and_locals(
     kind: type[Node], waiters: Sequence[Waiter], measure: Measure
 ) -> Iterator[tuple[Growing, int]]:
-    served = {waiter.serves for waiter in waiters}
+    requests = Counter((waiter.serves, waiter.sender) for waiter in waiters)
+    copied = {method for (method, _), count in requests.items() if count > 1}
     for method, runs in runs_by_method(waiters).items():
         title, code = f"{kind.__name__}.{method}", f"each.waiting_in({method!r})"
-        text = f"{{}} runs of {title} wait at once"
-        if method in served:
-            text += ", one for each request, also if it was only sent again"
-        yield Growing(text, f"all(len({code}) <= {{}} {_each(kind)})"), len(runs)
+        condition = f"all(len({code}) <= {{}} {_each(kind)})"
+        yield Growing(f"{{}} runs of {title} wait at once", condition), len(runs)
+        if method in copied:
+            text = f"each copy that arrives starts another run of {title}, and {{}} wait at once"
+            yield Growing(text, condition, is_of_copies=True), len(runs)
         for name, value in (local for run in runs for local in vars(run).items()):
             size, is_length = measure(freeze(value, name))
             what = "has reached length" if is_length else "has grown to"

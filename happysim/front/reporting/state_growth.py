@@ -127,7 +127,7 @@ def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) 
             limits.append(f"all({value} <= {_bound(most)} for each in world.nodes({kind}))")
         advice = _remedy_for_field(scenario, fields[0][1], " and ".join(limits))
         causes.append(f"{_grown(*fields[0])}; {advice}")
-    elif waits := _growth_of_waits(scenario, tables):
+    elif waits := _growth_of_waits(scenario, tables, bool(resent)):
         causes.append(waits)
     if causes:
         return ". ".join(causes)
@@ -147,22 +147,25 @@ def _growth(scenario: Scenario, tables: Tables, properties: Sequence[Property]) 
     return ""
 
 
-def _growth_of_waits(scenario: Scenario, tables: Tables) -> str:
+def _growth_of_waits(scenario: Scenario, tables: Tables, has_resends: bool) -> str:
     """Describe the calls, runs or locals that keep growing in nodes whose handlers wait."""
-    found = _growing_waits(tables)
+    found = _growing_waits(tables, has_resends)
     if not found:
         return ""
     # A loop that no bound can limit must be rewritten first.
-    first = min(found, key=lambda growing: (bool(growing.condition), -found[growing]))
+    first = max(found, key=lambda part: (not part.condition, part.is_of_copies, found[part]))
     text = first.text.format(found[first])
     if not first.condition:
         return text
-    limits = (growing.condition.format(_bound(most)) for growing, most in found.items())
+    limits = dict.fromkeys(part.condition.format(_bound(most)) for part, most in found.items())
     return f"{text}; if that is unbounded, {_advice(scenario, ' and '.join(limits))}"
 
 
-def _growing_waits(tables: Tables) -> dict[Growing, int]:
-    """Return the largest size of each part of the nodes' waits that keeps growing."""
+def _growing_waits(tables: Tables, has_resends: bool) -> dict[Growing, int]:
+    """Return the largest size of each part of the nodes' waits that keeps growing.
+
+    If the model `has_resends` without a limit, two runs for one caller are evidence enough.
+    """
     found: dict[Growing, int] = {}
     for process, visited in _in_order(tables):
         if not isinstance(process, NodeProcess) or process.kind.happysim_routines is None:
@@ -173,7 +176,9 @@ def _growing_waits(tables: Tables) -> dict[Growing, int]:
         states = states[:: len(states) // _WAITING_STATES_MAX + 1]
         measured = [sizes_in(process.kind, state.fields, _measure) for state in states]
         for growing in dict.fromkeys(growing for sizes in measured for growing in sizes):
-            if _grows(series := [sizes.get(growing, 0) for sizes in measured]):
+            series = [sizes.get(growing, 0) for sizes in measured]
+            grows = has_resends if growing.is_of_copies else _grows(series)
+            if grows:
                 found[growing] = max(found.get(growing, 0), *series)
     return found
 

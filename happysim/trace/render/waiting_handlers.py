@@ -33,6 +33,13 @@ _LOCAL_MAX = 100
 _EMPTY = ("[]", "{}", "set()")
 
 
+class TimerWords(NamedTuple):
+    """The `name` of the timer of a wait, and the `event` that a diagram shows if it fires."""
+
+    name: str
+    event: str
+
+
 class _Shown(NamedTuple):
     """The texts of a waiter. Runs have no identity, so those with equal texts count as the same.
 
@@ -60,18 +67,23 @@ def waiters_in(world: World, name: str) -> list[Waiter]:
     return [] if kind.happysim_routines is None else waiters_of(kind, fields_of(world, slot))
 
 
-def timer_captions(world: World, name: str) -> dict[str, str]:
-    """Return what each timer of the waits in the node `name` means when it fires, by its text."""
-    found = {}
+def timers_of_waits(world: World, name: str) -> dict[str, TimerWords]:
+    """Return the words for each timer that a wait in the node `name` may have, by its text."""
+    found: dict[str, TimerWords] = {}
     for waiter in waiters_in(world, name):
         if waiter.call is not None:
             number, request = waiter.call.number, waiter.call.request
-            found[DataTimer(CALL_TIMEOUT, number)] = f"call times out: {request}"
-            found[DataTimer(RESEND, number)] = f"call is sent again: {request}"
+            timeout = TimerWords(f"timeout of {request}", f"call times out: {request}")
+            resend = TimerWords(f"resend of {request}", f"call is sent again: {request}")
+            found[DataTimer(CALL_TIMEOUT, number)] = timeout
+            found[DataTimer(RESEND, number)] = resend
         elif waiter.timer is not None:
-            found[DataTimer(SLEEP, waiter.timer)] = f"{waiter.method} wakes"
-            found[DataTimer(UNTIL_TIMEOUT, waiter.timer)] = f"{waiter.method} times out"
-    return {str(timer): caption for timer, caption in found.items()}
+            method = waiter.method
+            sleep = TimerWords(f"sleep of {method}", f"{method} wakes")
+            timeout = TimerWords(f"timeout of {method}", f"{method} times out")
+            found[DataTimer(SLEEP, waiter.timer)] = sleep
+            found[DataTimer(UNTIL_TIMEOUT, waiter.timer)] = timeout
+    return found
 
 
 def waiting_notes(before: World, choice: Choice, after: World) -> list[str]:
@@ -160,7 +172,7 @@ def waits_text(world: World, name: str) -> str:
     texts = []
     for index, waiter in enumerate(waiters):
         if runs_a_method(waiter, waiters):
-            details = ", ".join(_details(index, waiters))
+            details = ", ".join(_details(index, waiters, names_callee=True))
             texts.append(_title(waiter) + (f" ({details})" if details else ""))
     return "; ".join(texts) or "none"
 
@@ -186,7 +198,8 @@ def still_waiting_lines(run: Run, ending: str) -> list[str]:
         for index, waiter in enumerate(waiters):
             if runs_a_method(waiter, waiters):
                 source = linecache.getline(waiter.place.file, waiter.place.line).strip()
-                entries[name, _title(waiter), source, ", ".join(_details(index, waiters))] += 1
+                details = ", ".join(_details(index, waiters, names_callee=is_stuck))
+                entries[name, _title(waiter), source, details] += 1
     return ["still waiting:", *_table(entries)] if entries else []
 
 
@@ -216,8 +229,11 @@ def _title(waiter: Waiter) -> str:
     return f"{_place_text(waiter.place)}, in {methods}"
 
 
-def _details(index: int, waiters: Sequence[Waiter]) -> Iterator[str]:
-    """Yield the locals of waiter `index`, its client, its locks and the answers that it lacks."""
+def _details(index: int, waiters: Sequence[Waiter], names_callee: bool) -> Iterator[str]:
+    """Yield the locals of waiter `index`, its client, its locks and the answers that it lacks.
+
+    The callee of a single call is left out, unless it `names_callee`.
+    """
     waiter = waiters[index]
     texts = (f"{name} = {clip(text, _LOCAL_MAX, '...')}" for _, name, text in _locals(waiter))
     yield from dict.fromkeys(texts)
@@ -227,5 +243,5 @@ def _details(index: int, waiters: Sequence[Waiter]) -> Iterator[str]:
         yield f"holds the lock {lock!r}" if lock != "" else "holds the lock"
     parts = [part for part in waiters if part.caller == index and not runs_a_method(part, waiters)]
     for part in parts if waiter.waits_for is WaitsFor.GATHER else [waiter]:
-        if part.call is not None and (parts or part.waits_for is WaitsFor.CALL_ALL):
+        if part.call is not None and (names_callee or waiter.waits_for is not WaitsFor.CALL):
             yield f"no answer to {part.call.request} from {' or '.join(part.call.missing)}"
