@@ -7,6 +7,7 @@ committed file.
 
 from __future__ import annotations
 
+import linecache
 import math
 import re
 import sys
@@ -52,6 +53,8 @@ def find_counterexample() -> Broken:
     source = re.findall(r"```python\n(.*?)```", page, re.DOTALL)[0]
     module = ModuleType("lease")
     sys.modules["lease"] = module  # Type hints are looked up there.
+    # happysim reads the source of an `async def` handler.
+    linecache.cache["lease.py"] = len(source), None, source.splitlines(keepends=True), "lease.py"
     exec(compile(source, "lease.py", "exec", dont_inherit=True), vars(module))
     verdict = check(module.writes_in_order)
     if not isinstance(verdict, Broken):

@@ -65,8 +65,8 @@ COSTLY = (
 SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 # These commands find a bug that needs more than a fiftieth of the default budget of 20.
 LONGER = {"check backup.py": ["--budget", "60"]}
-# The tutorial's last proof needs all of that fiftieth. The reference kernel gets less by default.
-LONGER_PYTEST = {"-v": ["--happysim-budget", "20"]}
+# So does the last proof of the tutorial.
+LONGER_PYTEST = {"-v": ["--happysim-budget", "60"]}
 
 # Turns off progress output, because it depends on the speed of the machine. The default budget
 # takes a fiftieth of its time.
