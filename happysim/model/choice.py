@@ -107,7 +107,7 @@ _KINDS = {kind.value: kind for kind in Kind}
 # Patterns for the suffixes of a choice's text. They skip string literals, which may hold anything.
 # Possessive, because backtracking would keep a hundred bytes for each character.
 QUOTED = r"'(?:[^'\\]++|\\.)*+'|\"(?:[^\"\\]++|\\.)*+\""
-_ONE_READING = r"(?:(?:impl )?-?\d+|full)"
+_ONE_READING = r"(?:(?:impl )?-?\d+|full|copied)"
 _READING = re.compile(QUOTED + rf"| reading (?P<text>{_ONE_READING}(?:, {_ONE_READING})*)$")
 _CRASHING = re.compile(QUOTED + rf"| crashing (?P<text>{CRASH_POINT.pattern})$")
 _CHOOSING = re.compile(QUOTED + r"| choosing (?P<text>.*)$")

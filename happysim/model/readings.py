@@ -6,6 +6,7 @@ which its handler asked for them. Each is one of:
     1500000        the node's clock showed so many nanoseconds
     "impl 1500"    a connected object's clock did, in a world without a timing
     "full"         a sync found the disk full
+    "copied"       a simulation duplicated a message of the call that this step ends
 """
 
 from __future__ import annotations
@@ -13,6 +14,9 @@ from __future__ import annotations
 from happysim.errors import NoClock
 
 FULL = "full"
+# The call's number is then never used again. A scenario that declares duplicates needs no such
+# reading, because it uses no number twice.
+COPIED = "copied"
 # A step without such a reading, as in a search, leaves the object its own clock.
 OF_OBJECT = "impl "
 
@@ -37,9 +41,9 @@ class Readings:
             self._left = self._left[1:]
         return reading
 
-    def take_full_disk(self) -> bool:
-        """Return whether the next reading is of a full disk, and if so use it up."""
-        if not self._left or self._left[0] != FULL:
+    def take(self, word: str) -> bool:
+        """Return whether the next reading is `word`, such as `FULL`, and if so use it up."""
+        if not self._left or self._left[0] != word:
             return False
         self._left = self._left[1:]
         return True

@@ -25,6 +25,7 @@ from happysim.content.snapshots import restoring, tree
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.tree import Constant, Tree
 from happysim.content.standard_values import FORMS, standard_class, standard_name
+from happysim.model.waiting.calls import ErrorClass
 from happysim.real.errors import SpawnError
 from happysim.real.schema_migration import Layouts, Renamed, layout_of, rearranged
 
@@ -44,7 +45,8 @@ class Encoding:
     """Converts messages and fields, in their frozen (immutable) form, to and from JSON data.
 
     The `messages` classes are accepted even if they cannot be found by module and name. `classes`
-    are the only user classes that a snapshot of an arbitrary object may contain.
+    are the only user classes that a snapshot of an arbitrary object may contain. An answer may have
+    an exception of one of the classes `errors`, or of an imported subclass.
     """
 
     def __init__(
@@ -52,7 +54,9 @@ class Encoding:
         messages: Iterable[type] = (),
         classes: Iterable[type] = (),
         renamed: Renamed | None = None,
+        errors: Iterable[type[Exception]] = (),
     ) -> None:
+        self._errors = tuple(errors)
         self.renamed = dict(renamed or {})
         self._names: dict[type, str] = {}
         self._plain = {_name(each): each for each in (*_BUILT_IN, *messages)}
@@ -80,6 +84,8 @@ class Encoding:
             return {"bytes": base64.b64encode(frozen).decode()}
         if type(frozen) is Snapshot:
             return {"object": self._encode_tree(frozen.tree)}
+        if type(frozen) is ErrorClass:
+            return {"error": _name(frozen.kind)}
         return {"class": self._note(frozen)} if isinstance(frozen, type) else frozen
 
     def _note(self, kind: type) -> str:
@@ -136,6 +142,8 @@ class Encoding:
                 return base64.b64decode(text, validate=True)
             case {"class": str(name)}:
                 return self._class(name)
+            case {"error": str(name)}:
+                return ErrorClass(self._error_class(name))
             case {"object": root}:
                 return Snapshot(self._decode_tree(root))
         raise ValueError(f"{data!r:.60} is not a value")
@@ -160,6 +168,14 @@ class Encoding:
             return layout_of(self._class(name))
         except ValueError:
             return None  # `read` reports it if an instance is left
+
+    def _error_class(self, name: str) -> type[Exception]:
+        kinds = list(self._errors)
+        for kind in kinds:
+            if _name(kind) == name:
+                return kind
+            kinds += type.__subclasses__(kind)
+        raise ValueError(f"{name!r:.80} is not an exception that a remote method declares")
 
     def _class(self, name: str) -> type:
         if name in self._plain:

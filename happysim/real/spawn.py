@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import ssl
 from collections.abc import Iterable, Mapping
+from itertools import chain
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -106,7 +107,8 @@ def spawn(  # noqa: PLR0913
         raise SpawnError("spawn: write tls=(SSLContext for listening, SSLContext for connecting)")
     messages = [kind for one in processes.values() for kind in one.kind.happysim_handlers.receives]
     adopted = [kind for one in processes.values() for kind in _durable_classes(one)]
-    encoding = Encoding(messages, [*adopted, *classes], _checked(renamed or {}))
+    raises = [errors for one in processes.values() for errors in one.kind.happysim_raises.values()]
+    encoding = Encoding(messages, [*adopted, *classes], _checked(renamed or {}), chain(*raises))
     is_tcp = isinstance(nodes[0], World) and nodes[0].tables.network.has_connections
     wiring = Wiring(where, encoding, tls or (None, None), is_tcp)
     files = {name: _file(processes[name], folder, is_tcp) for name in here}

@@ -28,6 +28,8 @@ def _paths(*names: str) -> tuple[str, ...]:
 _BOOKKEEPING = _paths(
     *("invariants", "search", "sim", "step", "worlds", "model/site.py", "model/host.py"),
     *("model/host_arguments.py", "model/host_hooks.py", "model/picks.py", "model/readings.py"),
+    *("model/waiting/calling.py", "model/waiting/gathering.py", "model/waiting/scheduler.py"),
+    "model/waiting/task_list.py",
 )
 # This code asserts on behalf of a program, or raises its exceptions again.
 _OF_PROGRAMS = _paths("front", "programs")

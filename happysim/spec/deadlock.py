@@ -48,10 +48,11 @@ def no_deadlock(
     deadlock if:
 
     - a client script, or a node that called `Host.invoke`, is waiting for a response;
+    - an `async def` handler waits for a call or a lock, or in `Host.until` if there is no `done`;
     - a task of a program is blocked, for example on a lock, a queue or a socket;
     - `done(world)` is not true;
-    - or there is no `done`, no client and no program. Every terminal state is then a deadlock, as
-      in TLC.
+    - or there is no `done`, no client, no program and no `async def` handler. Every terminal state
+      is then a deadlock, as in TLC.
 
     The reason names what is waiting, the nodes that stay down, a partition that never heals, and
     the messages that cannot be delivered.
@@ -77,10 +78,12 @@ def no_deadlock(
 
     def terminates_properly(world: World) -> bool | str:
         blocked = [*_blocked_programs(world)]
-        waits = [*_unanswered(world), *map(str, blocked)]
+        unfinished = None if goal is None else goal.ask(goal.function, world)
+        is_done = goal is not None and unfinished is None
+        waits = [*_unanswered(world), *_waiting_handlers(world, is_done), *map(str, blocked)]
         check = None
         if goal is not None:
-            if (unfinished := goal.ask(goal.function, world)) is not None:
+            if unfinished is not None:
                 check = None if waits else check_in(unfinished)
                 waits.append(unfinished or "no step is possible, and done(world) is false")
         elif not waits and not _has_clients(world):
@@ -114,9 +117,10 @@ def lack_of_ends(prop: Property, tables: Tables) -> str:
 
 
 def _has_clients(world: World) -> bool:
-    """Return whether a script, a program or a recorded call defines what it means to finish."""
-    has_programs = any(is_program(each[0]) for each in world.node_classes.values())
-    return has_programs or bool(world.script_calls or world.history.lanes)
+    """Return whether a client, a program or a handler that waits defines what it is to finish."""
+    kinds = [kind for versions in world.node_classes.values() for kind in versions]
+    has_ends = any(is_program(kind) or kind.happysim_routines is not None for kind in kinds)
+    return has_ends or bool(world.script_calls or world.history.lanes)
 
 
 def _unanswered(world: World) -> Iterator[str]:
@@ -130,6 +134,20 @@ def _unanswered(world: World) -> Iterator[str]:
         if lane not in calls and "~" not in lane:
             operation = describe(freeze(history.of(lane)[-1].operation))
             yield f"{lane} waits for its operation {operation} to complete"
+
+
+def _waiting_handlers(world: World, is_done: bool) -> Iterator[str]:
+    """Describe each handler that waits. If `is_done`, one may wait in `until` forever."""
+    for name, versions in world.node_classes.items():
+        if all(kind.happysim_routines is None for kind in versions):
+            continue
+        from happysim.model.waiting import waiters  # noqa: PLC0415 - few models need it
+
+        for waiter in waiters.waiters_in(world[name]):
+            # A `gather` waits only for its parts, which are listed too.
+            is_harmless = is_done and waiter.waits_for is waiters.WaitsFor.UNTIL
+            if not is_harmless and waiter.waits_for is not waiters.WaitsFor.GATHER:
+                yield f"{name} waits in {waiter.place.method} for {waiter.awaited}"
 
 
 def _blocked_programs(world: World) -> Iterator[Raised]:

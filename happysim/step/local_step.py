@@ -5,6 +5,7 @@ All are frozen values, so they can be compared, numbered and cached.
 
 from __future__ import annotations
 
+import inspect
 import traceback
 from pathlib import Path
 from types import FrameType
@@ -136,6 +137,8 @@ DISABLED = Outcome(None)
 
 # The modules that call handlers. If the call itself fails, the innermost frame is in one of them.
 _RUNNERS = {
+    "happysim.model.waiting.nodes",
+    "happysim.model.waiting.serving",
     "happysim.step.script_process",
     "happysim.sim.runtime.node",
     "happysim.sandbox.intercept",
@@ -160,6 +163,8 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
     end_if_out_of_memory(error)
     frame, line = _raising_frame(error)
     file, name = frame.f_code.co_filename, frame.f_code.co_name
+    if frame.f_globals.get("__package__") == "happysim.model.waiting" and handler is not None:
+        handler = inspect.unwrap(handler)  # That package has wrapped it.
     code, advice = getattr(handler, "__code__", None), ""
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.

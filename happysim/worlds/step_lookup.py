@@ -17,10 +17,10 @@ from happysim.content.overriding import overriding
 from happysim.errors import NoClock, ScheduleError
 from happysim.model.choice import OF_MESSAGES, OF_NETWORK, Choice, Kind
 from happysim.model.fault_steps import Reset
-from happysim.model.host import FULL, OF_OBJECT
 from happysim.model.network import Inbox
 from happysim.model.program_node import is_searched_program
 from happysim.model.raised import Misused
+from happysim.model.readings import COPIED, FULL, OF_OBJECT
 from happysim.step.local_step import Event, NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.rows import FREE, NOWHERE, Effect, Envelope, Move, is_ignored
@@ -349,4 +349,6 @@ def repeated_steps(schedule: Sequence[Choice | str]) -> set[int]:
 def readings_of(choice: Choice) -> tuple[int | str, ...]:
     """Return the values that the handler of `choice` read from its clock and its disk."""
     shown = choice.reading.split(", ") if choice.reading else ()
-    return tuple(each if each.startswith((FULL, OF_OBJECT)) else int(each) for each in shown)
+    return tuple(
+        each if each.startswith((COPIED, FULL, OF_OBJECT)) else int(each) for each in shown
+    )

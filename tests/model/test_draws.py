@@ -41,11 +41,11 @@ def test_readings_are_taken_in_order_and_each_by_its_own_kind():
     def take_others():
         return readings.take_time(False), readings.take_object_time()
 
-    assert (readings.take_full_disk(), readings.has_object_time()) == (False, False)
+    assert (readings.take(FULL), readings.has_object_time()) == (False, False)
     assert (take_others(), take_others()) == ((5, None), (None, None))
-    assert (readings.take_full_disk(), readings.has_object_time()) == (True, True)
+    assert (readings.take(FULL), readings.has_object_time()) == (True, True)
     assert (take_others(), take_others(), take_others()) == ((None, 7), (9, None), (None, None))
-    assert (readings.take_full_disk(), readings.has_object_time()) == (False, False)
+    assert (readings.take(FULL), readings.has_object_time()) == (False, False)
 
 
 def test_under_a_timing_the_last_reading_answers_all_later_reads():

@@ -129,7 +129,7 @@ class Caller(Gatherer):
                 return
             is_reusable = is_reusable and not missing
             result = dict(sorted(answers))
-        if is_reusable and not self._host._site.may_duplicate:
+        if is_reusable and not self._host._may_get_copy(number):
             self._node.call_numbers = self._node.call_numbers.release(number)
         self._wake(index, result, error)
 

@@ -10,7 +10,8 @@ from collections.abc import Mapping
 from types import SimpleNamespace
 from typing import Any, NamedTuple
 
-from happysim.content.freeze import Frozen, thaw
+from happysim.content.describe import describe
+from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.model.waiting.tasks import (
     Calling,
     Frame,
@@ -33,6 +34,13 @@ class WaitsFor(enum.StrEnum):
     LOCK = "lock"
     SLEEP = "sleep"
     UNTIL = "until"
+
+
+_AWAITED = {
+    WaitsFor.GATHER: "the parts of its gather",
+    WaitsFor.SLEEP: "the end of its sleep",
+    WaitsFor.UNTIL: "its condition",
+}
 
 
 class Place(NamedTuple):
@@ -96,6 +104,15 @@ class Waiter(NamedTuple):
         return self.places[0].method
 
     @property
+    def awaited(self) -> str:
+        """What it waits for, in words and without a line: `store to answer get`."""
+        if self.call is not None:
+            return f"{', '.join(self.call.missing)} to answer {self.call.request}"
+        if self.waits_for is WaitsFor.LOCK:
+            return "its lock" if self.lock == "" else f"the lock {describe(freeze(self.lock))}"
+        return _AWAITED[self.waits_for]
+
+    @property
     def place(self) -> Place:
         """The await at which it waits."""
         return self.places[-1]
@@ -114,6 +131,16 @@ def waiters_of(kind: Any, fields: Mapping[str, Frozen]) -> list[Waiter]:
     node = SimpleNamespace(**{name: thaw(value) for name, value in fields.items()})
     tasks = aliases.load(node)
     return [_waiter(task, tasks, kind.happysim_routines) for task in tasks]
+
+
+def waiters_in(view: Any) -> list[Waiter]:
+    """Return the waiters of the node that a property sees as `view`."""
+    kind = view.__class__
+    if kind.happysim_routines is None or not view.awaiting:
+        return []
+    # Other fields matter only if a local is an alias of one.
+    names = kind.happysim_fields if view.awaiting[0].is_packed else ("awaiting",)
+    return waiters_of(kind, {name: freeze(getattr(view, name)) for name in names})
 
 
 def _waiter(task: Task, tasks: list[Task], routines: Any) -> Waiter:

@@ -60,6 +60,19 @@ def _may_move_a_restart(scenario: Scenario, schedule: tuple[Choice, ...]) -> boo
     return has_restart and scenario.loose and scenario.after_raise is not AfterRaise.END
 
 
+def _may_confuse_answers(world: World, schedule: tuple[Choice, ...]) -> bool:
+    """Return whether a search might duplicate a call's message, though numbers of calls are reused.
+
+    Only a simulation tells a node of duplicates that its scenario does not declare.
+    """
+    if world.tables.declared.duplicates or all(
+        step.kind is not Kind.DUPLICATE for step in schedule
+    ):
+        return False
+    kinds = (version.kind for node in world.tables.nodes for version in (node, *node.upgrades))
+    return any(kind.happysim_routines is not None for kind in kinds)
+
+
 def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scenario:
     """Return `scenario` with any unlimited fault budgets reduced to those `schedule` uses."""
     if not scenario.loose:
@@ -126,6 +139,7 @@ def _shortest_of_any_kind(
     schedule, world = best.schedule or (), initial_world(best.of.scenario, best.start)
     is_skipped = len(schedule) <= 1 or worlds <= 0 or _is_of_one_run(best.of, world)
     is_skipped |= _may_move_a_restart(best.of.scenario, schedule)
+    is_skipped |= _may_confuse_answers(world, schedule)
     is_brief = world.tables.has_programs and deadline.is_quick
     if is_skipped or (is_brief and len(schedule) > _STEPS_OF_PROGRAMS) or deadline.has_passed():
         return replace(best, shortest=len(schedule) <= 1)

@@ -13,8 +13,8 @@ from happysim.content.describe import describe
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.draws import Draw, draws_in
-from happysim.model.host import FULL, OF_OBJECT
 from happysim.model.picks import distinct_options
+from happysim.model.readings import COPIED, FULL, OF_OBJECT
 from happysim.model.timer import name_of
 from happysim.sim.given_times import Span
 from happysim.sim.runtime.event_queue import EventQueue, seconds_text
@@ -129,7 +129,7 @@ class ScriptedHost(LiveHost):
 
     timers: ScriptedTimers
 
-    __slots__ = ("_picks_left", "_readings_left")
+    __slots__ = ("_picks_left", "_readings_left", "_reads_copied")
 
     def __init__(self, *args: Any) -> None:
         super().__init__(*args)
@@ -141,7 +141,13 @@ class ScriptedHost(LiveHost):
         self._picks_left, self._draws_left = step.choosing, list(draws_in(step.drawing))
         readings = step.reading.split(", ")
         # A full disk needs no recorded reading, because the host detects it.
-        self._readings_left = [each for each in readings if each not in ("", FULL)]
+        self._readings_left = [each for each in readings if each not in ("", COPIED, FULL)]
+        self._reads_copied = COPIED in readings
+
+    def _may_get_copy(self, number: int) -> bool:
+        if self._reads_copied:
+            self.copied_calls.add(number)
+        return super()._may_get_copy(number)
 
     def choose(self, options: Iterable[_T]) -> _T:
         """Return the next recorded option. Raises `Impossible` if it is not in `options`."""

@@ -107,6 +107,7 @@ class ScriptedRoute(Route):
     def copy(self, pending: PendingMessage) -> None:
         """Add a duplicate of `pending`, which can arrive next."""
         self.traffic.duplicated += 1
+        self.note_copy(pending.message, pending.operation)
         twin = replace(pending, ticket=self._ticket())
         self.in_flight.insert(0 if self.ordered else len(self.in_flight), twin)
 

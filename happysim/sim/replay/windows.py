@@ -118,6 +118,8 @@ class WindowRoute(GuidedRoute):
             limits = limits._replace(duplicates=False)
         if is_of_stream(message):
             limits = limits._replace(loses=False, duplicates=False, is_dead=False)
+        if limits.duplicates:  # Whether it has a copy is decided after it has arrived.
+            self.note_copy(message, operation)
         left = now + (self._queue(now) if self._occupied_ns and limits.queues else 0)
         first, last = left + min(max(limits.low, 1), limits.high), left + limits.high
         if self.ordered and (ahead := self._flights_of(stream_of(message))):

@@ -140,6 +140,7 @@ class Cluster:
             floats(self._seed, f"link {source} -> {to}"),
             ordered=self.delivery == "ordered",
         )
+        route.sender = self.processes[source]
         route.log = self._log
         route.is_reliable = self.declared.is_reliable(source, to)
         route.cuts_datagrams = not self.declared.must_arrive
