@@ -21,6 +21,9 @@ from happysim.step.local_step import DOWN, Event, NodeState, Version
 from happysim.step.node_fields import freeze_fields
 from happysim.step.node_setup import NodeSetup
 
+# More calls than any run makes.
+_CALLS_PER_VERSION = 10**9
+
 
 class NodeUpgrades(NodeSetup):
     """The part of `NodeProcess` for a node that may restart as another class."""
@@ -65,8 +68,16 @@ class NodeUpgrades(NodeSetup):
             fields = migrated_fields(old.kind, restored, new.kind, new.made_with, sandbox)
             backups.append(Image(new.disk.values(fields)))
         fields = migrated_fields(old.kind, state.fields, new.kind, new.made_with, sandbox)
+        if self._has_lost_call_numbers(state) and new.kind.happysim_routines is not None:
+            fields = _with_fresh_call_numbers(new.kind, fields, number)
         after = after._replace(fields=fields, backups=tuple(dict.fromkeys(backups)))
         return new.disk.tracked(after)
+
+    def _has_lost_call_numbers(self, state: NodeState) -> bool:
+        """Return whether an earlier class could make calls, and that of `state` has no record."""
+        versions = (self, *self.upgrades)[: state.version + 1]
+        *earlier, waits = [version.kind.happysim_routines is not None for version in versions]
+        return any(earlier) and not waits
 
     def _upgrades(self, state: NodeState) -> list[Event]:
         return [
@@ -84,6 +95,15 @@ class NodeUpgrades(NodeSetup):
         if isinstance(event.what, Version):
             return self.upgraded(state, event.what.number), event._replace(what=None)
         return state, event
+
+
+def _with_fresh_call_numbers(
+    kind: type[Node], fields: tuple[Frozen, ...], version: int
+) -> tuple[Frozen, ...]:
+    """Return the `fields` of the class `kind` with call numbers that no earlier version has used."""
+    index = kind.happysim_fields.index("call_numbers")
+    numbers = thaw(fields[index])._replace(highest=version * _CALLS_PER_VERSION)
+    return (*fields[:index], freeze(numbers), *fields[index + 1 :])
 
 
 def upgrade_defaults(

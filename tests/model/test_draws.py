@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim.model.draws import TOKEN, Draw, drawing_text, draws_in, take_answer
-from happysim.model.readings import Readings
+from happysim.model.readings import FULL, Readings
 from happysim.sandbox.virtual_system import FLOAT_OUTCOMES
 
 SITE = "book.uniform#3fa2"

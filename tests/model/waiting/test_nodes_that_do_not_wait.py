@@ -1,0 +1,76 @@
+"""A node whose handlers use no `async def` method is left as it is."""
+
+import asyncio
+import subprocess
+import sys
+
+from happysim import Node, World, action
+from tests.support.waiting import final
+
+
+class File:
+    def close(self): ...
+
+
+class Deployed(Node):
+    """Has its own names that happysim also uses, and methods for a real event loop."""
+
+    awaiting: int = 0
+    call_numbers: tuple = ()
+
+    @action(when=lambda self: not self.awaiting)
+    def start(self, host):
+        self.awaiting = self.call(host)
+        self.file.close()
+
+    def call(self, host):
+        return 1
+
+    @property
+    def file(self):
+        return File()
+
+    async def connect(self, host, port):
+        async with asyncio.Lock():
+            return await self.close(), host, port
+
+    async def close(self):
+        return "closed"
+
+
+def test_its_own_fields_and_coroutines_keep_working():
+    assert Deployed.happysim_fields == ("awaiting", "call_numbers")
+    assert final(Deployed("n"))["n"].awaiting == 1
+    assert asyncio.run(Deployed("n").connect("localhost", 1)) == ("closed", "localhost", 1)
+
+
+def test_a_node_that_waits_may_also_have_such_coroutines():
+    class Both(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+
+        async def serve(self, queue):
+            async with asyncio.Lock():
+                return queue
+
+    assert World.of(Both("n"))["n"].timers != ()
+    assert asyncio.run(Both("n").serve(1)) == 1
+
+
+MODEL = """
+import sys
+from happysim import Node, World, always, check
+
+class Counter(Node):
+    count: int = 0
+
+    async def serve(self, host, port): ...
+
+assert check(always(lambda: World.of(Counter("counter")))(lambda world: True)).holds
+print(*sorted(name for name in sys.modules if "model.waiting." in name or name == "asyncio"))
+"""
+
+
+def test_it_imports_neither_asyncio_nor_the_runtime():
+    done = subprocess.run([sys.executable, "-c", MODEL], capture_output=True, text=True, check=True)
+    assert done.stdout.split() == ["happysim.model.waiting.host", "happysim.model.waiting.methods"]
