@@ -9,6 +9,7 @@ import dataclasses
 import enum
 from collections import defaultdict, deque
 from inspect import getattr_static
+from types import CoroutineType
 from typing import Any
 
 from happysim.content.codec import field_names, held_fields
@@ -33,6 +34,11 @@ def _find_error(value: Any, path: str, entered: dict[int, str]) -> FreezeError |
     if kind in EXACT_ATOMS or kind in (bool, float, Name) or freezer_for(kind) is keep_as_atom:
         return None
     freezer = freezer_for(kind)
+    if kind is CoroutineType:
+        return FreezeError(
+            f"{path} holds a coroutine, which cannot be compared by value; the call of "
+            f"{value.__name__} lacks `await`"
+        )
     if freezer is reject:
         article = "an" if kind.__name__[:1] in "aeioAEIO" else "a"
         return FreezeError(

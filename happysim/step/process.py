@@ -27,7 +27,7 @@ from happysim.model.node import Node
 from happysim.model.program_node import is_searched_program
 from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
-from happysim.model.waiting.methods import is_answer_class
+from happysim.model.waiting.text import is_answer
 from happysim.step.guards import enabled_steps
 from happysim.step.handler_call import call_handler, data_timer, new_host, unknown_message
 from happysim.step.handler_result import HandlerResult, Picks, other_picks
@@ -138,7 +138,8 @@ class NodeProcess(NodeFaults):
         if event.kind != "deliver":
             return Outcome(state._replace(status=UP))
         message = event.what[0]  # type: ignore[index]
-        if self.faults.ignores_unknown or is_notice(event.what) or is_answer_class(message):
+        # An answer may come after an upgrade to a class that makes no calls.
+        if self.faults.ignores_unknown or is_notice(event.what) or is_answer(message):
             return Outcome(state)
         raise unknown_message(self.kind, self.name, message)
 

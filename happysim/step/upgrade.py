@@ -100,7 +100,7 @@ class NodeUpgrades(NodeSetup):
 def _with_fresh_call_numbers(
     kind: type[Node], fields: tuple[Frozen, ...], version: int
 ) -> tuple[Frozen, ...]:
-    """Return the `fields` of the class `kind` with call numbers that no earlier version has used."""
+    """Return the `fields` of the class `kind` with call numbers that no earlier class has used."""
     index = kind.happysim_fields.index("call_numbers")
     numbers = thaw(fields[index])._replace(highest=version * _CALLS_PER_VERSION)
     return (*fields[:index], freeze(numbers), *fields[index + 1 :])

@@ -25,14 +25,6 @@ class RemoteMember:
     __wrapped__: Any
 
 
-def is_answer_class(kind: type) -> bool:
-    """Return whether `kind` is `Answer`, without importing that.
-
-    A node ignores an answer if it has been upgraded to a class that makes no calls.
-    """
-    return getattr(kind, "happysim_is_answer", False)
-
-
 def has_remote_methods(kind: type) -> bool:
     """Return whether `kind` defines or inherits a `remote` method."""
     return any(isinstance(member, RemoteMember) for _, member in _members(kind))

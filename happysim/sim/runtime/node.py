@@ -27,7 +27,7 @@ from happysim.model.program_node import ProgramNode, is_program
 from happysim.model.raised import AfterRaise
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
-from happysim.model.waiting.methods import is_answer_class
+from happysim.model.waiting.text import is_answer
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sim.runtime.disk import Disk, LiveDisk
 from happysim.sim.runtime.event_queue import NS, EventQueue, LivelockDetector
@@ -262,7 +262,7 @@ class LiveNode:
         """
         if name := self.kind.happysim_handlers.receives.get(message):
             return self.handlers.setdefault(message, getattr(self.node, name))
-        if self.process.faults.ignores_unknown or is_answer_class(message):
+        if self.process.faults.ignores_unknown or is_answer(message):
             return lambda host, sender, message: None
         self.host.forget()  # the last handler's choices are not part of this step
         raise unknown_message(self.kind, self.name, message)

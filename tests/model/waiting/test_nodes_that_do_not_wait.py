@@ -59,18 +59,22 @@ def test_a_node_that_waits_may_also_have_such_coroutines():
 
 MODEL = """
 import sys
-from happysim import Node, World, always, check
+from happysim import Node, World, action
 
 class Counter(Node):
     count: int = 0
 
+    @action
+    def add(self, host):
+        self.count += 1
+
     async def serve(self, host, port): ...
 
-assert check(always(lambda: World.of(Counter("counter")))(lambda world: True)).holds
+World.of(Counter("counter")).step("act counter add")
 print(*sorted(name for name in sys.modules if "model.waiting." in name or name == "asyncio"))
 """
 
 
 def test_it_imports_neither_asyncio_nor_the_runtime():
     done = subprocess.run([sys.executable, "-c", MODEL], capture_output=True, text=True, check=True)
-    assert done.stdout.split() == ["happysim.model.waiting.host", "happysim.model.waiting.methods"]
+    assert [name.rpartition(".")[2] for name in done.stdout.split()] == ["host", "methods", "text"]

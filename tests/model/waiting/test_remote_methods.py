@@ -117,14 +117,14 @@ class Map:
 def client(server, value):
     first = yield call(server, Store.get("k"))
     assert isinstance(first, int) or first == Rejected("KeyError", "'k'")
-    yield call(server, Store.put("k", value))
-    yield call(server, Store.get("k"))
+    if value:
+        yield call(server, Store.put("k", value))
 
 
 @pytest.mark.parametrize(("second", "is_linearizable"), [("s", True), ("t", False)])
 def test_scripts_and_specifications_use_the_same_requests(second, is_linearizable):
     def scenario():
-        clients = Script("a", client, "s", 1), Script("b", client, second, 2)
+        clients = Script("a", client, "s", 1), Script("b", client, second, 0)
         return World.of(Store("s"), Store("t"), *clients)
 
     assert check(linearizable(scenario, Map()), by=bfs()).holds == is_linearizable

@@ -66,7 +66,8 @@ class Mistaken(Node):
             self.kept = 0
 
     def stores_method(self, host):
-        self.kept = self.read(host)
+        self.kept = call = self.read(host)
+        call.close()  # Python would warn of it later.
 
     def starts_wait(self, host):
         host.start(host.sleep(1))
@@ -154,7 +155,7 @@ ADVICE = {
     "adds_to_wait": "write `await host.call(...)`",
     "adds_to_method": "write `await self.read(host, ...)`",
     "hides_the_consequence": "write `await self.read(host, ...)`",
-    "stores_method": "write `await self.read(host, ...)`",
+    "stores_method": "the call of read lacks `await`",
     "starts_wait": "await host.sleep(...) in such a method",
     "starts_function": "as in `await self.method(host, ...)`",
     "starts_helper": "make it a method of this node's class",
@@ -217,7 +218,7 @@ def test_a_bug_in_the_arguments_of_a_gather_is_not_a_forgotten_await():
                 host.sleep({}["delay"]),
             )
 
-    assert "raised KeyError: 'delay'" in verdict(lambda world: True, Buggy("n", "on_start")).reason
+    assert "raised KeyError: 'delay'" in verdict(lambda world: True, Buggy("n", "read")).reason
 
 
 def test_a_plain_handler_cannot_wait():
