@@ -11,6 +11,10 @@ import re
 from happysim.model.choice import QUOTED
 
 _ANSWER = re.compile(r"answer (?P<value>.+) to call (?P<call>\d+)")
+# The answer to a node's call; see `model/waiting/text.py`.
+_RESULT = re.compile(
+    r"(?P<name>\w+\.(?:returns|raises))\((?P<value>.+)\)(?P<call> to call \d+(?: of \S+)?)"
+)
 _DEEP = 50
 _CALL = re.compile(r"(?P<message>.*?)(?P<call> as call \d+(?: of \S+~\d+)?)?")
 # Python's parser takes up to a kilobyte for each character that is not in a string.
@@ -32,6 +36,9 @@ def message_as_described(text: str) -> str:
     if answer:
         value = as_described(answer["value"])
         return value and f"answer {value} to call {answer['call']}"
+    if result := _RESULT.fullmatch(text):
+        value = as_described(result["value"])
+        return value and f"{result['name']}({value}){result['call']}"
     match = _CALL.fullmatch(text)
     assert match is not None
     value = as_described(match["message"])
