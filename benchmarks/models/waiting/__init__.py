@@ -1,0 +1,1 @@
+"""Protocols whose handlers wait, each beside a twin with plain handlers."""
