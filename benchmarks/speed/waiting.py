@@ -6,7 +6,8 @@
   small search.
 - simulation: the time of simulated runs with the same seeds, without their set-up.
 - states: what `bfs()` finds for one round of Paxos, and for one read of ABD.
-- bug, proof: the time of the default strategy, each in a process of its own, without the imports.
+- bug, proof: the time of the default strategy, in a new process, once the model is imported. For
+  the bug it is the mean over ten seeds.
 
 Times are CPU times. For steps and simulations the twins take turns, and the fastest turn counts.
 """
@@ -15,6 +16,7 @@ from __future__ import annotations
 
 import argparse
 import multiprocessing
+import statistics
 import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -54,6 +56,7 @@ DESIGNS = {
 }
 STATES_SAMPLED = 20_000
 SEEDS = 100
+BUG_SEEDS = 10
 # A function that does some work, and returns the time of one unit of it.
 Timer = Callable[[], float]
 
@@ -110,12 +113,12 @@ def states_of(model: Any, arguments: dict[str, int]) -> int:
     return report.worlds
 
 
-def seconds_of_check(name: str, is_by_hand: bool, measure: str) -> float:
-    """Return the time in which the default strategy finds the bug of a model, or else proves it."""
+def seconds_of_check(name: str, is_by_hand: bool, seed: int | None) -> float:
+    """Return the time in which the default strategy finds a bug with `seed`, or else the proof."""
     model = DESIGNS[name].by_hand if is_by_hand else DESIGNS[name].waiting
     began = time.process_time()
-    verdict = check(model.bug if measure == "bug" else model.fixed, workers=1)
-    assert verdict.broken if measure == "bug" else verdict.holds, verdict
+    verdict = check(model.fixed if seed is None else model.bug, seed=seed, workers=1)
+    assert verdict.holds if seed is None else verdict.broken, verdict
     return time.process_time() - began
 
 
@@ -130,8 +133,12 @@ def measured(name: str, measure: str, turns: int) -> list[float]:
         if design.small is None:
             return []
         return [states_of(model, design.small) for model in (design.by_hand, design.waiting)]
+    seeds = range(1, BUG_SEEDS + 1) if measure == "bug" else [None]
     with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:
-        return [pool.apply(seconds_of_check, (name, twin, measure)) for twin in (True, False)]
+        return [
+            statistics.mean(pool.apply(seconds_of_check, (name, twin, seed)) for seed in seeds)
+            for twin in (True, False)
+        ]
 
 
 FORMATS = {

@@ -126,10 +126,12 @@ def _stable_frozenset(value: Any) -> Any:
 def _stable_tuple(value: Any) -> Any:
     if FIELD_ATOMS.issuperset(map(type, value)):
         return value
-    made = [stable(each) for each in value]
-    if all(one is other for one, other in zip(made, value, strict=True)):
-        return value
-    return type(value)(*made) if hasattr(value, "_fields") else tuple(made)
+    # Most tuples stay as they are, so nothing is copied before an item changes.
+    for at, each in enumerate(value):
+        if type(each) not in FIELD_ATOMS and (made := stable(each)) is not each:
+            items = [*value[:at], made, *map(stable, value[at + 1 :])]
+            return type(value)(*items) if hasattr(value, "_fields") else tuple(items)
+    return value
 
 
 def _stable_list(value: Any) -> Any:
