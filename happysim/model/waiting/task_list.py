@@ -46,6 +46,7 @@ class TaskList:
         "_frames",
         "_host",
         "_locks",
+        "_must_pack",
         "_node",
         "_ready",
         "_routines",
@@ -66,7 +67,10 @@ class TaskList:
         self._node = node
         self._host = host
         self._routines: Routines = node.happysim_routines
-        self._tasks: list[Any] = aliases.load(node) if node.awaiting else []
+        stored = node.awaiting
+        # False while the locals of all tasks are as they were stored, and have no aliases.
+        self._must_pack = bool(stored) and stored[0].is_packed
+        self._tasks: list[Any] = aliases.load(node) if stored else []
         # By index, in the order in which they will run: the result or the error of a task's await.
         # A part of a `gather` that has not begun has its `Wait` as the result.
         self._ready: dict[int, tuple[Any, BaseException | None]] = {}

@@ -69,7 +69,7 @@ class UntrackedAlias(Exception):
         self.owner = owner
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class _Box:
     value: Any
 
