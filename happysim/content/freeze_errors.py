@@ -29,27 +29,29 @@ def freeze_error(value: Any, path: str) -> FreezeError:
     return found or FreezeError(f"{path} is nested too deeply; use a flatter structure")
 
 
+def _advice_for(value: Any) -> str:
+    if type(value) is CoroutineType:
+        return f"the call of {value.__name__} lacks `await`"
+    advice: str = getattr_static(
+        type(value),
+        "happysim_store_instead",
+        "store plain data (numbers, strings, lists, dicts, sets, dataclasses, Decimal, datetime, "
+        "UUID or Path), define __freeze__ and __thaw__ on the class, or wrap the object in "
+        "adopt(object)",
+    )
+    return advice
+
+
 def _find_error(value: Any, path: str, entered: dict[int, str]) -> FreezeError | None:
     kind = type(value)
     if kind in EXACT_ATOMS or kind in (bool, float, Name) or freezer_for(kind) is keep_as_atom:
         return None
     freezer = freezer_for(kind)
-    if kind is CoroutineType:
-        return FreezeError(
-            f"{path} holds a coroutine, which cannot be compared by value; the call of "
-            f"{value.__name__} lacks `await`"
-        )
     if freezer is reject:
         article = "an" if kind.__name__[:1] in "aeioAEIO" else "a"
         return FreezeError(
             f"{path} holds {article} {kind.__name__}, which cannot be compared by value; "
-            + getattr_static(
-                kind,
-                "happysim_store_instead",
-                "store plain data (numbers, strings, lists, dicts, sets, dataclasses, Decimal, "
-                "datetime, UUID or Path), define __freeze__ and __thaw__ on the class, or wrap "
-                "the object in adopt(object)",
-            )
+            + _advice_for(value)
         )
     fields = dataclasses.is_dataclass(kind) and freezer is not freeze_hooked
     mutable = fields and not kind.__dataclass_params__.frozen

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import ast
 import linecache
+from functools import lru_cache
+from itertools import chain
 from pathlib import Path
 from types import CodeType, CoroutineType, FrameType, GeneratorType
 from typing import Any, NamedTuple
@@ -40,12 +42,18 @@ class SourceLine(NamedTuple):
     def is_in_await(self) -> bool:
         """Return whether this line is a part of an `await` expression."""
         source = "".join(linecache.getlines(self.code.co_filename))
-        try:
-            tree = ast.parse(source)
-        except SyntaxError:  # The file has changed, or is a cell of a notebook.
-            return False
-        awaits = (node for node in ast.walk(tree) if isinstance(node, ast.Await))
-        return any(node.lineno <= self.line <= (node.end_lineno or 0) for node in awaits)
+        return self.line in _lines_of_awaits(source)
+
+
+@lru_cache(maxsize=8)
+def _lines_of_awaits(source: str) -> frozenset[int]:
+    try:
+        tree = ast.parse(source)
+    except SyntaxError:  # The file is being edited.
+        return frozenset()
+    awaits = [node for node in ast.walk(tree) if isinstance(node, ast.Await)]
+    spans = [range(node.lineno, (node.end_lineno or node.lineno) + 1) for node in awaits]
+    return frozenset(chain(*spans))
 
 
 def unawaited_wait(method: str) -> str:

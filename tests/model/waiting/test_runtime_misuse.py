@@ -209,7 +209,9 @@ def test_a_clock_in_until_is_rejected_under_a_timing_too():
 
 
 def test_a_bug_in_the_arguments_of_a_gather_is_not_a_forgotten_await():
-    class Buggy(Mistaken):
+    class Buggy(Node):
+        async def read(self, host): ...
+
         async def on_start(self, host):
             await host.sleep(1)
             await host.gather(
@@ -218,7 +220,7 @@ def test_a_bug_in_the_arguments_of_a_gather_is_not_a_forgotten_await():
                 host.sleep({}["delay"]),
             )
 
-    assert "raised KeyError: 'delay'" in verdict(lambda world: True, Buggy("n", "read")).reason
+    assert "raised KeyError: 'delay'" in verdict(lambda world: True, Buggy("n")).reason
 
 
 def test_a_plain_handler_cannot_wait():

@@ -1,0 +1,97 @@
+"""Handlers that wait, and remote methods, on real sockets."""
+
+import asyncio
+
+import pytest
+
+from happysim import Node, Rejected, World, remote, spawn
+from happysim.content.freeze import freeze
+from happysim.model.waiting.calls import Failure
+from happysim.networks import tcp, unordered
+from happysim.real.encoding import Encoding
+from tests.support.waiting import Store
+
+
+class Gate(Store):
+    """Holds its answers until it is opened."""
+
+    arrived: int = 0
+    is_open: bool = False
+
+    async def echo(self, host, value):
+        self.arrived += 1
+        await host.until(lambda: self.is_open)
+        return value
+
+    @remote
+    async def expect(self, host, count):
+        await host.until(lambda: self.arrived >= count)
+
+    @remote
+    def open(self, host):
+        self.is_open = True
+
+
+class Front(Node):
+    @remote(raises=KeyError)
+    async def add(self, host, *, keys):
+        async with host.lock():
+            await host.sleep(0.001)
+            return sum(await host.gather(*[host.call("s", Store.get(key)) for key in keys]))
+
+    @remote(raises=(ConnectionError, TimeoutError))
+    async def relay(self, host, value, timeout=None):
+        return await host.call("s", Store.echo(value), timeout=timeout)
+
+
+def run(main, network):
+    async def spawned():
+        async with spawn(World.of(Gate("s"), Front("f"), network=network)) as nodes:
+            async with asyncio.timeout(60):
+                return await main(nodes)
+
+    return asyncio.run(spawned())
+
+
+@pytest.mark.parametrize("network", [unordered(), tcp()])
+def test_results_exceptions_and_timeouts_cross_sockets(network):
+    async def main(nodes):
+        await nodes.call("s", Store.put("k", 5))
+        assert await nodes.call("f", Front.add(keys="kk")) == 10
+        assert await nodes.call("f", Front.add(keys="kx")) == Rejected("KeyError", "'x'")
+        assert await nodes.call("f", Front.relay(1, timeout=0.01)) == Rejected("TimeoutError", "")
+
+    run(main, network)
+
+
+def test_an_answer_from_before_a_restart_serves_no_later_call():
+    async def main(nodes):
+        old = asyncio.create_task(nodes.call("f", Front.relay("old")))
+        await nodes.call("s", Gate.expect(1))
+        old.cancel()
+        await nodes.crash("f")
+        await nodes.restart("f")
+        new = asyncio.create_task(nodes.call("f", Front.relay("new")))
+        await nodes.call("s", Gate.expect(2))
+        await nodes.call("s", Gate.open())
+        return await new
+
+    assert run(main, unordered()) == "new"
+
+
+def test_on_tcp_a_crash_of_the_callee_fails_the_call():
+    async def main(nodes):
+        relayed = asyncio.create_task(nodes.call("f", Front.relay(1)))
+        await nodes.call("s", Gate.expect(1))
+        await nodes.crash("s")
+        return await relayed
+
+    assert run(main, tcp()).error == "ConnectionError"
+
+
+def test_only_declared_exceptions_are_decoded():
+    failure = freeze(Failure.of(KeyError("k")))
+    written = Encoding().written(failure)
+    assert Encoding(errors=[LookupError]).read(written) == failure
+    with pytest.raises(ValueError, match="not an exception that a remote method declares"):
+        Encoding(errors=[OSError]).read(written)
