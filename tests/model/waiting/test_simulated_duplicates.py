@@ -1,4 +1,4 @@
-"""A simulation may duplicate the messages of calls, although its scenario declares no duplicates."""
+"""A simulation may duplicate the messages of calls, although its scenario declares none."""
 
 import pytest
 
@@ -15,6 +15,7 @@ from happysim import (
     shrink,
     simulated,
     swarm,
+    uniform_latency,
 )
 from happysim.faults import Echo, randomly
 
@@ -38,7 +39,7 @@ class Client(Node):
 
 
 def pair(duplicate=0.0):
-    link = Link((0.01, 0.5), duplicate=duplicate)
+    link = Link(uniform_latency(0.01, 0.5), duplicate=duplicate)
     return World.of(Server("s"), Client("c"), network=Network(default=link))
 
 

@@ -153,7 +153,7 @@ def test_a_checkpoint_resumes_with_the_same_states(tmp_path):
 
     prop = always(users)(is_exclusive)
     whole = explore(users, prop, by=bfs())
-    explore(users, prop, by=bfs(checkpoint=tmp_path / "saved"), max_worlds=whole.worlds // 3)
+    explore(users, prop, by=bfs(checkpoint=tmp_path / "saved", every=1e-9))
     resumed = explore(users, prop, by=bfs(resume=tmp_path / "saved"))
     assert (resumed.worlds, resumed[prop].holds) == (whole.worlds, True)
 
@@ -213,7 +213,7 @@ def test_replicas_that_pull_converge_if_they_break_ties(breaks_ties):
 
 
 class Cache(Node):
-    """Serves scripts from a store. If it `keeps` a value, another cache's write makes that stale."""
+    """Serves scripts from a store. If it `keeps` a value, another's write makes that stale."""
 
     keeps: bool
     value: int | None = None
