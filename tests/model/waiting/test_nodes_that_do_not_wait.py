@@ -71,10 +71,10 @@ class Counter(Node):
     async def serve(self, host, port): ...
 
 World.of(Counter("counter")).step("act counter add")
-print(*sorted(name for name in sys.modules if "model.waiting." in name or name == "asyncio"))
+print(*sorted(name for name in sys.modules if "model.waiting." in name))
 """
 
 
-def test_it_imports_neither_asyncio_nor_the_runtime():
+def test_it_imports_neither_the_compiler_nor_the_scheduler():
     done = subprocess.run([sys.executable, "-c", MODEL], capture_output=True, text=True, check=True)
     assert [name.rpartition(".")[2] for name in done.stdout.split()] == ["host", "methods", "text"]

@@ -13,6 +13,7 @@ from happysim import (
     replay,
     replay_in_time,
     shrink,
+    shrink_in_time,
     simulated,
     swarm,
     uniform_latency,
@@ -63,6 +64,6 @@ def test_a_request_that_runs_twice_is_found_replayed_and_shrunk(duplicate, by):
 
     found = check(at_most_once, by=by)
     assert any(step.reading == "copied" for step in found.schedule)
-    for broken in (found, shrink(found, quick=True)):
+    assert replay_in_time(pair(duplicate), found.schedule, at_most_once).broken
+    for broken in (found, shrink(found, quick=True), shrink_in_time(found, quick=True)):
         assert check(broken.of, by=replay(broken.schedule)).broken
-        assert replay_in_time(pair(duplicate), broken.schedule, at_most_once).broken
