@@ -23,6 +23,7 @@ from happysim.conformance.values import differences
 from happysim.conformance.verdict import LogVerdict, shown
 from happysim.content.garbage_collection import rare_collection
 from happysim.model.external_control import children_stopped
+from happysim.model.handlers import users_name
 from happysim.model.node import own_fields
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.intercept import patched
@@ -201,8 +202,8 @@ def _accepted(search: Search, events: int, scenario: Scenario) -> LogVerdict:
             for way, table in tables.items():
                 other = table.get("*") or table.get("Foreign")
                 used = {table.get(name, other) for *at, name in ran if at == [node, way]}
-                for each in table.values():
-                    name = f"{kind.__name__}.{each}"
+                for each in filter(users_name, table.values()):
+                    name = f"{kind.__name__}.{users_name(each)}"
                     is_used[name] = is_used.get(name, False) or each in used
     made.unexercised = [name for name, each in is_used.items() if not each]
     return made

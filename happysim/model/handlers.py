@@ -14,6 +14,7 @@ from happysim.model.actions import Action, declare
 from happysim.model.foreign import Foreign
 from happysim.model.host_ping import HostPing
 from happysim.model.tcp.notices import Disconnected, PeerClosed
+from happysim.model.waiting.methods import SERVER_SUFFIX
 from happysim.sandbox.function_marks import HANDLES
 
 if TYPE_CHECKING:
@@ -168,8 +169,7 @@ class Handlers:
     @property
     def message_names(self) -> list[str]:
         """The names of the message classes that the user's handlers take."""
-        # The name of a handler that serves the waits of the others is in parentheses.
-        own = (kind for kind, handler in self.messages.items() if not handler.startswith("("))
+        own = (kind for kind, handler in self.messages.items() if users_name(handler))
         return [kind.__name__ for kind in own if kind is not HostPing]
 
     @property
@@ -179,6 +179,11 @@ class Handlers:
         if Disconnected in found:
             found[PeerClosed] = found[Disconnected]
         return found
+
+
+def users_name(handler: str) -> str:
+    """Return the method that the user has written for `handler`, or "" if it only ends waits."""
+    return "" if handler.startswith("(") else handler.removesuffix(SERVER_SUFFIX)
 
 
 def handlers_of(cls: type) -> Handlers:

@@ -10,6 +10,7 @@ from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
+from happysim.model.waiting.text import value_text
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.identity.failed_check import check_in, with_check
 from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
@@ -170,6 +171,7 @@ def _undelivered(world: World) -> Iterator[str]:
             yield from (f"the link {source} -> {target} stays cut" for source, target in links)
         stuck = world.in_flight
         for each in stuck[:_MESSAGES_MAX]:
-            yield f"{describe(freeze(each.message))} from {each.source} cannot reach {each.target}"
+            text = value_text(freeze(each.message))
+            yield f"{text} from {each.source} cannot reach {each.target}"
         if len(stuck) > _MESSAGES_MAX:
             yield f"{len(stuck) - _MESSAGES_MAX} more messages are undelivered"

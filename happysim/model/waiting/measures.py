@@ -10,9 +10,8 @@ from collections.abc import Sequence
 from types import SimpleNamespace
 from typing import Any
 
-from happysim.content.freeze import freeze
 from happysim.errors import ProtocolError
-from happysim.model.waiting.waiters import Place, Waiter, waiters_of
+from happysim.model.waiting.waiters import Place, Waiter, waiters_in
 
 Runs = tuple[SimpleNamespace, ...]
 
@@ -41,8 +40,7 @@ def view_members(kind: Any) -> dict[str, Any]:
 
 def runs_in(node: Any) -> dict[str, Runs]:
     """Return `waiting_in` for each method that waits in `node`, which may be a view."""
-    fields = {name: freeze(getattr(node, name), name) for name in node.happysim_fields}
-    return runs_by_method(waiters_of(node.__class__, fields))
+    return runs_by_method(waiters_in(node))
 
 
 def runs_by_method(waiters: Sequence[Waiter]) -> dict[str, Runs]:

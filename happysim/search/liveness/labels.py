@@ -14,6 +14,7 @@ election forever. The timer must still fire only if a `strongly_fair` rule names
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from difflib import get_close_matches
 from typing import NamedTuple
 
@@ -22,6 +23,7 @@ from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
 from happysim.model.message_class import declared_class
 from happysim.model.script import CHOOSE
 from happysim.model.timer import ANY_TIMER, is_named, name_of
+from happysim.model.waiting.text import answer_names, is_answer, is_answer_name
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.spec.liveness.fairness import Duty, Fairness
 from happysim.spec.property import Property, PropertyError
@@ -261,7 +263,8 @@ def _timers_reset_by(tables: Tables, slot: int, cell: int, move: Move) -> tuple[
 
 
 def _class_of(message: str) -> str:
-    return declared_class(message).rpartition(".")[2]
+    name = declared_class(message)
+    return name if is_answer_name(name) else name.rpartition(".")[2]
 
 
 def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
@@ -271,11 +274,23 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
         return {"timeout", "sleep"}, {CHOOSE}, {"answer"}
     versions = [each.kind.happysim_handlers for each in (process, *process.upgrades)]
     actions = [action for each in versions for action in each.actions.values()]
+    received = {kind for each in versions for kind in each.receives}
+    messages = {kind.__name__ for kind in received if not is_answer(kind)}
+    if any(map(is_answer, received)):
+        messages.update(_answers_in(tables))
     return (
         {name for each in versions for name in each.timers},
         {each.name for each in actions} | {step for each in actions for step, _ in each.constant},
-        {kind.__name__ for each in versions for kind in each.receives},
+        messages,
     )
+
+
+def _answers_in(tables: Tables) -> Iterator[str]:
+    """Yield the names of the answers that the nodes of `tables` may give to a node's call."""
+    for node in tables.nodes:
+        for version in (node, *node.upgrades):
+            for request in version.kind.happysim_handlers.message_names:
+                yield from answer_names(request)
 
 
 def _check(rule: Fairness, tables: Tables, name: str) -> None:

@@ -7,10 +7,10 @@ from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Any
 
-from happysim.content.describe import describe
 from happysim.model.choice import Choice
 from happysim.model.clock import clock_start
 from happysim.model.timing import seconds_text
+from happysim.model.waiting.text import value_text
 from happysim.smt.timed.schedule_formula import ScheduleFormula
 from happysim.worlds.schedule_steps import MessageContent
 
@@ -168,7 +168,7 @@ def _clock(node: str, run: Realised) -> Choice:
 
 
 def _travel(content: MessageContent, sent_by: int, taken_by: int | None, ns: int | None) -> Travel:
-    text = describe(content.message)
+    text = value_text(content.message)
     return Travel(content.source, content.target, text, sent_by, taken_by, ns)
 
 

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from happysim.errors import ScenarioError
 from happysim.model.actions import action_name
 from happysim.model.choice import Choice
+from happysim.model.handlers import users_name
 from happysim.model.timer import ANY_TIMER, name_of
 from happysim.spec.liveness.continuation import Steps
 from happysim.spec.liveness.fairness import Duty
@@ -87,8 +88,10 @@ def _candidates(tables: Tables) -> Iterator[_Candidate]:
         for name in kind.happysim_handlers.actions:
             yield _Candidate(Source(slot, "action", name), (name,), _methods(kind, name))
         for timer, name in kind.happysim_handlers.timers.items():
-            yield _Candidate(Source(slot, "timer", timer), (timer, name), _methods(kind, name))
-    requests = [request for _, kind in kinds for request in kind.happysim_handlers.messages]
+            if users_name(name):
+                yield _Candidate(Source(slot, "timer", timer), (timer, name), _methods(kind, name))
+    handled = [pair for _, kind in kinds for pair in kind.happysim_handlers.messages.items()]
+    requests = [request for request, name in handled if users_name(name)]
     for slot, process in enumerate(tables.processes):
         if isinstance(process, ScriptProcess):
             name = process.name

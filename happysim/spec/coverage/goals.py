@@ -10,7 +10,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from happysim.model.waiting.methods import SERVER_SUFFIX
+from happysim.model.handlers import users_name
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.spec.coverage import Goal
 from happysim.spec.coverage.branches import Arcs, branches
@@ -36,8 +36,7 @@ def home_of_handler(kind: type, name: str) -> tuple[str, str, int]:
         method: Any = vars(base).get(name)
         code = getattr(inspect.unwrap(method), "__code__", None)
         if code is not None and not _is_engine(code.co_filename):
-            title = f"{base.__name__}.{name.removesuffix(SERVER_SUFFIX)}"
-            return title, code.co_filename, code.co_firstlineno
+            return f"{base.__name__}.{users_name(name)}", code.co_filename, code.co_firstlineno
     return name, _PACKAGE, 0
 
 
@@ -57,7 +56,7 @@ def handler_goal(owner: type, kind: str, handler: str, what: str, stages: dict[s
     title, file, line = home_of_handler(owner, handler)
     if not _is_engine(file):
         lacks = tuple(never for never, happened in stages.items() if not happened)
-        subject = "its request" if handler.endswith(SERVER_SUFFIX) else what
+        subject = what if users_name(handler) == handler else "its request"
         yield Goal(kind, _shown(file), line, f"{title}: {subject}"), lacks
 
 

@@ -57,7 +57,7 @@ class _Shown(NamedTuple):
     runs_a_method: bool
 
 
-def waiters_in(world: World, name: str) -> list[Waiter]:
+def _waiters_in(world: World, name: str) -> list[Waiter]:
     """Return the handlers that wait in the process `name`."""
     slot = world.tables.slot_of.get(name)
     process = None if slot is None else world.tables.processes[slot]
@@ -70,7 +70,7 @@ def waiters_in(world: World, name: str) -> list[Waiter]:
 def timers_of_waits(world: World, name: str) -> dict[str, TimerWords]:
     """Return the words for each timer that a wait in the node `name` may have, by its text."""
     found: dict[str, TimerWords] = {}
-    for waiter in waiters_in(world, name):
+    for waiter in _waiters_in(world, name):
         if waiter.call is not None:
             number, request = waiter.call.number, waiter.call.request
             timeout = TimerWords(f"timeout of {request}", f"call times out: {request}")
@@ -88,8 +88,8 @@ def timers_of_waits(world: World, name: str) -> dict[str, TimerWords]:
 
 def waiting_notes(before: World, choice: Choice, after: World) -> list[str]:
     """Describe the new locals after the step `choice`, and where its handlers wait or end."""
-    old = Counter(_shown(waiters_in(before, choice.node)))
-    new = Counter(_shown(waiters_in(after, choice.node)))
+    old = Counter(_shown(_waiters_in(before, choice.node)))
+    new = Counter(_shown(_waiters_in(after, choice.node)))
     if _is_too_late(before, choice, old):
         return ["too late, ignored"]
     gone = list((old - new).elements())
@@ -168,7 +168,7 @@ def _place_text(place: Place) -> str:
 
 def waits_text(world: World, name: str) -> str:
     """Return one line on the handlers that wait in the node `name`, or "none"."""
-    waiters = waiters_in(world, name)
+    waiters = _waiters_in(world, name)
     texts = []
     for index, waiter in enumerate(waiters):
         if runs_a_method(waiter, waiters):
@@ -194,7 +194,7 @@ def still_waiting_lines(run: Run, ending: str) -> list[str]:
     for name in run.world.tables.names:
         if name == raiser or not (is_stuck or name in involved):
             continue
-        waiters = waiters_in(run.world, name)
+        waiters = _waiters_in(run.world, name)
         for index, waiter in enumerate(waiters):
             if runs_a_method(waiter, waiters):
                 source = linecache.getline(waiter.place.file, waiter.place.line).strip()

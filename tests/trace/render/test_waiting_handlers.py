@@ -9,6 +9,7 @@ import pytest
 from happysim import (
     Faults,
     Node,
+    PropertyError,
     Timing,
     World,
     always,
@@ -19,6 +20,7 @@ from happysim import (
     remote,
     show,
     simulated,
+    unfair,
 )
 from happysim.front.web.run_page import page_data
 from happysim.search.liveness.lassos import run_of
@@ -211,3 +213,18 @@ def test_a_node_shows_only_its_own_fields():
 )
 def test_a_frozenset_is_written_like_a_set(text, expected):
     assert with_plain_sets(text) == expected
+
+
+def test_an_answer_in_flight_reads_as_in_a_trace():
+    [sent] = adding().follow("deliver a -> s").in_flight
+    assert repr(sent.message) == "add.returns(None) to call 1"
+
+
+def test_a_fairness_rule_names_an_answer_as_a_trace_does():
+    def verdict_under(rule):
+        return check(eventually(adding, fair=[rule])(lambda world: world["a"].count == 2))
+
+    assert verdict_under(unfair("read.raises")).holds
+    assert verdict_under(unfair("read.returns")).broken
+    with pytest.raises(PropertyError, match="the scenario has no"):
+        verdict_under(unfair("Answer"))
