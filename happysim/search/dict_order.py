@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from happysim.content.freeze import Frozen
+from happysim.model.node import Node, own_fields
 from happysim.model.note import Note, NoteKind
 from happysim.step.local_step import NEW, NodeState
 from happysim.step.process import NodeProcess
@@ -48,13 +49,19 @@ def _hint(process: NodeProcess, states: Sequence[NodeState]) -> Note | None:
     if count * _FACTOR > len(states):
         return None
     kind = process.kind
-    fields = tuple(f"{kind.__name__}.{kind.happysim_fields[at]}" for at in forms)
+    fields = tuple(_title(kind, kind.happysim_fields[at]) for at in forms)
     text = (
         f"{len(states):,} states of {process.name} are only {count:,} without the insertion order "
         f"of a dict in {' and '.join(fields)}; if that order is irrelevant, use "
         "happysim.specifications.UnorderedDict"
     )
     return Note(NoteKind.HINT, text, "dict order multiplies states", detail=fields)
+
+
+def _title(kind: type[Node], field: str) -> str:
+    if field in own_fields(kind):
+        return f"{kind.__name__}.{field}"
+    return f"the locals of {kind.__name__}"
 
 
 def _reordered_fields(states: Sequence[NodeState]) -> Iterator[tuple[int, dict[Frozen, Any]]]:

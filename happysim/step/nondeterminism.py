@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from happysim.content.describe import describe
+from happysim.content.freeze import freeze
 from happysim.content.snapshots.snapshot import differences
 from happysim.errors import DeterminismError
-from happysim.model.node import Node
+from happysim.model.node import Node, own_fields
 from happysim.model.program_node import is_program
 from happysim.sandbox.determinism import run_shifted
 from happysim.step.handler_result import HandlerResult
@@ -49,6 +51,9 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
     for field, one, two in zip(
         kind.happysim_fields, first.state.fields, second.state.fields, strict=True
     ):
+        if one != two and field not in own_fields(kind):
+            what = _difference_in_waits(kind, first, second)
+            return f"{where}: {what} in two identical runs; {advice}"
         if one != two:
             path, was, now = differences(field, one, two)[0]
             same = next((at for at, each in enumerate(was) if each != now[at : at + 1]), len(was))
@@ -60,3 +65,23 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
     if first._replace(progress=None) == second._replace(progress=None):
         part = "the data it synced"
     return f"{where}: {part} differed in two identical runs; {advice}"
+
+
+def _difference_in_waits(kind: type[Node], first: Outcome, second: Outcome) -> str:
+    """Name a local that differs between two outcomes of a node whose handlers wait."""
+    from happysim.model.waiting.waiters import waiters_of  # noqa: PLC0415 - few models need it
+
+    def locals_in(outcome: Outcome) -> dict[str, str]:
+        fields = dict(zip(kind.happysim_fields, outcome.state.fields, strict=True))
+        places = (place for waiter in waiters_of(kind, fields) for place in waiter.places)
+        return {
+            f"`{name}` in {place.method}": describe(freeze(value))
+            for place in places
+            for name, value in place.locals.items()
+        }
+
+    others = locals_in(second)
+    for local, text in locals_in(first).items():
+        if others.get(local, text) != text:
+            return f"{local} became {text:.60} and {others[local]:.60}"
+    return "its handlers went on to wait for different things"

@@ -186,7 +186,7 @@ def _unambiguous(base: type[NodeView], kind: type[Node], name: str) -> property:
 
 
 def _fields_of(view: Any) -> dict[str, Any]:
-    return {name: getattr(view, name) for name in ("name", *view.happysim_fields)}
+    return {name: getattr(view, name) for name in ("name", *own_fields(view))}
 
 
 def _is_generated(method: Any) -> bool:

@@ -145,3 +145,16 @@ def test_coverage_names_a_remote_method_and_none_of_the_added_handlers():
     assert report.handlers == {"Store.get": False, "Store.acquire": True}
     [line] = str(report.coverage).splitlines()[1:]
     assert line.endswith("Store.get: its request is never sent to it")
+
+
+def test_a_local_that_is_not_deterministic_is_named():
+    numbers = itertools.count()
+
+    class Flaky(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            drawn = next(numbers)
+            await host.until(lambda: drawn < 0)
+
+    with pytest.raises(ProtocolError, match=r"`drawn` in on_start became \d+ and \d+ in two"):
+        explore(scenario_with(Flaky), by=bfs())

@@ -198,6 +198,7 @@ def test_the_page_and_the_exports_have_the_same_words(verdict):
 def test_a_node_shows_only_its_own_fields():
     node = adding()["a"]
     assert repr(node) == "<a: (status)=up, count=0, timers=[]>"
+    assert vars(node) == {"name": "a", "count": 0}
     with pytest.raises(AttributeError, match=r"its fields are count$"):
         _ = node.missing
 
