@@ -148,13 +148,14 @@ class TaskList:
 
     def _check(self, function: Callable[..., object], *arguments: Any) -> bool:
         """Return whether `function` is true of `arguments`. It may not use the host."""
+        was_closed = self._host._closed
         self.is_checking = True
         self._host._set_closed(True)
         try:
             return bool(function(*arguments))
         finally:
             self.is_checking = False
-            self._host._set_closed(False)
+            self._host._set_closed(was_closed)
 
     def _line_of(self, frame: Frame) -> SourceLine:
         """Return the line of the await at which `frame` is."""

@@ -257,3 +257,19 @@ def test_a_node_that_waits_cannot_have_the_reserved_fields():
 def test_a_node_that_waits_cannot_be_byzantine():
     with pytest.raises(ProtocolError, match="write this node with plain handlers"):
         byzantine(Mistaken, traitor=True)
+
+
+def test_an_empty_choice_after_a_wait_does_not_disable_the_action_that_woke_it():
+    class Chooser(Node):
+        is_open: bool = False
+
+        async def on_start(self, host):
+            await host.until(lambda: self.is_open)
+            host.choose([])
+
+        @action
+        def open(self, host):
+            self.is_open = True
+
+    with pytest.raises(ProtocolError, match="before its first wait"):
+        verdict(lambda world: True, Chooser("n"))

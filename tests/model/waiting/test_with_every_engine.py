@@ -6,7 +6,6 @@ import pytest
 
 from happysim import (
     Faults,
-    Name,
     Node,
     Script,
     Timing,
@@ -126,25 +125,20 @@ def test_each_network_and_fault_keeps_the_verdicts(options):
 
 
 class Reader(Node):
-    replicas: frozenset
     seen: int = 0
 
     async def on_start(self, host):
-        answers = await host.call_all(self.replicas, Store.echo(1), quorum=2, timeout=1)
-        self.seen = sum(answers.values())
+        with suppress(TimeoutError):
+            answers = await host.call_all("xyz", Store.echo(1), quorum=2, timeout=1)
+            self.seen = sum(answers.values())
 
 
-def test_symmetric_callees_count_for_all_their_states():
-    class Patient(Reader):
-        async def on_start(self, host):
-            with suppress(TimeoutError):
-                await super().on_start(host)
-
+def test_callees_that_are_named_by_plain_strings_are_still_symmetric():
     def states(**options):
-        reader = Patient("r", frozenset(map(Name, "xyz")))
-        return explore(World.of(*map(Store, "xyz"), reader, **options), by=bfs())
+        return explore(World.of(*map(Store, "xyz"), Reader("r"), **options), by=bfs())
 
-    assert states(symmetric=("x", "y", "z")).worlds < states().worlds / 2
+    reduced = states(symmetric=("x", "y", "z"))
+    assert reduced.in_full == states().worlds > 2 * reduced.worlds
 
 
 def test_a_checkpoint_resumes_with_the_same_states(tmp_path):
@@ -258,3 +252,24 @@ def test_a_byzantine_callee_can_lie_in_its_answer(options, is_voting):
 
     nodes = Store("x"), Store("y"), byzantine(Store, **options)("z"), Voter("v")
     assert verdict(lambda world: True, *nodes).holds == is_voting
+
+
+class Alone(Node):
+    """A model in one node, whose actions a search may run on a fast path that allows no effects."""
+
+    is_open: bool = False
+    has_echoed: bool = False
+
+    @remote
+    def echo(self, host):
+        self.has_echoed = True
+
+    @action(when=lambda self: not self.is_open)
+    async def open(self, host):
+        self.is_open = True
+        await host.until(lambda: self.is_open)
+        await host.call(self.name, Alone.echo())
+
+
+def test_a_model_in_one_node_loses_no_call():
+    assert verdict(lambda world: not world["n"].has_echoed, Alone("n")).broken
