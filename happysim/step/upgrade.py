@@ -75,7 +75,7 @@ class NodeUpgrades(NodeSetup):
 
     def _has_lost_call_numbers(self, state: NodeState) -> bool:
         """Return whether an earlier class could make calls, and that of `state` has no record."""
-        versions = (self, *self.upgrades)[: state.version + 1]
+        versions: list[NodeSetup] = [self, *self.upgrades[: state.version]]
         *earlier, waits = [version.kind.happysim_routines is not None for version in versions]
         return any(earlier) and not waits
 

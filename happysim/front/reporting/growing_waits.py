@@ -12,9 +12,14 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.model.node import Node
 from happysim.model.waiting.measures import open_calls, runs_by_method, view_members
 from happysim.model.waiting.waiters import Waiter, waiters_of
+from happysim.step.process import NodeProcess
+from happysim.worlds.tables.tables import Tables
 
 # The size of a frozen value, and whether that is a length.
 Measure = Callable[[Frozen], tuple[int, bool]]
+
+# About so many local states of a node are examined.
+_STATES_MAX = 2_000
 
 
 class Growing(NamedTuple):
@@ -49,6 +54,25 @@ def sizes_in(kind: type[Node], fields: Sequence[Frozen], measure: Measure) -> di
     for growing, size in sizes:
         largest[growing] = max(size, largest.get(growing, 0))
     return largest
+
+
+def resent_into(tables: Tables) -> str | None:
+    """Return a remote method in which copies of a call with `resend=` have waited, or None."""
+    resent = set()
+    queued = {}
+    for slot, process in enumerate(tables.processes):
+        if not isinstance(process, NodeProcess):
+            continue
+        states = tables.states[slot].values
+        for state in states[:: len(states) // _STATES_MAX + 1]:
+            kind = process.at(state).kind
+            waiters = waiters_of(kind, dict(zip(kind.happysim_fields, state.fields, strict=True)))
+            calls = [waiter.call for waiter in waiters if waiter.call is not None]
+            resent |= {(call.request, process.name) for call in calls if call.resends}
+            requests = Counter((waiter.serves, waiter.sender) for waiter in waiters)
+            queued |= {key: kind for key, count in requests.items() if count > 1}
+    names = [f"{kind.__name__}.{key[0]}" for key, kind in queued.items() if key in resent]
+    return min(names, default=None)
 
 
 def _each(kind: type[Node]) -> str:

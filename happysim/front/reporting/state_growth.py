@@ -61,12 +61,24 @@ def proved_bound_in(report: Report) -> str:
     if any(note.detail == NO_PROOF for prop in report.undecided for note in report[prop].notes):
         return ""
     advice = _advice(report.scenario, proofs[0].condition)
-    text = f"for a verdict of Holds, {advice}"
+    text = f"{_queued_copies(report.scenario)}for a verdict of Holds, {advice}"
     if "bounded" not in getattr(report.scenario.function, "__globals__", ["bounded"]):
         text += ", and import `bounded` from happysim"
     if proofs[0].beyond:
         text += f"; {', '.join(proofs[0].beyond)} must then have a scenario without that bound"
     return f"{text}; bugs beyond a bound are not found"
+
+
+def _queued_copies(scenario: Scenario) -> str:
+    """Return the start of a hint if resent requests pile up in a callee that waits, or else ""."""
+    if all(node.kind.happysim_routines is None for node in scenario.tables.nodes):
+        return ""
+    from happysim.front.reporting.growing_waits import resent_into  # noqa: PLC0415 - seldom needed
+
+    callee = resent_into(scenario.tables)
+    if callee is None:
+        return ""
+    return f"resend= queues copies without end, because each starts another run of {callee}; "
 
 
 def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:

@@ -26,7 +26,7 @@ class Own(enum.Enum):
 def function_of(frame: Frame, routines: Routines, node: Any, host: Any) -> Any:
     """Return the function of the wait at `frame`."""
     index, label, saved = frame
-    resume = routines[index].resume
+    resume: Any = routines[index].resume
     if label > 0:
         return resume(node, host, -label, saved, None, None)
     key, *values = saved
@@ -69,7 +69,7 @@ def saved_function(
     return (keys[0], *values, *(function.__defaults__ or ()))
 
 
-def _cells_of(function: FunctionType) -> dict[str, CellType]:
+def _cells_of(function: Any) -> dict[str, CellType]:
     return dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
 
 

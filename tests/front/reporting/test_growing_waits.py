@@ -7,7 +7,7 @@ from contextlib import suppress
 import pytest
 
 from happysim import Node, ProtocolError, World, always, bfs, bounded, check, explore, remote
-from happysim.front.reporting.state_growth import growth_in
+from happysim.front.reporting.state_growth import growth_in, proved_bound_in
 from happysim.proofs import state_sets
 from happysim.spec.bounded_proof import bounded_proof_of
 from happysim.spec.scenario import scenario_of
@@ -121,6 +121,14 @@ def test_a_hint_names_what_grows_and_its_code_gives_a_proof(kind, words):
     assert words in hint
     condition = re.search(r"within=lambda world: (.*)\) above", hint)[1]
     assert is_proved_within(kind, condition)
+
+
+@pytest.mark.parametrize("kind", [Resender, Retrier])
+def test_the_offer_of_a_bound_says_if_resent_copies_are_the_cause(kind):
+    prop = always(scenario_with(kind))(lambda world: True)
+    offer = proved_bound_in(explore(prop.scenario, prop, by=state_sets(), max_worlds=60))
+    cause = "resend= queues copies without end, because each starts another run of Store.acquire; "
+    assert offer.startswith(cause if kind is Resender else "for a verdict of Holds")
 
 
 def test_a_loop_that_counts_without_a_local_is_named():
