@@ -5,6 +5,7 @@ import pytest
 from happysim import (
     Faults,
     Node,
+    Operation,
     Timing,
     World,
     always,
@@ -210,6 +211,13 @@ class Repeater(Node):
         host.reply(ask.serial)
 
 
+class Rebuilder(Node):
+    @on(Ask)
+    def ask(self, host, sender, ask):
+        for _ in range(2):
+            host.respond(ask.serial, to=Operation(sender, host.operation.number))
+
+
 class Asker(Node):
     last: int = 0
 
@@ -219,7 +227,7 @@ class Asker(Node):
         self.last = await host.call("p", Ask(3))
 
 
-@pytest.mark.parametrize("callees", [[*map(Proxy, "pxy")], [Repeater("p")]])
+@pytest.mark.parametrize("callees", [[*map(Proxy, "pxy")], [Repeater("p")], [Rebuilder("p")]])
 def test_a_handler_may_answer_several_times(callees):
     assert verdict(lambda world: world["c"].last in (0, 3), Asker("c"), *callees).holds
     assert final(Asker("c"), *callees)["c"].last == 3

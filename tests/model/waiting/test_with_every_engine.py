@@ -5,8 +5,12 @@ from contextlib import suppress
 import pytest
 
 from happysim import (
+    ClientRequest,
     Faults,
+    KeyValue,
     Node,
+    Put,
+    RaftNode,
     Script,
     Timing,
     World,
@@ -29,6 +33,7 @@ from happysim import (
     remote,
     replay,
     shrink,
+    simulate,
     simulated,
     smt,
     swarm,
@@ -273,3 +278,19 @@ class Alone(Node):
 
 def test_a_model_in_one_node_loses_no_call():
     assert verdict(lambda world: not world["n"].has_echoed, Alone("n")).broken
+
+
+@pytest.mark.parametrize("serial", [None, 1])
+def test_a_node_can_call_a_shipped_protocol(serial):
+    class Writer(Node):
+        results: list = []
+
+        async def on_start(self, host):
+            await host.sleep(2)
+            for server in ("n1", "n2", "n3"):
+                self.results.append(await host.call(server, ClientRequest(Put("k", 1), serial)))
+
+    def scenario():
+        return World.of(*(RaftNode(name, KeyValue()) for name in ("n1", "n2", "n3")), Writer("w"))
+
+    assert len(simulate(scenario, until=5).world["w"].results) == 3
