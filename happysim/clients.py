@@ -2,7 +2,7 @@
 
 from happysim.model.script import Calls, Script, TimedOut, call, choose, post, sleep
 from happysim.model.waiting.calls import QuorumTimeout
-from happysim.model.waiting.remote import RemoteRequest
+from happysim.model.waiting.requests import RemoteRequest
 
 __all__ = [
     "Calls",

@@ -14,6 +14,7 @@ from happysim.model.timer import DEFAULT_DELAY, DataTimer
 
 # The default of an argument for which None is a valid value.
 OMITTED: Any = ...
+Delay = float | tuple[float, float]
 DEFAULT_RANGE: tuple[float, float] = DEFAULT_DELAY, DEFAULT_DELAY
 _NUMBERS = (int, float)
 

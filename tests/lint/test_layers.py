@@ -174,6 +174,7 @@ OFFERED = {
         "happysim.programs.schedulers.search.control",
         "happysim.programs.schedulers.search.step_captions",
     ),
+    ("happysim.model.node", "happysim.model.waiting.nodes"),
     ("happysim.spec.property", "happysim.spec.linearizable"),
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.sample", "happysim.cluster.job_pool"),
@@ -232,6 +233,7 @@ DEFERRED = tuple(
         *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
         *("search.beyond_bound", "search.state_sets", "search.timing"),
         "search.liveness.endless_actions",
+        *("model.waiting", "front.reporting.growing_waits"),
     )
 )
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda

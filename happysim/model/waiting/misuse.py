@@ -10,7 +10,7 @@ from pathlib import Path
 from types import CodeType, CoroutineType, FrameType, GeneratorType
 from typing import Any, NamedTuple
 
-from happysim.model.waiting.remote import RemoteRequest
+from happysim.model.waiting.requests import RemoteRequest
 from happysim.model.waiting.waits import Lock, Wait
 
 _AWAITABLE = (

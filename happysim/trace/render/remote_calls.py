@@ -9,7 +9,7 @@ from happysim.content.describe import describe
 from happysim.model.choice import Choice
 from happysim.model.tcp.text import on_connection, split_connection
 from happysim.model.waiting.calls import NodeCall
-from happysim.model.waiting.remote import RemoteRequest
+from happysim.model.waiting.requests import RemoteRequest
 from happysim.model.waiting.text import Result, result_of
 from happysim.worlds.tables.rows import NOWHERE, Envelope
 from happysim.worlds.world import World
