@@ -213,9 +213,10 @@ class _Cluster(Cluster):
         run.links.append(route)
         return route
 
-    def _coming(self) -> Iterator[tuple[Route, Any]]:
+    def _coming(self) -> Iterator[tuple[Route, Any, Operation | None]]:
         # As in a search, a message that never arrives stays in flight.
-        return ((route, trip.message) for route in self.run.links for trip in route.trips)
+        for route in self.run.links:
+            yield from ((route, trip.message, trip.operation) for trip in route.trips)
 
 
 class TimedRun(Controls):

@@ -9,7 +9,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.model.fault_steps import Sides
-from happysim.model.script import CHOOSE
+from happysim.model.script import CHOOSE, Operation
 from happysim.sim.replay.scripted_client import ScriptedClient
 from happysim.sim.replay.scripted_node import ScriptedHost, ScriptedNode, ScriptedTimers
 from happysim.sim.replay.scripted_route import ScriptedRoute
@@ -77,8 +77,8 @@ class ScriptedCluster(Cluster):
                     )
                     yield from (Choice(Kind.ACT, name, what=each) for each in live.enabled())
 
-    def _coming(self) -> Iterator[tuple[Route, Any]]:
-        """Yield each message that can still arrive with its route, in order of sending."""
+    def _coming(self) -> Iterator[tuple[Route, Any, Operation | None]]:
+        """Yield each message that can still arrive with its route and call, in order of sending."""
         found = [
             (pending.ticket, route, pending)
             for route in self.routes()
@@ -86,7 +86,8 @@ class ScriptedCluster(Cluster):
             for pending in route.in_flight
             if not pending.lost
         ]
-        yield from ((route, each.message) for _, route, each in sorted(found, key=lambda of: of[0]))
+        for _, route, pending in sorted(found, key=lambda of: of[0]):
+            yield route, pending.message, pending.operation
 
     def lingering(self) -> Iterator[tuple[Route, Frozen]]:
         """Yield the lost messages that the schedule has not dropped."""

@@ -340,6 +340,6 @@ class WindowCluster(GuidedCluster):
     def _has_nothing_left(self) -> bool:
         return not any(self.flights()) and super()._has_nothing_left
 
-    def _coming(self) -> Iterator[tuple[Route, Any]]:
-        """Yield each message in flight with its route."""
-        return ((each.route, each.message) for each in self.flights())
+    def _coming(self) -> Iterator[tuple[Route, Any, Operation | None]]:
+        """Yield each message in flight with its route and its call."""
+        return ((each.route, each.message, each.operation) for each in self.flights())

@@ -13,6 +13,7 @@ from happysim.content.random_streams import floats
 from happysim.errors import ScenarioError
 from happysim.model.host_arguments import DEFAULT_RANGE
 from happysim.model.link import Link
+from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.client_history import ClientHistory
@@ -260,30 +261,34 @@ class Cluster:
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
         """Yield each message in flight with its route, also if a fault makes it wait."""
+        return ((route, message) for route, message, _ in self.flights_with_operations())
+
+    def flights_with_operations(self) -> Iterator[tuple[Route, Any, Operation | None]]:
+        """Like `on_their_way`, but also yield the call that each message is a request for."""
         if not self.sockets:
             for live in self.nodes:
-                for route, message, epoch in live.waiting_messages():
+                for route, message, operation, epoch in live.waiting_messages():
                     if epoch == route.epoch:
-                        yield route, message
+                        yield route, message, operation
             yield from self._coming()
             for route in self.routes():
-                yield from ((route, message) for message in route.held_back())
+                yield from ((route, message, operation) for message, operation in route.held_back())
         for name, sockets in self.sockets.items():
             for source, segment in sockets.in_flight():
-                yield self.route(source, name), segment.message
+                yield self.route(source, name), segment.message, segment.operation
 
-    def _coming(self) -> Iterator[tuple[Route, Any]]:
-        """Yield each message that will arrive with its route, in order of arrival."""
-        for route, message, epoch in self._arrivals():
+    def _coming(self) -> Iterator[tuple[Route, Any, Operation | None]]:
+        """Yield each message that will arrive with its route and call, in order of arrival."""
+        for route, message, operation, epoch in self._arrivals():
             if epoch == route.epoch:
-                yield route, message
+                yield route, message, operation
 
-    def _arrivals(self) -> Iterator[tuple[Route, Any, int]]:
-        """Yield (route, message, epoch) for each arrival in the event queue, even if it is lost."""
-        for _, _, call, message, _, epoch in self.event_queue.queue.entries():
+    def _arrivals(self) -> Iterator[tuple[Route, Any, Operation | None, int]]:
+        """Yield (route, message, call, epoch) for each arrival in the queue, even a lost one."""
+        for _, _, call, message, operation, epoch in self.event_queue.queue.entries():
             route = getattr(call, "__self__", None)
             if isinstance(route, Route) and call == route.arrive:
-                yield route, message, epoch
+                yield route, message, operation, epoch
 
     def lingering(self) -> Iterator[tuple[Route, Frozen]]:
         """Yield the messages that only a search still has in flight; see `lingering.py`."""
@@ -291,7 +296,7 @@ class Cluster:
             if route.lingering is not None:
                 yield from ((route, frozen) for frozen in route.lingering.frozen(route.delivered))
         waiting = [arrival for live in self.nodes for arrival in live.waiting_messages()]
-        for route, message, epoch in (*waiting, *self._arrivals()):
+        for route, message, _, epoch in (*waiting, *self._arrivals()):
             if epoch != route.epoch and not route.ordered:
                 yield route, freeze(message)
 

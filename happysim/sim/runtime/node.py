@@ -541,7 +541,7 @@ class LiveNode:
         self.gate = self._drop_while_down
         self.timers.clear()
         self.actions.clear()
-        for route, message, _ in self.waiting_messages():
+        for route, message, _, _ in self.waiting_messages():
             if not route.ordered:
                 route.linger(message)
         self.waiting.clear()
@@ -643,12 +643,12 @@ class LiveNode:
         self.waiting.append((route.arrive, message, operation, epoch))
         return False
 
-    def waiting_messages(self) -> Iterator[tuple[Route, Any, int]]:
-        """Yield (route, message, epoch) for the arrivals at this paused or busy node."""
-        for call, message, _, epoch in self.waiting:
+    def waiting_messages(self) -> Iterator[tuple[Route, Any, Operation | None, int]]:
+        """Yield (route, message, call, epoch) for the arrivals at this paused or busy node."""
+        for call, message, operation, epoch in self.waiting:
             route = getattr(call, "__self__", None)
             if isinstance(route, Route):
-                yield route, message, epoch
+                yield route, message, operation, epoch
 
     def _drain_waiting(self) -> None:
         """Handle the waiting events in order, until the node is paused, busy or down again."""

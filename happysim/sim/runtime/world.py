@@ -15,7 +15,7 @@ from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node, own_fields
 from happysim.model.program_node import ProgramNode
-from happysim.model.script import Request
+from happysim.model.script import Operation, Request
 from happysim.model.topology import Network
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sim.runtime.changed_fields import ACCESSED, STATUS, TIMERS
@@ -168,6 +168,11 @@ def _field(name: str) -> property:
         return view._happysim_values[name]
 
     return property(read)
+
+
+def _of_node(operation: Operation | None) -> Operation | None:
+    """Return `operation` if a node has made that call. A stopped script needs no answer."""
+    return operation if operation is not None and operation._is_of_node else None
 
 
 def _only_in_searches(name: str) -> property:
@@ -414,8 +419,11 @@ class LiveWorld(NodesByName):
         slots = self.initial_tables.slot_of
         if cluster.sockets:
             return self._with_connections(states)
-        sent = [(slots[e.source], slots[e.target.name], it) for e, it in cluster.on_their_way()]
-        return states, [Envelope(a, b, freeze(it), None, "", None) for a, b, it in sent]
+        envelopes = []
+        for route, message, operation in cluster.flights_with_operations():
+            source, target = slots[route.source], slots[route.target.name]
+            envelopes.append(Envelope(source, target, freeze(message), _of_node(operation), ""))
+        return states, envelopes
 
     def _with_connections(self, states: list[Any]) -> tuple[list[Any], list[Envelope]]:
         """Return the result of `without_time` on `tcp()`, given the `states` of the processes."""
@@ -426,7 +434,8 @@ class LiveWorld(NodesByName):
             for source, segment in sockets.in_flight():
                 message = freeze(segment.message)
                 number = segment.stream.connection
-                envelopes.append(Envelope(slots[source], slot, message, None, "", number))
+                call = _of_node(segment.operation)
+                envelopes.append(Envelope(slots[source], slot, message, call, "", number))
         return states, envelopes
 
     @property

@@ -229,3 +229,9 @@ def test_a_fairness_rule_names_an_answer_as_a_trace_does():
     assert verdict_under(unfair("read.returns")).broken
     with pytest.raises(PropertyError, match="the scenario has no"):
         verdict_under(unfair("Answer"))
+
+
+def test_a_diagram_leaves_out_that_a_simulation_has_duplicated_a_call():
+    steps = ["deliver a -> s add(key='k') as call 1"]
+    steps += ["deliver s -> a add.returns(None) to call 1 reading copied"]
+    assert rows_of(follow(adding(), steps))[2].endswith("add('k') keys: set() → {'k'}")
