@@ -59,7 +59,7 @@ def sizes_in(kind: type[Node], fields: Sequence[Frozen], measure: Measure) -> di
 def resent_into(tables: Tables) -> str | None:
     """Return a remote method in which copies of a call with `resend=` have waited, or None."""
     resent = set()
-    queued = {}
+    queued: dict[tuple[str | None, str | None], type[Node]] = {}
     for slot, process in enumerate(tables.processes):
         if not isinstance(process, NodeProcess):
             continue
