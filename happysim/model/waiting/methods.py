@@ -36,10 +36,13 @@ def functions_of(kind: type) -> Iterator[tuple[str, FunctionType]]:
     A decorated method has several functions, outermost first.
     """
     for name, member in _members(kind):
-        layers = [member.__wrapped__ if isinstance(member, RemoteMember) else member]
+        method = member.__wrapped__ if isinstance(member, RemoteMember) else member
+        if type(method) is not FunctionType:
+            continue
+        layers = [method]
         for function in layers:
-            if type(function) is FunctionType:
-                yield name, function
+            yield name, function
+            if function.__closure__ is not None:
                 layers += [inner for inner in _wrapped_by(function) if inner not in layers]
 
 

@@ -44,6 +44,7 @@ from happysim.invariants import converges
 from happysim.networks import causal, ordered, tcp, unordered
 from happysim.objects import Read, Register, Write
 from properties.support.sizes import sized
+from tests.support.kernels import needs_native
 from tests.support.waiting import LockServer, LockUser, Store, is_exclusive, verdict
 
 
@@ -146,7 +147,10 @@ def test_callees_that_are_named_by_plain_strings_are_still_symmetric():
     assert reduced.in_full == states().worlds > 2 * reduced.worlds
 
 
-def test_a_checkpoint_resumes_with_the_same_states(tmp_path):
+@needs_native
+def test_a_checkpoint_resumes_with_the_same_states(tmp_path, monkeypatch):
+    monkeypatch.setenv("HAPPYSIM_KERNEL", "native")
+
     def users():
         return World.of(LockServer("lock"), *map(LockUser, "abc"))
 
