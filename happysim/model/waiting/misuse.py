@@ -12,7 +12,13 @@ from typing import Any, NamedTuple
 
 from happysim.model.waiting.requests import RemoteRequest
 from happysim.model.waiting.waits import Lock, Wait
+from happysim.sandbox.cpython import instructions
+from happysim.sandbox.ownership import Owner, owner_of_file
 
+RESULT_OF_START = (
+    "it returns no task; to stop the method, write `host.cancel(self.method)`, and to wait for it, "
+    "`await self.method(host)` in an `async def` method"
+)
 _AWAITABLE = (
     "a handler awaits host.call, call_all, gather, sleep and until, and its node's `async def` "
     "methods, as in `await self.method(host, ...)`"
@@ -30,11 +36,6 @@ class SourceLine(NamedTuple):
 
     code: CodeType
     line: int
-
-    @classmethod
-    def of(cls, frame: FrameType) -> SourceLine:
-        """Return the line at which `frame` is."""
-        return cls(frame.f_code, frame.f_lineno)
 
     def __str__(self) -> str:
         return f"{Path(self.code.co_filename).name}, line {self.line}, in {self.code.co_name}"
@@ -75,8 +76,30 @@ def shared_local(name: str, owner: object) -> str:
     )
 
 
-def unawaited_method(name: str) -> str:
-    """Return what is wrong if a call of the `async def` method `name` has never begun."""
+def is_users(frame: FrameType) -> bool:
+    """Return whether `frame` runs code of the model, and not of Python, happysim or a library."""
+    return owner_of_file(frame.f_code.co_filename) in (Owner.USER, Owner.PROTOCOL)
+
+
+def is_of_asyncio(coroutine: Any) -> bool:
+    """Return whether `coroutine`, which has not ended, is one of asyncio's own."""
+    return bool(coroutine.cr_frame.f_globals.get("__package__") == "asyncio")
+
+
+@lru_cache(maxsize=256)
+def keeps_result(code: CodeType, offset: int) -> bool:
+    """Return whether `code` assigns the result of the call at that `offset`, or reads from it."""
+    following = [step.opname for step in instructions(code) if step.offset > offset]
+    first, second, *_ = *following, "", ""
+    is_to_attribute = first.startswith("LOAD_") and second == "STORE_ATTR"
+    return is_to_attribute or first.startswith(("STORE_", "LOAD_ATTR", "LOAD_METHOD"))
+
+
+def unawaited_call(coroutine: Any) -> str:
+    """Return what is wrong if `coroutine` has never begun."""
+    if is_of_asyncio(coroutine):
+        return _foreign_coroutine(coroutine)
+    name = coroutine.cr_code.co_name
     return (
         f"{name}(...) lacks `await`, so it never runs; write `await self.{name}(host, ...)`, or "
         f"`host.start(self.{name}(host, ...))` to run it in the background. It cannot be stored "
@@ -112,7 +135,7 @@ def _foreign_coroutine(value: Any) -> str:
     name = value.cr_code.co_name
     if value.cr_frame is None:
         return f"this call of {name} was already awaited or started; call the method again"
-    if value.cr_frame.f_globals.get("__package__") == "asyncio":
+    if is_of_asyncio(value):
         return f"cannot wait for {name} of asyncio; {_INSTEAD_OF_ASYNCIO.get(name, _AWAITABLE)}"
     return (
         f"cannot wait for {value.cr_code.co_qualname}; make it a method of this node's class, "

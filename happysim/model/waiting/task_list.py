@@ -75,7 +75,7 @@ class TaskList:
         # A part of a `gather` that has not begun has its `Wait` as the result.
         self._ready: dict[int, tuple[Any, BaseException | None]] = {}
         self._unawaited: list[Wait] = []
-        # The calls of `async def` methods that were dropped before they began, each with its line.
+        # For each coroutine that was dropped before it began: what is wrong, and its line.
         self.dropped: tuple[tuple[str, SourceLine], ...] = ()
         self.origin: Origin | None = None
         self.is_checking = False

@@ -10,12 +10,12 @@ import sys
 import warnings
 from collections.abc import Callable
 from functools import partial
+from traceback import walk_stack
 from types import FrameType
 from typing import Any
 
-from happysim.model.waiting.misuse import SourceLine
+from happysim.model.waiting.misuse import SourceLine, is_of_asyncio, is_users, unawaited_call
 from happysim.model.waiting.scheduler import Scheduler
-from happysim.sandbox.ownership import Owner, owner_of_file
 
 _HOOK = "_warn_unawaited_coroutine"
 
@@ -28,16 +28,20 @@ def watch_for_unawaited_calls() -> None:
 
 
 def _note_dropped(warn: Callable[[Any], None], coroutine: Any) -> None:
-    frame = sys._getframe().f_back
+    frame = sys._getframe()
     scheduler = _scheduler_above(frame)
-    if frame is None or scheduler is None or not scheduler.is_own_call(coroutine):
+    if scheduler is None or not (scheduler.is_own_call(coroutine) or is_of_asyncio(coroutine)):
         warn(coroutine)
         return
-    code = coroutine.cr_code
-    line = SourceLine.of(frame)
-    if owner_of_file(frame.f_code.co_filename) is Owner.ENGINE:  # It was in a local.
-        line = SourceLine(code, code.co_firstlineno)
-    scheduler.dropped += ((code.co_name, line),)
+    # If it was in a local, its caller has returned, and only its own definition is known.
+    line = SourceLine(coroutine.cr_code, coroutine.cr_code.co_firstlineno)
+    for caller, number in walk_stack(frame.f_back):
+        if caller.f_globals.get("__package__") == __package__:
+            break
+        if is_users(caller):
+            line = SourceLine(caller.f_code, number)
+            break
+    scheduler.dropped += ((unawaited_call(coroutine), line),)
 
 
 def _scheduler_above(frame: FrameType | None) -> Scheduler | None:

@@ -81,6 +81,15 @@ class Mistaken(Node):
     def starts_asyncio(self, host):
         host.start(asyncio.sleep(1))
 
+    def keeps_result_of_start(self, host):
+        self.kept = host.start(self.read(host))  # here
+
+    def creates_task(self, host):
+        self.kept = asyncio.create_task(self.read(host))  # here
+
+    def drops_asyncio(self, host):
+        asyncio.sleep(1)  # here
+
     def cancels_name(self, host):
         host.cancel("read")
 
@@ -160,6 +169,9 @@ ADVICE = {
     "starts_function": "as in `await self.method(host, ...)`",
     "starts_helper": "make it a method of this node's class",
     "starts_asyncio": "write `await host.sleep(seconds)`",
+    "keeps_result_of_start": "write `host.cancel(self.method)`",
+    "creates_task": "`host.start(self.read(host, ...))`",
+    "drops_asyncio": "write `await host.sleep(seconds)`",
     "cancels_name": "as in host.cancel(self.renew)",
     "locks_without_async": "`async with host.lock():`",
     "has_no_sender": "no message is being handled",
