@@ -43,6 +43,11 @@ def freeze_message(sent: object, where: str) -> Frozen:
     if made is not NotImplemented:
         return made
     kind = type(sent)
+    if isinstance(sent, type) and hasattr(sent, "happysim_is_request"):
+        method = sent.__qualname__.rpartition("<locals>.")[2]
+        raise ProtocolError(
+            f"{where}: {method} lacks its parentheses; write {method}(...), with its arguments"
+        )
     params = getattr(kind, "__dataclass_params__", None)
     if params is None or not params.frozen or isinstance(sent, type):
         name = sent.__name__ if isinstance(sent, type) else kind.__name__

@@ -66,9 +66,14 @@ def is_coroutine(function: FunctionType) -> bool:
 
 
 def used_coroutines(kind: type) -> list[FunctionType]:
-    """Return the `async def` methods of `kind` that are handlers, or that its handlers may use."""
+    """Return the `async def` methods of `kind` that are handlers, or that its handlers may use.
+
+    A function outside the class counts too if it takes a `host`, so that its use is an error.
+    """
     methods = list(functions_of(kind))
-    if not any(is_coroutine(function) for _, function in methods):
+    if not any(
+        is_coroutine(function) or _names_helper_that_waits(function) for _, function in methods
+    ):
         return []
     names = {name for name, member in _members(kind) if HANDLES.of(member)} | {"on_start"}
     used: set[FunctionType] = set()
@@ -80,7 +85,23 @@ def used_coroutines(kind: type) -> list[FunctionType]:
             attributes, helpers = _uses_of(function)
             pending += [method for name, method in methods if name in attributes]
             pending += helpers
-    return [function for _, function in methods if function in used and is_coroutine(function)]
+    own = [function for _, function in methods if function in used and is_coroutine(function)]
+    return own + list(filter(_is_helper_that_waits, used))
+
+
+def _is_helper_that_waits(value: Any) -> bool:
+    if type(value) is not FunctionType or not is_coroutine(value):
+        return False
+    code = value.__code__
+    return "." not in code.co_qualname and "host" in code.co_varnames[: code.co_argcount]
+
+
+def _names_helper_that_waits(function: FunctionType) -> bool:
+    if str(function.__module__).startswith("happysim."):
+        return False
+    return any(
+        map(_is_helper_that_waits, map(function.__globals__.get, function.__code__.co_names))
+    )
 
 
 def _members(kind: type) -> Iterator[tuple[str, Any]]:

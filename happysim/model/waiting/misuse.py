@@ -97,7 +97,7 @@ def keeps_result(code: CodeType, offset: int) -> bool:
 
 def unawaited_call(coroutine: Any) -> str:
     """Return what is wrong if `coroutine` has never begun."""
-    if is_of_asyncio(coroutine):
+    if is_of_asyncio(coroutine) or "." not in coroutine.cr_code.co_qualname:
         return _foreign_coroutine(coroutine)
     name = coroutine.cr_code.co_name
     return (
@@ -145,9 +145,6 @@ def _foreign_coroutine(value: Any) -> str:
 
 def not_a_request(value: Any) -> str | None:
     """Return what to write if `value` is a likely mistake for a request, and otherwise None."""
-    if isinstance(value, type) and issubclass(value, RemoteRequest):
-        method = value.__qualname__.rpartition("<locals>.")[2]
-        return f"{method} lacks its parentheses; write {method}(...), with the method's arguments"
     if type(value) is CoroutineType or value is None:
         return (
             "the request is the result of a local call; name the class of a @remote method and "

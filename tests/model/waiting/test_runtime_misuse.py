@@ -144,6 +144,12 @@ class Mistaken(Node):
     async def lacks_parentheses(self, host):
         await host.call("s", Store.get)  # here
 
+    async def drops_request(self, host):
+        Store.put("k")  # here
+
+    async def misplaces_arguments(self, host):
+        await host.call("s", Store.get, "k")
+
     async def calls_wrong_node(self, host):
         await host.call("s", Mistaken.responds())  # here
 
@@ -160,7 +166,7 @@ class Mistaken(Node):
 ADVICE = {
     "drops_wait": "write `await host.sleep(...)`",
     "drops_method": "`host.start(self.read(host, ...))`",
-    "drops_helper": "outside(...) lacks `await`",
+    "drops_helper": "make it a method of this node's class",
     "adds_to_wait": "write `await host.call(...)`",
     "adds_to_method": "write `await self.read(host, ...)`",
     "hides_the_consequence": "write `await self.read(host, ...)`",
@@ -187,6 +193,8 @@ ADVICE = {
     "has_bad_timeout": "host.call(timeout=...)",
     "gathers_list": "host.gather(*parts)",
     "lacks_parentheses": "write Store.get(...)",
+    "drops_request": "write `await host.call(to, Store.put(...))`",
+    "misplaces_arguments": 'as in host.call("store", Store.get("k")',
     "calls_wrong_node": "s has no remote method Mistaken.responds (it takes get, put, echo)",
     "sends_list": "holds a mutable value",
     "calls_responds": "answers with `return`",
@@ -233,6 +241,15 @@ def test_a_bug_in_the_arguments_of_a_gather_is_not_a_forgotten_await():
             )
 
     assert "raised KeyError: 'delay'" in verdict(lambda world: True, Buggy("n")).reason
+
+
+def test_a_helper_outside_the_class_is_noticed_if_no_method_waits():
+    class Plain(Node):
+        def on_start(self, host):
+            outside(host)
+
+    with pytest.raises(ProtocolError, match="make it a method of this node's class"):
+        final(Plain("n"))
 
 
 def test_a_plain_handler_cannot_wait():

@@ -70,6 +70,11 @@ def reject_misuses(source: Source) -> None:
         message = f"{source.where(node.lineno)}: {_lacks_await(node)}; {advice}"
         checked = expression(f"_hs.not_coroutine(CALL, {message!r})", node, CALL=node)
         replace_nodes(parent, {node: checked})
+    for statement, name in finder.calls_that_may_drop_a_request():
+        call = statement.value
+        advice = f"write `await host.call(to, {name}(...))`, or `host.send(to, {name}(...))`"
+        message = f"{source.where(call.lineno)}: {name}(...) only builds a request; {advice}"
+        statement.value = expression(f"_hs.not_request(CALL, {message!r})", call, CALL=call)
     replacements: dict[ast.AST, Any] = {}
     for node, text in misuses:
         raising = _rejection(source, node, text)
@@ -141,6 +146,15 @@ class _Finder:
             names = [argument.id for argument in arguments if isinstance(argument, ast.Name)]
             if self._source.host_name in names and self._is_consumed(node):
                 yield node, parent
+
+    def calls_that_may_drop_a_request(self) -> Iterator[tuple[ast.Expr, str]]:
+        """Yield each statement such as `Store.put(1)`, and its `Store.put`."""
+        code = self._source.function.__code__
+        for node in self._parents:
+            match node:
+                case ast.Expr(ast.Call(ast.Attribute(ast.Name(owner), method))):
+                    if owner not in (*code.co_varnames, *code.co_cellvars):
+                        yield node, f"{owner}.{method}"
 
     def _of_function(self, call: ast.Call) -> str | None:
         function = self._source.resolve(call.func)
