@@ -140,21 +140,25 @@ class _Finder:
     def own_calls_without_await(self) -> Iterator[tuple[ast.Call, ast.AST]]:
         """Yield each `self.method(host, ...)` that is not awaited, inner first, and its parent."""
         for node, parent in reversed(self._parents.items()):
-            if method_called(node, self._source.self_name) is None:
-                continue
-            arguments = [*node.args, *(keyword.value for keyword in node.keywords)]
-            names = [argument.id for argument in arguments if isinstance(argument, ast.Name)]
-            if self._source.host_name in names and self._is_consumed(node):
+            is_own = method_called(node, self._source.self_name) is not None
+            if is_own and self._is_given_host(node) and self._is_consumed(node):
                 yield node, parent
 
     def calls_that_may_drop_a_request(self) -> Iterator[tuple[ast.Expr, str]]:
         """Yield each statement such as `Store.put(1)`, and its `Store.put`."""
-        code = self._source.function.__code__
         for node in self._parents:
             match node:
                 case ast.Expr(ast.Call(ast.Attribute(ast.Name(owner), method))):
-                    if owner not in (*code.co_varnames, *code.co_cellvars):
+                    if not self._source.is_local(owner):
                         yield node, f"{owner}.{method}"
+
+    def _is_given_host(self, node: ast.AST) -> bool:
+        """Return whether `node` is a call that has the host as an argument."""
+        if not isinstance(node, ast.Call):
+            return False
+        arguments = [*node.args, *(keyword.value for keyword in node.keywords)]
+        names = [argument.id for argument in arguments if isinstance(argument, ast.Name)]
+        return self._source.host_name in names
 
     def _of_function(self, call: ast.Call) -> str | None:
         function = self._source.resolve(call.func)
@@ -207,7 +211,7 @@ class _Finder:
     def _is_consumed(self, node: ast.expr) -> bool:
         """Return True if the value of `node` does not reach an await."""
         parent = self._parents[node]
-        if isinstance(parent, ast.Await) or method_called(parent, self._source.self_name):
+        if isinstance(parent, ast.Await) or self._is_given_host(parent):
             return False
         if self._is_in_nested_function(node):  # Its caller may await its result.
             return isinstance(parent, ast.Expr)

@@ -93,7 +93,8 @@ def _definition_of(function: FunctionType) -> _Definition:
     if Path(file).is_file():
         raise ProtocolError(f"{start}, but {file} has changed since its import; import it again")
     raise ProtocolError(
-        f"{start}, and {file} has none; define the class in a .py file or in a cell of a notebook"
+        f"{start}, and {file} has none; define the class in a .py file or in a cell of a notebook, "
+        "without a cell magic such as %%time"
     )
 
 

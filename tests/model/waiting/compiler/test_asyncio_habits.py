@@ -18,6 +18,9 @@ from happysim import Node, call, remote
 async def helper(host):
     await host.sleep(1)
 
+def launch(host, work):
+    host.start(work)
+
 class Subject(Node):
     seen: object = None
 
@@ -122,6 +125,7 @@ WORKING = {
     "try: await host.until(bool, timeout=1)\nexcept asyncio.TimeoutError: self.seen = 1": 1,
     "if self.seen: await asyncio.sleep(1)": None,
     "self.seen = self.get(host, 2)": 2,
+    "launch(host, self.work(host))": None,
 }
 
 
