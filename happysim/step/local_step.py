@@ -195,8 +195,7 @@ def _raising_frame(error: BaseException) -> tuple[FrameType, int]:
     entries = [
         (frame, line)
         for frame, line in traceback.walk_tb(error.__traceback__)
-        if not frame.f_code.co_filename.startswith("<")
-        and frame.f_globals.get("__name__") != _SHIM_MODULE
+        if _has_source(frame.f_code.co_filename) and frame.f_globals.get("__name__") != _SHIM_MODULE
     ]
     found = entries[-1]
     tested_package = ""
@@ -210,6 +209,10 @@ def _raising_frame(error: BaseException) -> tuple[FrameType, int]:
             found = frame, line
             is_called_by_user = owner is Owner.USER
     return found
+
+
+def _has_source(file: str) -> bool:
+    return not file.startswith("<") or file.startswith("<ipython-input-")
 
 
 def is_response(frozen: Frozen) -> bool:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import ast
+import inspect
 import linecache
+from collections.abc import Iterator, MappingView
 from functools import lru_cache
 from itertools import chain
 from pathlib import Path
@@ -64,6 +66,20 @@ def unawaited_wait(method: str) -> str:
         "method. It cannot be stored and awaited later: to wait for several things at once, write "
         "`await host.gather(...)`"
     )
+
+
+def unsaved_local(name: str, value: object, error: Exception) -> str:
+    """Return the problem of the local `name`, whose `value` could not be frozen with `error`."""
+    if hasattr(value, "__exit__"):
+        advice = "if a `with` waits, its manager must be a dataclass; or write `try` and `finally`"
+    elif isinstance(value, Iterator | MappingView):
+        advice = "copy its items with list(...)"
+    elif callable(value):
+        advice = "get it after the await, or write it in this method with `def` or `lambda`"
+    else:
+        return f"used after this await, but {error}"
+    kind = type(value).__name__
+    return f"used after this await, but {name} holds a {kind}, which is not plain data; {advice}"
 
 
 def shared_local(name: str, owner: object) -> str:
@@ -137,6 +153,11 @@ def _foreign_coroutine(value: Any) -> str:
         return f"this call of {name} was already awaited or started; call the method again"
     if is_of_asyncio(value):
         return f"cannot wait for {name} of asyncio; {_INSTEAD_OF_ASYNCIO.get(name, _AWAITABLE)}"
+    if value.cr_code.co_freevars and value.cr_code.co_flags & inspect.CO_VARARGS:
+        return (
+            f"cannot wait for {value.cr_code.co_qualname}; the wrapper of a decorator must name "
+            f"the node and the host, as in `async def {name}(self, host, *args, **kwargs)`"
+        )
     return (
         f"cannot wait for {value.cr_code.co_qualname}; make it a method of this node's class, "
         f"`async def {name}(self, host, ...)`, and pass it the host"

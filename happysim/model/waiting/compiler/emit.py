@@ -7,6 +7,7 @@ import sys
 import warnings
 from types import CellType, CodeType, FunctionType
 
+from happysim.errors import ProtocolError
 from happysim.model.waiting.compiler import intrinsics
 from happysim.model.waiting.compiler.source import Source
 from happysim.model.waiting.compiler.syntax import (
@@ -49,7 +50,7 @@ def function_with(source: Source, body: Block) -> FunctionType:
             made = compile(module, code.co_filename, "exec", dont_inherit=True)
         except SyntaxError as error:
             line = max(error.lineno or 0, source.tree.lineno)
-            raise intrinsics.Misuse(
+            raise ProtocolError(
                 f"{source.where(line)}: cannot be compiled to wait ({error.msg}); await the value "
                 "in a statement of its own, or move this code into another method"
             ) from None

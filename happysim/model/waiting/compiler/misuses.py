@@ -77,7 +77,7 @@ def reject_misuses(source: Source) -> None:
         statement.value = expression(f"_hs.not_request(CALL, {message!r})", call, CALL=call)
     replacements: dict[ast.AST, Any] = {}
     for node, text in misuses:
-        raising = _rejection(source, node, text)
+        raising: Any = _rejection(source, node, text)
         if isinstance(node, ast.AsyncFunctionDef):
             # The name must stay a local.
             target = ast.copy_location(ast.Name(node.name, ast.Store()), node)
@@ -95,7 +95,7 @@ def _rejection(source: Source, node: Any, text: str) -> ast.expr:
 
 def advice_for_async_with(source: Source, manager: ast.expr) -> str:
     """Return what to write instead of `async with manager`."""
-    function = source.resolve(manager.func) if isinstance(manager, ast.Call) else None
+    function: Any = source.resolve(manager.func) if isinstance(manager, ast.Call) else None
     if _is_of_event_loop(function) and function.__name__ in _REPLACEMENTS:
         return _REPLACEMENTS[function.__name__]
     return f"for a lock, {_LOCK}, and otherwise use `try` and `finally`"

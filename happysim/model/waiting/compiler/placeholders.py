@@ -28,6 +28,8 @@ Saved = tuple[Any, ...]
 _CONTAINERS = (tuple, list, dict, deque)
 _MUTABLE = (list, dict, set, deque, bytearray, BaseException)
 _LEAVES = EXACT_ATOMS | {bool, float}
+# The `__hash__` of a class whose instances may change.
+_BY_IDENTITY: tuple[Any, ...] = (None, object.__hash__)
 _CODE = (type, FunctionType, ModuleType)
 
 
@@ -135,7 +137,7 @@ class _Packer:
         if address in self._paths:
             return self._paths[address]
         # An object that is hashed by its value does not change, so a copy is as good.
-        if address in self._owners and type(value).__hash__ in (None, object.__hash__):
+        if address in self._owners and type(value).__hash__ in _BY_IDENTITY:
             raise UntrackedAlias(path, self._owners[address])
         self._paths[address] = path
         return None
@@ -201,7 +203,7 @@ class _Unpacker:
 def _is_mutable(kind: Any) -> bool:
     if issubclass(kind, _MUTABLE) or hasattr(kind, "__freeze__"):
         return True
-    return is_dataclass(kind) and not kind.__dataclass_params__.frozen
+    return hasattr(kind, "__dataclass_params__") and not kind.__dataclass_params__.frozen
 
 
 @cache_by_class

@@ -91,9 +91,7 @@ class Statements:
         stores = {
             part: ast.copy_location(ast.Name(names[part], ast.Store()), part) for part in parts
         }
-        out += template(
-            "TARGET = NAME", target, TARGET=replace_nodes(target, {**stores}), NAME=name
-        )
+        out += template("TARGET = NAME", target, TARGET=replace_nodes(target, stores), NAME=name)
         for part in parts:
             self._store(part, names[part], out)
 

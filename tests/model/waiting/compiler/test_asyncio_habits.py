@@ -104,6 +104,21 @@ def test_a_handler_cannot_swallow_such_an_error(body):
         run(body)
 
 
+@pytest.mark.parametrize(
+    ("body", "advice"),
+    [
+        (f"zip({{}}.keys(), await host.gather({GET}))", "{}.keys() holds a dict_keys"),
+        ("items = iter([1]); await host.sleep(1); next(items)", "copy its items with list(...)"),
+        ("work = self.work; await host.sleep(1); await work(host)", "get it after the await"),
+        ("from contextlib import ExitStack\nwith ExitStack(): await host.sleep(1)", "`finally`"),
+    ],
+)
+def test_a_value_that_cannot_be_saved_is_named(body, advice):
+    with pytest.raises(ProtocolError, match="used after this await") as raised:
+        run(body)
+    assert advice in str(raised.value)
+
+
 def test_calls_that_are_stored_and_awaited_in_turn_are_rejected():
     with pytest.raises(ProtocolError, match=r"write `await host\.gather"):
         run(f"first = {GET}\nsecond = {GET}\nawait first\nawait second")

@@ -211,6 +211,22 @@ def test_decorators_may_wait():
     assert final(Trier("n"))["n"].log == ["try", "try", "succeed", ("gave up", "done")]
 
 
+def test_a_wrapper_must_name_the_host():
+    def hiding(method):
+        @functools.wraps(method)
+        async def wrapper(*arguments):
+            await method(*arguments)
+
+        return wrapper
+
+    class Hidden(Node):
+        @hiding
+        async def on_start(self, host): ...
+
+    with pytest.raises(ProtocolError, match=r"`async def wrapper\(self, host, \*args"):
+        final(Hidden("n"))
+
+
 def test_a_mixin_and_its_private_names_work():
     class Sleepy:
         async def __nap(self, host, __seconds):

@@ -49,6 +49,11 @@ def test_a_cell_of_a_notebook_can_be_edited_and_run_again():
     assert check(cell(MODEL.replace("host, 1)", "host, 0)")), by=bfs()).holds
 
 
+def test_an_exception_in_a_cell_has_its_line():
+    raising = cell(MODEL.replace("self.count += doubled(step)", "assert 0"), "<ipython-input-1-a>")
+    assert "(<ipython-input-1-a>, line 13, in bump)" in str(check(raising, by=bfs()))
+
+
 def test_without_source_the_error_says_where_to_define_the_class():
     with pytest.raises(ProtocolError, match=r"define the class in a \.py file or in a cell"):
         cell(MODEL, "<no lines>", has_lines=False)
