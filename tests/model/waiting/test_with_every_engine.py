@@ -298,3 +298,36 @@ def test_a_node_can_call_a_shipped_protocol(serial):
         return World.of(*(RaftNode(name, KeyValue()) for name in ("n1", "n2", "n3")), Writer("w"))
 
     assert len(simulate(scenario, until=5).world["w"].results) == 3
+
+
+def test_the_default_proves_a_resent_call_whose_callee_answers_at_once():
+    prop = always(lambda: World.of(Store("s"), Fetcher("f", resend=1)))(lambda world: True)
+    assert check(prop, workers=1).holds
+
+
+def test_a_crash_at_a_sync_after_a_wait_keeps_the_answer_that_was_sent_before():
+    class Hasty(Node):
+        is_saved: bool = durable(False)
+
+        @remote
+        async def save(self, host):
+            await host.sleep(1)
+            self.is_saved = True
+            host.start(self.flush(host))
+
+        async def flush(self, host):
+            host.sync()
+
+    class Saver(Node):
+        has_saved: bool = False
+
+        async def on_start(self, host):
+            await host.call("s", Hasty.save())
+            self.has_saved = True
+
+    def is_durable(world):
+        return world["s"].is_saved or not world["c"].has_saved
+
+    faults = Faults(crashes=1, crashable=("s",), unsynced_loss=True)
+    found = verdict(is_durable, Hasty("s"), Saver("c"), faults=faults)
+    assert any(step.crashing for step in found.schedule)
