@@ -96,7 +96,7 @@ def waiting_notes(before: World, choice: Choice, after: World) -> list[str]:
     come = list((new - old).elements())
     if choice.is_crash:
         return [f"was waiting at {waiter.place}" for waiter in gone if waiter.runs_a_method]
-    notes = []
+    notes: list[str] = []
     for waiter in come:
         notes += _new_locals(waiter, gone)
         notes += _wait_note(waiter, gone, come)
