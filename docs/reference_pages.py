@@ -164,7 +164,8 @@ def entry(module: ModuleType, name: str) -> str:
         if issubclass(value, happysim.Node) and value is not happysim.Node:
             return "\n\n   ".join([f".. autoclass:: {name}", *protocol_members(value)])
         options = "\n   :members:"
-        if value is happysim.World:  # Its base classes have the methods that read a state.
+        # Their base classes have the methods that read a state, and those that wait.
+        if value in (happysim.World, happysim.Host):
             options += "\n   :inherited-members:"
         return f".. autoclass:: {name}{options}"
     if inspect.isroutine(value):

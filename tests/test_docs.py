@@ -14,6 +14,7 @@ its ```console blocks do not run. A comment on the line before a block changes t
 from __future__ import annotations
 
 import doctest
+import linecache
 import os
 import re
 import shlex
@@ -26,6 +27,7 @@ from functools import cache
 from itertools import pairwise
 from pathlib import Path
 from types import ModuleType
+from unittest import mock
 
 import pytest
 from markdown_it import MarkdownIt
@@ -225,7 +227,11 @@ def run_python(block: Block, namespace: dict[str, object] | None) -> None:
     try:
         code = compile(source, str(block.page), "exec", dont_inherit=True)
         if namespace is not None:
-            exec(code, namespace)
+            # A handler that waits is compiled from its source, and the page is not Python.
+            lines = len(source), None, source.splitlines(keepends=True), str(block.page)
+            sources = {str(block.page): lines} if "await host." in source else {}
+            with mock.patch.dict(linecache.cache, sources):
+                exec(code, namespace)
         return
     except Exception as error:
         # The first frame is the call of `exec` above.

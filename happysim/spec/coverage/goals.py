@@ -37,7 +37,9 @@ def home_of_handler(kind: type, name: str) -> tuple[str, str, int]:
         code = getattr(inspect.unwrap(method), "__code__", None)
         if code is not None and not _is_engine(code.co_filename):
             return f"{base.__name__}.{users_name(name)}", code.co_filename, code.co_firstlineno
-    return name, _PACKAGE, 0
+    if not users_name(name):  # It ends waits, and is named for its event, as in `(answer)`.
+        return f"{kind.__name__}'s handling of each {name.strip('()')}", _PACKAGE, 0
+    return users_name(name), _PACKAGE, 0
 
 
 def _is_engine(file: str) -> bool:

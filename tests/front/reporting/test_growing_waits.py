@@ -166,3 +166,9 @@ def test_a_local_that_is_not_deterministic_is_named():
 
     with pytest.raises(ProtocolError, match=r"`drawn` in on_start became \d+ and \d+ in two"):
         explore(scenario_with(Flaky), by=bfs())
+
+
+def test_a_bound_that_excludes_every_answer_says_so_in_words():
+    cluster = bounded(within=lambda world: not world.in_flight_to("c"))(scenario_with(Retrier))
+    report = explore(cluster, always(cluster)(lambda world: True), by=bfs(), max_depth=3)
+    assert "Retrier's handling of each answer" in str([*report.warnings, *report.notes])
