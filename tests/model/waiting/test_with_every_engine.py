@@ -45,6 +45,7 @@ from happysim.networks import causal, ordered, tcp, unordered
 from happysim.objects import Read, Register, Write
 from properties.support.sizes import sized
 from tests.support.kernels import needs_native
+from tests.support.tables import slow_case
 from tests.support.waiting import LockServer, LockUser, Store, is_exclusive, verdict
 
 
@@ -100,7 +101,7 @@ SAMPLERS = {
 }
 
 
-@pytest.mark.parametrize("name", [*PROVERS, *SAMPLERS, "smt"])
+@pytest.mark.parametrize("name", [*PROVERS, *SAMPLERS, slow_case("smt")])
 def test_each_strategy_finds_the_bug_and_passes_the_fix(name):
     if name == "smt":
         pytest.importorskip("z3")
@@ -161,6 +162,7 @@ def test_a_checkpoint_resumes_with_the_same_states(tmp_path, monkeypatch):
     assert (resumed.worlds, resumed[prop].holds) == (whole.worlds, True)
 
 
+@pytest.mark.slow
 def test_workers_find_the_same_run():
     bug = no_lost_update.over(counter, compares=False)
     runs = [check(bug, by=uniform(runs=200, workers=count)).schedule for count in (1, 2)]
