@@ -139,7 +139,8 @@ def follow_under(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, 
     continue with one that has already seen the start of the run.
 
     An invariant or a goal that reads the time is also checked just before each step. If that
-    decides it, the run ends with a `wait`.
+    decides it, the run ends with a `wait`. It is checked after a skipped step too, as is any
+    invariant or goal after a cut or a mend.
     """
     taken: list[Choice] = []
     schedule = list(schedule)
@@ -170,6 +171,9 @@ def follow_under(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, 
         if parsed is not None and is_skipped(parsed, world):
             if isinstance(world, TimedWorld) and isinstance(parsed.fault, OfCut):
                 world = world.after_cut(parsed.fault)
+            if _is_checked_after(parsed, world, prop):
+                world = at_time(world, parsed.at, world)
+                wrong = checker.first(world) if within is None or within(world) else None
             taken.append(parsed)
             worlds.append(world)
             continue
@@ -212,6 +216,13 @@ def follow_under(  # noqa: C901, PLR0912, PLR0915 - one choice after the other, 
     if wrong is None and waited is not None:
         return waited
     return Run(tuple(taken), tuple(worlds), wrong, judged=prop, kind=rules.kind)
+
+
+def _is_checked_after(step: Choice, world: World, prop: Property | None) -> bool:
+    """Return whether a simulation's `step`, which changes no node of `world`, may decide `prop`."""
+    if prop is None or prop.sort not in (Sort.ALWAYS, Sort.REACHABLE):
+        return False
+    return isinstance(world, TimedWorld) and (world.is_time_read or isinstance(step.fault, OfCut))
 
 
 def _wait_before(choice: Choice | None, world: World, prop: Property | None) -> Choice | None:

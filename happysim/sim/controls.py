@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from fractions import Fraction
 
 from happysim.errors import ScenarioError
@@ -36,6 +37,8 @@ class Controls:
         self.last_fault_at = 0
         # The kinds of the faults, and of their ends, so far.
         self.struck: set[Kind] = set()
+        # Checks the properties once a fault step that no node takes has had its effect.
+        self.after_fault: Callable[[], None] = lambda: None
 
     @property
     def first_world(self) -> World:
@@ -333,10 +336,10 @@ class Controls:
         """End a `clog` and send its messages on. Raise `ScenarioError` if there is no such clog."""
         if not self.route(source, target).clogs:
             raise ScenarioError(f"release: {source} -> {target} is not clogged")
-        self.record(steps.Release(source, target))
-        self.route(source, target).release()
-        if self.recorder is not None:
-            self.recorder.end_step()
+        with self._recording(steps.Release(source, target)):
+            self.route(source, target).release()
+            if self.recorder is not None:
+                self.recorder.end_step()
 
     def echo(self, source: str, target: str) -> None:
         """Start keeping a copy of each message that `source` sends to `target`, for `replay`."""
@@ -345,8 +348,8 @@ class Controls:
 
     def replay(self, source: str, target: str) -> None:
         """Send the copies that `echo` kept from `source` to `target` again."""
-        self.record(steps.Echo(source, target, is_on=False))
-        self.route(source, target).replay()
+        with self._recording(steps.Echo(source, target, is_on=False)):
+            self.route(source, target).replay()
 
     def cut(self, pairs: Sequence[tuple[str, str]], told: str) -> None:
         """Drop all messages between each (sender, receiver) in `pairs`. `told` names the cut.
@@ -358,7 +361,7 @@ class Controls:
         for source, target in pairs:
             self.route(source, target).cut()
         self.cluster.cuts.append(told)
-        self._record_cut(steps.Cut, pairs, told)
+        self.record(self._cut_step(steps.Cut, pairs, told))
 
     def mend(self, pairs: Sequence[tuple[str, str]], told: str) -> None:
         """Heal the cut named `told` across `pairs`. Other cuts stay in force.
@@ -371,13 +374,15 @@ class Controls:
             raise ScenarioError(f"mend: there is no cut {told!r}; there is {cuts}")
         cuts.remove(told)
         pairs = [(source, target) for source, target in pairs]
-        self._record_cut(steps.Mend, pairs, told)
-        for source, target in pairs:
-            self.route(source, target).mend()
+        with self._recording(self._cut_step(steps.Mend, pairs, told)):
+            for source, target in pairs:
+                self.route(source, target).mend()
 
-    def _record_cut(self, cls: type[steps.OfCut], pairs: Sequence[steps.Pair], name: str) -> None:
+    def _cut_step(
+        self, cls: type[steps.OfCut], pairs: Sequence[steps.Pair], name: str
+    ) -> steps.FaultStep:
         nodes = [live.name for live in self.nodes]
-        self.record(named_cut(cls, str(name), pairs, nodes, self.processes))
+        return named_cut(cls, str(name), pairs, nodes, self.processes)
 
     def degrade(self, source: str, target: str, link: Link) -> None:
         """Make the link from `source` to `target` behave like `link`, until `restore`."""
@@ -466,11 +471,23 @@ class Controls:
         return Choice.parse(str(choice)) == choice and self.processes.keys() >= set(fault.nodes)
 
     def record(self, step: steps.FaultStep) -> None:
-        """Internal: record `step`, which begins, changes or ends a fault."""
+        """Internal: record `step`, which has begun, changed or ended a fault, and check it."""
         choice = Choice.of(step)
         self._record(choice.kind, choice.node, choice.what)
 
+    @contextmanager
+    def _recording(self, step: steps.FaultStep) -> Iterator[None]:
+        """Record `step` before its effect, which may lose or copy messages, and check after it."""
+        choice = Choice.of(step)
+        self._write(choice.kind, choice.node, choice.what)
+        yield
+        self.after_fault()
+
     def _record(self, kind: Kind, name: str, text: str) -> None:
+        self._write(kind, name, text)
+        self.after_fault()
+
+    def _write(self, kind: Kind, name: str, text: str) -> None:
         self.last_fault_at = self.now
         self.struck.add(kind)
         if self.recorder is not None:

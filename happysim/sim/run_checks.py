@@ -3,6 +3,7 @@
 Three things end a run early, each by stopping the event queue:
 
 - A step violates a property. Each process calls `_after_step`, which asks the `StepChecker`.
+  A fault step that no process takes, such as a cut, calls `_after_fault`.
 - Time alone violates a property that reads `world.now`. The queue calls `_after_wait` for that.
 - A handler raises. Its process keeps the exception in `raised`, and stops the queue itself.
 
@@ -66,6 +67,7 @@ class RunChecks(Controls):
             self._checker = StepChecker(
                 self.cluster, self.world, properties, on_wait=self._after_wait
             )
+            self.after_fault = self._after_fault
         self._install_step_callback()
         if self._checker is not None:
             self._checker.check_initial()
@@ -101,6 +103,16 @@ class RunChecks(Controls):
         is_watched = self._nemesis_watches and isinstance(process, LiveNode)
         if is_watched and not (kind.is_fault or process.crashing):
             self.nemesis.after_step(process.name)
+
+    def _after_fault(self) -> None:
+        """Check the properties that read the network or the time, after a fault step."""
+        checker = self._checker
+        assert checker is not None
+        has_raised = any(live.raised for live in self.processes.values())
+        if checker.violation is None and not has_raised:
+            checker.after_fault()
+            if checker.violation is not None:
+                self._update_broken()
 
     def _after_wait(self) -> None:
         """Check the properties that read the time, which has passed without a step."""

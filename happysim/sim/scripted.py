@@ -190,8 +190,6 @@ class ScriptedSimulation(Replayer):
             return
         if wanted.kind is Kind.WAIT:
             self.note(Kind.WAIT, "")
-            if self._checker is not None:
-                self._checker.after_wait()
         elif wanted.crashing:
             self._do_and_crash(wanted)
         else:
@@ -293,6 +291,7 @@ class ScriptedSimulation(Replayer):
             change(pending)
             assert self.recorder is not None
             self.recorder.lost_or_copied(wanted.kind, route, pending.message, pending.operation)
+            self.after_fault()
             return
         if pending.lost or pending.held:
             raise Impossible("it is lost" if pending.lost else "a clog or a cut holds it back")

@@ -94,7 +94,8 @@ class Simulation(RunChecks):
             `step_always`, `reachable` and monitors are checked after every step. `linearizable`,
             the other consistency and isolation checks, `quiescent` and `no_deadlock` need a call of
             `finish`. For `eventually`, use `simulate`. An `always` or `reachable` that reads
-            `world.now` is also checked one nanosecond before each step.
+            `world.now` is also checked one nanosecond before each step. Only those two kinds are
+            checked after a fault step that no node takes, such as a cut or a mend.
         faults: The faults to inject, each made by `at` or `randomly`.
         disks: A `Disk` for all nodes, or a dict of them by node name. Disk faults in `faults` do
             not need it.

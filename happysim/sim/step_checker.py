@@ -2,7 +2,8 @@
 
 A property is a function of the values that it reads. Its reads are logged, and it is evaluated
 again only if one of them changes. At the end of a run, every property is evaluated once more.
-An invariant or a goal that reads the time is also evaluated just before each event.
+An invariant or a goal that reads the time is also evaluated just before each event. One that
+reads the time or the network is also evaluated after each fault step, such as a cut.
 """
 
 from __future__ import annotations
@@ -188,6 +189,12 @@ class StepChecker:
                     self._evaluate(checked)
         if self._step_properties and (changed or history_changed or kind in self._always_steps):
             self._check_step_properties(process.slot, changed, history_changed)
+
+    def after_fault(self) -> None:
+        """Evaluate the invariants and goals that a fault step outside the nodes may affect."""
+        for checked in self._every_step:
+            if checked.wide:
+                self._evaluate(checked)
 
     def after_wait(self) -> None:
         """Evaluate the invariants and goals that have read the time, which alone has changed."""

@@ -192,6 +192,10 @@ class _Cluster(Cluster):
         first = self.initial_world
         return World(first.tables, first.cells, self.run.fault_state, -1).faults_left
 
+    def cut_links(self) -> frozenset[tuple[str, str]]:
+        first = self.initial_world
+        return World(first.tables, first.cells, self.run.fault_state, -1).cut_links
+
     def _live(self, process: Any, slot: int) -> Process:
         live: Any = super()._live(process, slot)
         if isinstance(live, LiveClient):
@@ -330,6 +334,7 @@ class TimedRun(Controls):
         for each in [each for each in trips if self._is_duplicating and each.is_like(trip)]:
             each.at = None
             del trips[each]
+        self.after_fault()
 
     def _repeats(self, trip: Trip) -> bool:
         """Keep a copy of the arriving `trip` in flight, if that is wanted and allowed."""
@@ -390,7 +395,7 @@ class TimedRun(Controls):
 
         def change() -> None:
             self.fault_state = after or 0
-            self.note(choice.kind, choice.what)
+            self._write(choice.kind, "", choice.what)
             budgets = self.tables.fault_budgets
             side = budgets.values[self.fault_state].cut
             self.cluster.cuts[:] = [budgets.cut_text(side)] if side else []
@@ -399,6 +404,7 @@ class TimedRun(Controls):
 
         if after is not None:
             self._change_links(change)
+            self.after_fault()
         return after is not None
 
     def try_crash(self, live: LiveNode) -> bool:
@@ -432,8 +438,8 @@ class TimedRun(Controls):
         if live.gate is not None or not (self.pauses_left and declared.may_pause(live.name)):
             return
         self.pauses_left, self.has_paused = self.pauses_left - 1, True
-        self.note(Kind.PAUSE, "", live.name)
         live.pause()
+        self.note(Kind.PAUSE, "", live.name)
         self.event_queue.at(self.now + min(ns, declared.pause_max_ns), self.wake, live, live.life)
 
     def wake(self, live: LiveNode, life: int, _: None) -> None:

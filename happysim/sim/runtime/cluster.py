@@ -150,6 +150,10 @@ class Cluster:
         """Return the remaining fault budgets, or None if this run does not obey any."""
         return None
 
+    def cut_links(self) -> frozenset[tuple[str, str]]:
+        """Return the sender and the receiver of each link that is cut."""
+        return frozenset((each.source, each.target.name) for each in self.routes() if each.cuts)
+
     # -- starting --------------------------------------------------------------------------------
 
     def start(self) -> None:

@@ -449,8 +449,7 @@ class LiveWorld(NodesByName):
     def cut_links(self) -> frozenset[tuple[str, str]]:
         """The (sender, receiver) of each link that a partition or another cut has cut."""
         self._note(WIDE)
-        routes = self._cluster.routes()
-        return frozenset((each.source, each.target.name) for each in routes if each.cuts)
+        return self._cluster.cut_links()
 
     def lines(self) -> list[str]:
         """Return one line of text for each field of each node, like `World.lines`."""
