@@ -41,10 +41,15 @@ def handlers_run(tables: Tables) -> dict[str, bool]:
     for _, process in node_classes(tables):
         declared = process.kind.happysim_handlers
         for name in (*declared.messages.values(), *declared.timers.values(), *declared.actions):
-            title, file, _ = home_of_handler(process.kind, name)
-            if owner_of_file(file) not in (Owner.ENGINE, Owner.PROTOCOL):
+            if title := title_of_users_handler(process.kind, name):
                 found[title] = found.get(title, False) or process.has_run(name)
     return found
+
+
+def title_of_users_handler(kind: type, name: str) -> str | None:
+    """Return the title of the handler `name` of the class `kind`, unless it is built in."""
+    title, file, _ = home_of_handler(kind, name)
+    return None if owner_of_file(file) in (Owner.ENGINE, Owner.PROTOCOL) else title
 
 
 def coverage_of(tables: Tables, traced: dict[str, Arcs]) -> Coverage:

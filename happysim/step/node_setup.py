@@ -98,6 +98,11 @@ class NodeSetup:
         is_action = handler in self.kind.happysim_handlers.actions
         return handler in (self._actions_taken if is_action else self._calls)
 
+    @property
+    def handlers_run_count(self) -> int:
+        """A number that grows whenever `has_run` becomes true of another handler."""
+        return len(self._calls) + len(self._actions_taken)
+
     def _where(self, name: str) -> str:
         """Return the description of the handler `name` for error messages."""
         return self._sandbox_of(name).where

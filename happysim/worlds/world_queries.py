@@ -6,17 +6,19 @@ Each method logs the parts that it reads, because a property's result is cached 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, NoReturn, TypeVar, overload
+from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from happysim.content.freeze import Frozen
 from happysim.errors import NoClock, ScenarioError
 from happysim.model.choice import BUDGETS, OF_CUTS
+from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.model.program_node import ProgramNode, RunPhase, members_of
 from happysim.model.script import Operation, Request
 from happysim.model.topology import Network
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.client_history.history import History
+from happysim.worlds.stopped_clock import STOPPED_AT
 from happysim.worlds.tables.rows import Envelope, FaultState
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.views.view import Message, NodeView, views_of
@@ -29,12 +31,19 @@ class _NoTimeError(NoClock, AttributeError):
     pass
 
 
-def _no_time(world: WorldParts) -> NoReturn:
+def _now(world: WorldParts) -> int:
+    if (now := STOPPED_AT.get()) is not None:
+        return now
     # Under a timing, `getattr` with a default must not hide that a property reads the time.
     raise (_NoTimeError if world.tables.declared.timing is None else NoClock)(
         "only the states of a timed run have now, now_seconds and names; add timing=Timing() to "
         "World.of(...), or run a simulation"
     )
+
+
+def _names(world: WorldParts) -> tuple[str, ...]:
+    _now(world)
+    return world.tables.names
 
 
 class WorldQueries(WorldParts, NodesByName):
@@ -52,7 +61,9 @@ class WorldQueries(WorldParts, NodesByName):
         def names(self) -> tuple[str, ...]: ...
 
     else:
-        now = now_seconds = names = property(_no_time)
+        now = property(_now)
+        now_seconds = property(lambda world: _now(world) / NS_PER_S)
+        names = property(_names)
 
     def __getitem__(self, name: str) -> NodeView:
         """Return a view of the node called `name`. Raises `ScenarioError` if there is none."""

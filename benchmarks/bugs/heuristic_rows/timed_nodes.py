@@ -68,6 +68,18 @@ ROWS = [
         returning(f"{_LIVE_RUNS}._Run._mark", None),
     ),
     Row(
+        "rough runs",
+        "a deadline that a lost message misses",
+        default_on("benchmarks.planted.clock_reads", "heard_in_time"),
+        partial(patch.multiple, _LIVE_RUNS, _ROUGH_HEAD_START=0, _ROUGH_SHARE=0),
+    ),
+    Row(
+        "stopped clocks",
+        "one order of nine messages",
+        default_on("benchmarks.planted.clock_reads", "never_opens"),
+        _without("stopped_clock.StoppedClock"),
+    ),
+    Row(
         "guided runs",
         "shedlock.compares_clocks_of_two_nodes",
         default_on("benchmarks.planted.timed_bugs", "shedlock.compares_clocks_of_two_nodes"),

@@ -44,6 +44,8 @@ class SideRun(NamedTuple):
     suspicion: Suspicion | None
     seen: tuple[Seen, ...] = ()
     seen_marks: int = 0  # See `ProductSpace`.
+    # The titles of the handlers that no earlier run of its job has run.
+    handlers: frozenset[str] = frozenset()
 
 
 # Given its bounds and a seed, yields the runs of a job. It is sent to workers.

@@ -34,6 +34,7 @@ from happysim.search.timing.adversary import Adversary, AdversaryState
 from happysim.search.timing.plans import Follower, Manner, plan_of
 from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps
 from happysim.search.vacuity.observed_runs import ObservedRuns, faults_of, is_observed
+from happysim.spec.coverage.goals import node_classes
 from happysim.spec.evidence import STRIDE, Seen
 from happysim.spec.property import Property, Sort
 from happysim.spec.run_rules import RunKind, RunRules
@@ -80,7 +81,7 @@ class GuidedRuns:
         self.hits: dict[Property, tuple[str, tuple[Choice, ...]]] = {}
         self.runs = self.steps = self.work = self.depth = self._episodes = 0
         self._episode: _Episode | None = None
-        self.handlers: dict[str, bool] = {}
+        self.handlers: set[str] = set()
 
     def run(self, properties: Sequence[Property]) -> None:
         """Make the next run, and check `properties`, the last of which is `no_handler_raises`."""
@@ -110,8 +111,10 @@ class GuidedRuns:
             self._search.checker.answers.update(answers)
         self.depth = max(self.depth, episode.depth)
         self.hits, self.last = episode.hits | self.hits, episode.last
-        if self.runs % 64 == 1:
-            self.handlers |= {e: True for e, ran in handlers_run(episode.tables).items() if ran}
+        # Listing the titles is slow, so it is done only after another handler has run.
+        if (count := episode.count_handlers()) > episode.handlers_listed:
+            episode.handlers_listed = count
+            self.handlers |= {title for title, ran in handlers_run(episode.tables).items() if ran}
 
     @property
     def seen(self) -> Seen | None:
@@ -163,7 +166,7 @@ class _Episode:
         self._shapes, self._shape = Numbers(), cache(self._shape_of)
         self._saved: AdversaryState | None = None
         self.hits: dict[Property, tuple[str, tuple[Choice, ...]]] = {}
-        self.steps = self.depth = 0
+        self.steps = self.depth = self.handlers_listed = 0
         for prop, (start, _) in model.found.items():
             self.hits[prop] = self._names[start], ()
 
@@ -172,6 +175,10 @@ class _Episode:
         calls = sum(each.steps.calls for each in self._adversaries)
         checks = CHECK * self._stepper.checks
         return TIMED_STEP * self.steps + self._call_work * calls + checks
+
+    def count_handlers(self) -> int:
+        """Return a number that grows whenever some node runs a handler for the first time."""
+        return sum(process.handlers_run_count for _, process in node_classes(self.tables))
 
     def run(self) -> None:
         stepper, draw, size = self._stepper, self._draw, self._archive.size

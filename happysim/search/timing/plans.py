@@ -348,7 +348,8 @@ class Follower:
             assert raised is not None
             return Point(moment, None, raised.reason if self.prop.is_broken_by(raised) else None)
         assert moment.path is not None
-        if moment.path.choice.kind in (Kind.PAUSE, Kind.RESUME):
+        sees_time_pass = self.reads_time and self.prop.sort in (Sort.ALWAYS, Sort.REACHABLE)
+        if moment.path.choice.kind in (Kind.PAUSE, Kind.RESUME) and not sees_time_pass:
             return Point(moment, before.memory)
         if not self._is_whole:
             try:
@@ -392,6 +393,16 @@ class Follower:
 
     def _whole(self, moment: Moment) -> TimedWorld:
         return TimedWorld(self.steps.world_of(moment), moment.now)
+
+
+def timed_like(follower: Follower, schedule: Sequence[Choice]) -> tuple[Choice, ...]:
+    """Return a violating timed run that is close to `schedule`, or () if there is none."""
+    clocks, plan = follower.plan_for(schedule)
+    for manner in (Manner(is_patient=True), Manner(is_loose=True)):
+        *earlier, last = follower.run(clocks, plan, manner)
+        if earlier and last.wrong is not None:
+            return follower.steps.schedule_of(last.moment)
+    return ()
 
 
 @lru_cache(maxsize=4096)

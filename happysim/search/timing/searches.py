@@ -12,6 +12,7 @@ from happysim.model.choice import Choice
 from happysim.model.faults import unlimited
 from happysim.model.note import assumption
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.coverage import title_of_users_handler
 from happysim.search.option_notes import symmetry_notes
 from happysim.search.outlook import Frontier
 from happysim.search.runs import work as prices
@@ -48,7 +49,8 @@ class Search:
 
     `proved` has its verdicts that need no confirmation, and `declined` says why it cannot decide a
     property. `errors` has those that it raised for a declined one. It `is_complete` if it has
-    visited every state. Its `suspicion` is a run that may be stuck.
+    visited every state. Its `suspicion` is a run that may be stuck. `time_readers` are declined
+    because they or the state constraint read the time. `handlers` has the titles of those that ran.
     """
 
     name, share = "", 1.0
@@ -58,7 +60,8 @@ class Search:
         self.work = self.runs = 0
         self.is_over = self.is_complete = False
         self.explored = Exploration()
-        self.handlers: dict[str, bool] = {}
+        self.handlers: set[str] = set()
+        self.time_readers: set[Property] = set()
         # It stays empty, because the check must confirm each of `new_hits` first.
         self.found: dict[Property, Verdict] = {}
         self.proved: dict[Property, Verdict] = {}
@@ -107,7 +110,11 @@ class Search:
         ):
             is_of_future = any(recoveries_in(error.of))
             self.declined[error.of] = _RECOVERS_UNTIMED if is_of_future else "it reads the time"
+            if not is_of_future:
+                self.time_readers.add(error.of)
         elif is_about_time:
+            if isinstance(error, PropertyError):
+                self.time_readers.update(self.search.properties)
             reader = (
                 "a property reads the time" if isinstance(error, PropertyError) else _READS_CLOCK
             )
@@ -159,6 +166,7 @@ class Zones(Search):
             stopped = "worlds"
         self.explored = Exploration(counts.states, counts.steps, counts.depth, stopped=stopped)
         self.declined |= zones.declined
+        self.time_readers |= zones.checks.time_readers
         self._hits = [(prop, *hit[:2]) for prop, hit in zones.found.items() if prop in properties]
         has_raised = any(each.sort is Sort.NO_RAISE for each in zones.found)
         if has_raised or not zones.is_complete:
@@ -204,6 +212,7 @@ class Live(Search):
     def __init__(self, search: CheckedSearch, seed: int) -> None:
         super().__init__(search)
         self._seed, self._series = seed, dict[str, Any]()
+        self._handlers: set[tuple[type, str]] = set()
         self.declined = {each: "" for each in search.properties if looks_ahead(each)}
 
     def advance(self, properties: list[Property]) -> None:
@@ -223,6 +232,10 @@ class Live(Search):
         result = self._series[start].run(asked, sometimes_of(search.scenario))
         count_run(search.bounds, result.seen)
         self.work, self.runs = self.work + result.work, self.runs + 1
+        for handler in result.handlers - self._handlers:
+            self._handlers.add(handler)
+            if title := title_of_users_handler(*handler):
+                self.handlers.add(title)
         steps = self.explored.steps + max(1, result.steps)
         self.explored = Exploration(steps, steps, max(self.explored.depth, result.steps))
         self._hits = [(prop, start, schedule) for prop, schedule in result.hits.items()]
@@ -249,9 +262,14 @@ class Guided(Search):
 
     def __init__(self, search: CheckedSearch, seed: int, live: Live) -> None:
         super().__init__(search)
+        self._seed = seed
         self._live = live
         self._series = GuidedRuns(search, seed)
         self.declined = {each: "" for each in search.properties if each.is_of_liveness}
+
+    def like(self, search: CheckedSearch) -> Guided:
+        """Return new runs with the same seed for `search`."""
+        return Guided(search, self._seed, self._live)
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""

@@ -56,6 +56,7 @@ class SideRuns(Search):
         self.explored = Exploration(steps, steps, max(self.explored.depth, depth))
         self.suspicion = shortest(self.suspicion, run.suspicion)
         self.seen_marks |= run.seen_marks
+        self.handlers |= run.handlers
         self._hits = [([*asked, no_raise][at], start, found) for at, start, found in run.found]
 
 
@@ -65,6 +66,7 @@ def _series(
     """Yield runs as `TimedCheck` makes them. A hit has its property's index."""
     search = CheckedSearch(scenario.with_new_tables(), properties, bounds)
     kinds, asked = timed_runs(search, seed, limit), search.properties
+    reported: set[str] = set()
     while able := [each for each in kinds if each.can_check(properties or asked)]:
         kind = min(able, key=lambda each: each.work / each.share)
         work, runs, steps = kind.work, kind.runs, kind.explored.steps
@@ -76,4 +78,8 @@ def _series(
         counts = kind.runs - runs, kind.explored.steps - steps, kind.explored.depth
         hits = [(asked.index(prop), start, found) for prop, start, found in kind.new_hits()]
         work = max(1, kind.work - work)
-        yield SideRun(work, counts, (*hits,), kind.suspicion, seen_marks=kind.seen_marks)
+        handlers = frozenset(kind.handlers - reported)
+        reported |= handlers
+        yield SideRun(
+            work, counts, (*hits,), kind.suspicion, seen_marks=kind.seen_marks, handlers=handlers
+        )

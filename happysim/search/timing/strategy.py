@@ -11,6 +11,9 @@
 The default has all four, an exhaustive strategy the first two, a random one the last two, and any
 other only the first. Turns are measured in work (`search/runs/work.py`), so no result depends on
 the machine.
+
+Only live runs show the time to a property. The others try one that reads it with a stopped clock
+(`stopped_clock.py`).
 """
 
 from __future__ import annotations
@@ -35,11 +38,13 @@ from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
 from happysim.search.runs.work import SECOND
 from happysim.search.schedule import follow_under
+from happysim.search.strategies.portfolio import portfolio
 from happysim.search.strategies.replay import Replay
 from happysim.search.timing.liveness import TimedStalls, examined
-from happysim.search.timing.plans import Follower, Manner
-from happysim.search.timing.searches import Search, Zones
+from happysim.search.timing.plans import Follower, Manner, timed_like
+from happysim.search.timing.searches import Guided, Search, Zones
 from happysim.search.timing.side_runs import SideRuns, timed_runs
+from happysim.search.timing.stopped_clock import StoppedClock, with_stopped_clocks
 from happysim.search.timing.stuck_runs import with_lasso
 from happysim.search.timing.untimed import Untimed, UntimedInTurns
 from happysim.search.timing.validation import forbidden_by_timing
@@ -107,7 +112,14 @@ class TimedCheck(TurnLoop):
         )
         self._side = SideRuns(search, chosen)
         self.cleanup.callback(self._side.jobs.close)
-        self.participants += [*self.proofs, *self._all_runs]
+        self._stopped_proofs = self._proofs_with_stopped_clocks(own.get("seed", 1))
+        self._stopped_runs = [
+            stopped
+            for runs in self.samplers
+            if isinstance(runs, Guided)
+            for stopped in with_stopped_clocks(runs, runs.like)
+        ]
+        self.participants += [*self.proofs, *self._stopped_proofs, *self._all_runs]
         self._replay = cast("Replay", chosen) if can.has_schedule else None
         self._replay_reason = "not violated on this schedule, at times that are possible"
         has_limit = bounds.max_worlds or bounds.has_time_limit or "runs" in own
@@ -118,13 +130,24 @@ class TimedCheck(TurnLoop):
         self._unconfirmed = set[Property]()
         self._suspicions: dict[Property, Suspicion | None] = {}
 
+    def _proofs_with_stopped_clocks(self, seed: int) -> list[Search]:
+        found: list[Search] = []
+        for proof in self.proofs:
+            if isinstance(proof, Zones):
+                found += with_stopped_clocks(proof, partial(Zones, is_alone=False))
+            elif isinstance(proof, UntimedInTurns):
+                # Not the user's own policy, whose checkpoints are of the real property.
+                engine = partial(UntimedInTurns, policy=portfolio(seed=seed), check=self)
+                found += with_stopped_clocks(proof, engine)
+        return found
+
     def undecided(self) -> list[Property]:
         """Return the properties without a verdict, with `no_handler_raises` last."""
         return [each for each in self.search.properties if each not in self.verdicts]
 
     @property
     def _all_runs(self) -> list[Search]:
-        return [*self.samplers, self._side]
+        return [*self.samplers, *self._stopped_runs, self._side]
 
     @property
     def _has_raised(self) -> bool:
@@ -150,9 +173,7 @@ class TimedCheck(TurnLoop):
             if complete[-1] is self.untimed:
                 return replace(self.untimed.report, verdicts=verdicts, seconds=self.seconds)
             explored = complete[-1].explored
-        handlers = {
-            name: True for each in self.samplers for name, ran in each.handlers.items() if ran
-        }
+        handlers = {name: True for runs in self._all_runs for name in runs.handlers}
         warnings = [e.warning(p.name) for p, e in self._suspicions.items() if e and p in undecided]
         warnings += [_NOT_REPLAYED.format(e.name) for e in undecided if e in self._unconfirmed]
         if not is_of_suite(self.search.scenario):
@@ -187,7 +208,11 @@ class TimedCheck(TurnLoop):
         while wanted := self._wanted():
             yield
             limit = "budget" if self.decision is Decision.FINISH else self._limit_of_runs()
-            searches = self.proofs if limit else (*self.proofs, *self.samplers)
+            searches = [*self.proofs]
+            if not limit:
+                searches += [*self.samplers, *self._stopped_runs]
+            if limit in ("", "worlds"):  # They have the same limit on their own states.
+                searches += self._stopped_proofs
             able = [search for search in searches if search.can_check(wanted)]
             if not able:
                 stops = (proof.explored.stopped for proof in self.proofs)
@@ -269,7 +294,8 @@ class TimedCheck(TurnLoop):
                 search.reject(prop)
             elif not self._confirm(prop, start, schedule, search.name):
                 search.reject(prop)
-                if search not in self.proofs and not (prop.is_of_liveness or is_companion(prop)):
+                is_of_run = search in (*self.samplers, self._side)
+                if is_of_run and not (prop.is_of_liveness or is_companion(prop)):
                     self._unconfirmed.add(prop)
 
     def _follow(self, replay: Replay) -> None:
@@ -359,7 +385,9 @@ class TimedCheck(TurnLoop):
         for proof in self.proofs:
             if proof.name == by:
                 return found_after(verdict, proof.explored.worlds, Unit.STATES)
-        return found_after(verdict, self.runs, Unit.RUNS) if by else verdict
+        if by in ("", StoppedClock.name):
+            return verdict
+        return found_after(verdict, self.runs, Unit.RUNS)
 
     def _unknown(self, prop: Property, stopped: str | None) -> Unknown:
         no_raise = self.search.properties[-1]
@@ -413,13 +441,3 @@ def _first_left_out(follower: Follower, schedule: Sequence[Choice]) -> str:
             return f"step {number}, `{choice}`"
         taken[text] -= 1
     return ""
-
-
-def timed_like(follower: Follower, schedule: Sequence[Choice]) -> tuple[Choice, ...]:
-    """Return a violating timed run that is close to `schedule`, or () if there is none."""
-    clocks, plan = follower.plan_for(schedule)
-    for manner in (Manner(is_patient=True), Manner(is_loose=True)):
-        *earlier, last = follower.run(clocks, plan, manner)
-        if earlier and last.wrong is not None:
-            return follower.steps.schedule_of(last.moment)
-    return ()

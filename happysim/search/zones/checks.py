@@ -33,6 +33,8 @@ class Checks:
         is_of_clients = any(prop.sort.is_of_clients for prop in properties)
         self.history = is_of_clients if bounds.history is None else bounds.history
         self.declined = dict.fromkeys(filter(looks_ahead, properties), _LOOKS_AHEAD)
+        # Those that are declined because they or the state constraint read the time.
+        self.time_readers: set[Property] = set()
         self.open = [prop for prop in properties if prop not in self.declined]
         # A crash that sends fewer messages is new if they must arrive. Other searches may be using
         # the scenario's own tables without such crashes.
@@ -98,6 +100,7 @@ class Checks:
             except (NoClock, PropertyError) as error:
                 if not reads_clock(error):
                     raise
+                self.time_readers.add(prop)
                 self.decline([prop], "it reads the clock")
             if reason is not None:
                 wrong.append((prop, reason))

@@ -63,6 +63,8 @@ class ZoneSearch:
             if not reads_clock(error):
                 raise
             who = "a handler" if isinstance(error, NoClock) else "`within`"
+            if isinstance(error, PropertyError):
+                self.checks.time_readers.update(self.checks.open)
             self.checks.decline(self.checks.open, f"{who} reads the clock")
             self.is_over = True
 

@@ -156,6 +156,9 @@ class Adversary(TimedRun):
         due = due if clock is None else clock.when(due, self.now) or 0
         return max(self.now, due + self.pick((-1, -1 - 4 * self.quick, 1)))
 
+    def begin_wait(self) -> None:
+        """Let a part of the time until the next event pass, if properties should see that."""
+
     def timer_draw(self, name: str) -> Callable[[], float]:
         def draw() -> float:
             (least, most), drawn = self._timer_ends[name], self.draw()
@@ -203,6 +206,10 @@ class Adversary(TimedRun):
             if trip.route.ends in trouble.links and trouble.only in (None, trip.kind):
                 self._disturb(trip, trouble)
                 return
+        self.send_outside_trouble(trip)
+
+    def send_outside_trouble(self, trip: Trip) -> None:
+        """Decide the fate of the new message `trip`, which no trouble affects."""
         if self._is_sluggish and trip.last < trip.first + self.unit and self.draw() < 0.5:
             self.deliver_at(trip, int(trip.last))
         else:

@@ -8,6 +8,9 @@ not all, because it may have nothing to do with the bug.
 
 **Restarts.** Live nodes cannot be copied, so a run returns to a state by repeating the random draws
 that led there, and then goes on with others (as in Go-Explore, Ecoffet et al. 2021).
+
+**Rough runs** (`rough_network.py`) get a part of the work. The longest latencies and pauses are
+scales for them too. They have their own random stream, and the other runs learn nothing from them.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import EnumType
+from math import inf
 from random import Random as Twister  # noqa: TID251 - see content/random_streams.py
 from typing import Any, NamedTuple
 
@@ -22,12 +26,15 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.content.random_streams import floats
 from happysim.content.snapshots.tree import BOOL, INSTANCE
 from happysim.errors import ScenarioError
+from happysim.model.actions import action_name
 from happysim.model.adoption.adopted import Adopted
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import reject_causal
+from happysim.model.node import Node
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.sim.adversary.adversary import Adversary
+from happysim.sim.adversary.rough_network import RoughNetwork
 from happysim.sim.adversary.timed_run import Bounds
 from happysim.sim.error_counterexample import broken_by, noted_errors
 from happysim.sim.runtime.event_queue import NS
@@ -50,6 +57,12 @@ _DOUBLINGS = 26
 # The numbers of the probes that cut off one node and take no action, and of those that cut all
 # links and take actions only until then. An action may start a deadline, or keep putting it off.
 _PROBES, _PROBES_OF_ALL = (2, 40, 400, 4000), (6, 600)
+# Rough runs get half of the work until they have had about a quarter of a second, because most
+# bugs that need them are shallow. From then on they get this part of what the other runs get.
+_ROUGH_HEAD_START = 250_000
+_ROUGH_SHARE = 1 / 8
+# The steps of every second rough run. Every fourth has twice as many, and so on.
+_ROUGH_STEPS = 40
 _FIRE = Kind.FIRE
 # A step's process, its message class or timer, whether it changed a flag, and the class it sent.
 Signature = tuple[int, object, bool, type | None]
@@ -59,13 +72,14 @@ class LiveResult(NamedTuple):
     """The outcome of one run.
 
     `work` estimates its microseconds from counts alone. `hits` has the timed schedule to each
-    property that it violated or reached.
+    property that it violated or reached, and `handlers` the class and name of each that has run.
     """
 
     work: int
     steps: int
     hits: dict[Property, tuple[Choice, ...]]
     seen: Seen | None
+    handlers: set[tuple[type[Node], str]]
 
 
 class Turn(NamedTuple):
@@ -75,6 +89,7 @@ class Turn(NamedTuple):
     seed: int
     scales: tuple[int, ...]
     waits_to_settle: bool = False
+    is_rough: bool = False
 
 
 @dataclass(slots=True)
@@ -117,7 +132,9 @@ class LiveRuns:
             )
         self.bounds, self.no_raise, self._draw = Bounds(world), no_raise, floats(seed, "live runs")
         self.within = within and replace(no_raise, sort=Sort.ALWAYS, function=within)
-        self._steps = self._runs = 0
+        self._steps = self._runs = self._work = 0
+        self._rough_draw = floats(seed, "rough runs")
+        self._rough_runs = self._rough_work = 0
         # By timer name: the longest delay that counts as a scale. A backoff would grow forever.
         self._limits: dict[str, int] = {}
         # By `_size`: a scale, and the steps of the runs that had such a unit.
@@ -134,20 +151,41 @@ class LiveRuns:
         self, properties: Sequence[Property], sometimes: Sequence[Sometimes] | None = None
     ) -> LiveResult:
         """Make the next run, check `properties` in it, and look for `sometimes`."""
-        self._runs += 1
-        self.cuts_all = self._runs in _PROBES_OF_ALL
-        is_probe = self.cuts_all or self._runs in _PROBES
-        plan = self._next_plan(is_probe)
+        is_rough = self._rough_work < min(self._work, _ROUGH_HEAD_START + _ROUGH_SHARE * self._work)
+        is_probe = False
+        if is_rough:
+            self._rough_runs += 1
+            plan = self._rough_plan()
+            steps_max = _ROUGH_STEPS * (self._rough_runs & -self._rough_runs)
+        else:
+            self._runs += 1
+            self.cuts_all = self._runs in _PROBES_OF_ALL
+            is_probe = self.cuts_all or self._runs in _PROBES
+            plan = self._next_plan(is_probe)
+            steps_max = max(1200 if is_probe else 2000, self._steps // 8)
         with patched(), rare_collection(_GC_THRESHOLD):
             run = _Run(self, plan, properties, is_probe)
             run.observer = None if sometimes is None else RunObserver(sometimes)
-            hits = run.finish(min(_STEPS_MAX, max(1200 if is_probe else 2000, self._steps // 8)))
-        self._learn(plan, run)
+            hits = run.finish(min(_STEPS_MAX, steps_max))
+        if is_rough:
+            self._rough_work += run.work
+        else:
+            self._work += run.work
+            self._learn(plan, run)
         note_states(e.state_text() for e in run.adversary.nodes if not e.raised)
         seen = faults_among(run.adversary.struck) if run.observer is None else None
         if run.observer is not None and not any(e.raised for e in run.adversary.processes.values()):
             seen = run.observer.finish(LiveWorld(run.adversary.cluster), run.adversary.struck)
-        return LiveResult(run.work, run.steps, hits, seen)
+        return LiveResult(run.work, run.steps, hits, seen, run.handlers)
+
+    def _rough_plan(self) -> tuple[Turn, ...]:
+        limits = [high for _, high in self.bounds.latencies.values()]
+        if self.bounds.world.tables.faults.pauses:
+            limits.append(self.bounds.declared.pause_max_ns)
+        lengths = {int(limit) for limit in limits if _SCALE_MIN <= limit <= _SCALE_MAX}
+        scales = sorted({*self._scales.values(), *lengths}) or [NS]
+        seed = int(self._rough_draw() * 2**53)
+        return (Turn(0, seed, tuple(scales), is_rough=True),)
 
     def _next_plan(self, is_probe: bool) -> tuple[Turn, ...]:
         draw = self._draw
@@ -261,7 +299,9 @@ class _Run:
         self.is_probe = is_probe
         self.observer: RunObserver | None = None
         self._series, self._properties, self._random = series, properties, Twister(plan[0].seed)
-        self.adversary = adversary = Adversary(series.bounds, self._random.random, plan[0].scales)
+        kind = RoughNetwork if plan[0].is_rough else Adversary
+        self.adversary = adversary = kind(series.bounds, self._random.random, plan[0].scales)
+        adversary.after_fault = self._after_fault
         self.steps, self.reads_clock = 0, False
         self._surcharge = RunSurcharge(adversary.tables, adversary.nodes)
         self.silences: set[int] = set()
@@ -270,8 +310,14 @@ class _Run:
         # Most runs stay calm until the start is over: a while has passed, and no step is new.
         self._settles_at = int(adversary.unit * adversary.draw() * adversary.pick((0, 0.5, 1.5)))
         self._is_calm, self.is_settled, self._last_new = plan[0].waits_to_settle, False, 0
-        self._until = self._settles_at + adversary.unit * adversary.pick((2, 2, 2, 3, 3, 4, 5, 12))
+        units = adversary.pick((2, 2, 2, 3, 3, 4, 5, 12))
+        self._until: float = self._settles_at + adversary.unit * units
+        if plan[0].is_rough:
+            self._until = inf  # A deadline may be many units away, so only its steps end it.
         self._checker: _Checker | None = None
+        # The class of node, the kind of step and the label of each handler call.
+        self._handled: set[tuple[type[Node], Kind, Any]] = set()
+        self._calls = [0] * len(adversary.processes)
         # By property: the number of recorded steps up to its hit.
         self._hits: dict[Property, int] = {}
         self._seen: dict[object, int] = {}
@@ -298,6 +344,20 @@ class _Run:
         steps = (50 if adversary.clock_steps else 35) * self.steps
         ordinary = 250 * len(adversary.processes) + steps + 130 * adopted + 300 * events
         return ordinary + self._surcharge.total
+
+    @property
+    def handlers(self) -> set[tuple[type[Node], str]]:
+        """The class of node and the name of each handler of a message, timer or action so far."""
+        found = set()
+        for node, kind, label in self._handled:
+            declared = node.happysim_handlers
+            if kind is Kind.DELIVER and label in declared.receives:
+                found.add((node, declared.receives[label]))
+            elif kind is _FIRE and label in declared.timers:
+                found.add((node, declared.timers[label]))
+            elif kind is Kind.ACT:
+                found.add((node, action_name(label)))
+        return found
 
     def finish(self, steps_max: int) -> dict[Property, tuple[Choice, ...]]:
         """Make the run, with about `steps_max` steps after its last turn, and return its hits."""
@@ -352,6 +412,7 @@ class _Run:
     def _wait(self) -> None:
         """Let the time pass up to the next event, for the properties that read it."""
         queue = self.adversary.event_queue
+        self.adversary.begin_wait()
         if (due := queue.next_at) is not None:
             queue.stops_waiting(due)
             return
@@ -368,9 +429,20 @@ class _Run:
             self.adversary.recorder.note(Kind.WAIT)
             self._note_hits(checker)
 
+    def _after_fault(self) -> None:
+        checker = self._checker
+        if checker is not None and not self.adversary.event_queue.stopped:
+            checker.after_fault()
+            self._note_hits(checker)
+
     def _observe(self, kind: Kind, live: Any, source: str, what: Any, operation: Any) -> None:
         adversary, checker = self.adversary, self._checker
         adversary.recorder.step(kind, live, source, what, operation)
+        label: Any = getattr(what, "name", what) if isinstance(what, str) else type(what)
+        # A notice of `tcp()` may be a step that calls no handler.
+        if isinstance(live, LiveNode) and live.calls != self._calls[live.slot]:
+            self._calls[live.slot] = live.calls
+            self._handled.add((live.kind, kind, label))
         if checker is None or live.raised is not None:
             return
         self.steps += 1
@@ -393,7 +465,6 @@ class _Run:
         shapes = self._series.shapes
         number = shapes.setdefault(shape, len(shapes))
         is_changed, self._shapes[slot] = number != self._shapes[slot], number
-        label: Any = getattr(what, "name", what) if isinstance(what, str) else type(what)
         signature = slot, label, is_changed, sent[-1].kind if sent else None
         if kind is _FIRE:
             self._last_fired = self.steps
@@ -458,11 +529,12 @@ class _Run:
                 if delay > 2 * max(last, adversary.unit):
                     self.silences.add(delay)
         elif self.is_settled:
-            self._cut_at, self._until = now, now + 1000 * adversary.unit
+            until = now + 1000 * adversary.unit
+            self._cut_at, self._until = now, until
             adversary.switch_off(1)
             side = [self._chief().name]
             # The guess of the chief may be wrong, so in some probes nobody hears anybody.
-            adversary.cut_off(side, adversary.processes, self._until, self._series.cuts_all)
+            adversary.cut_off(side, adversary.processes, until, self._series.cuts_all)
 
     def _settle(self, is_new: bool) -> None:
         adversary = self.adversary
