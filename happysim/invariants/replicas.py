@@ -10,6 +10,7 @@ from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
+from happysim.spec.continuation_rule import ruled_out_text
 from happysim.spec.convergence.agreement import Agreement, Outcome
 from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.divergence import Divergence
@@ -38,9 +39,10 @@ def converges(
     """State convergence: if the updates and faults stop, the replicas can agree for good.
 
     A state passes if a run from it is seen to reach equal values that stay. In that run each fault
-    ends that can, and messages arrive promptly. A node that cannot restart is left out, and the
-    others must agree. A state fails if the run gets to where no agreement is possible. Any other is
-    undecided, which gives a warning and forbids a proof. It is vacuous if the values never differ.
+    ends that can, messages arrive promptly, and nothing writes. A node that cannot restart is left
+    out, and the others must agree. A state fails if the run gets to where no agreement is possible.
+    Any other is undecided, which gives a warning and forbids a proof. So is a state whose repair
+    needs a step that may be a write. The property is vacuous if the values never differ.
 
     Programs and external nodes are compared only in quiescent states.
     `suites.state_crdt` also checks that replicas with the same updates are equal at every moment.
@@ -51,8 +53,9 @@ def converges(
         of: The class of the nodes to cover.
         updates: The steps that write, one or a list: actions and timers, by name or as methods;
             client scripts, by name or as functions; and the classes of the clients' requests. Do
-            not name a step that also gossips. If the scenario has a parameter `updates`, it goes
-            there instead, unless that parameter's default is a number and this is not.
+            not name a step that also gossips. An empty list says that no step writes. If the
+            scenario has a parameter `updates`, it goes there instead, unless that parameter's
+            default is a number and this is not.
         arguments: Keyword arguments for the scenario.
 
     Raises:
@@ -107,7 +110,7 @@ def _explanation(difference: str, failure: Outcome, agreement: Agreement) -> str
         fate = "no later step makes them equal"
     if not failure.is_steady:
         text = "the values keep changing, and never stay equal"
-    elif replicas.has_declared_updates:
+    elif replicas.updates is not None:
         text = f"{difference}; if the updates stop here, {fate}"
     elif any(replicas.events(slot, state) for slot, state in states):
         text = f"{difference}; the timers go on, but {fate}"
@@ -118,6 +121,8 @@ def _explanation(difference: str, failure: Outcome, agreement: Agreement) -> str
     for slot, state in states:
         if replicas.status(slot, state) == DOWN:
             text += f"; {replicas.tables.names[slot]} stays down"
+    if failure.ruled_out:
+        text += f"; {ruled_out_text(failure.ruled_out)}"
     return text
 
 
@@ -128,6 +133,8 @@ def _updates_of(updates: object, scenario: ScenarioLike) -> Updates | None:
     if own is not None and not isinstance(own.default, int | float):
         return None
     takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
+    if named is not None and not named.given and (own is not None or takes_any):
+        return None
     if named is None and own is None and not takes_any:
         raise ScenarioError(
             f"converges: updates={updates!r:.60} does not name a step; give the name or the method "

@@ -16,9 +16,11 @@ from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec.assumptions import ignored_of_links
 from happysim.spec.convergence.answers import notes_on
+from happysim.spec.declared_bounds import with_assumption
 from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
 from happysim.spec.evidence_rule import Facts, evidence_notes
+from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -194,6 +196,9 @@ class CheckedSearch:
             # A replay must record these errors too.
             noting = replace(prop.scenario, errors=self.scenario.errors)
             prop = replace(prop, scenario=noting)
+        if continues_states(prop) and prop.scenario.bounds.assuming is not self.tables.assumption:
+            # A replay must continue its states under the same assumption.
+            prop = replace(prop, scenario=with_assumption(prop.scenario, self.tables.assumption))
         if is_costly:
             # The replay that has confirmed this costly run then also saves and draws it.
             prop.scenario.share_steps(self.scenario)

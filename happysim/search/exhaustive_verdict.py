@@ -12,7 +12,7 @@ from happysim.model.note import info, sampled
 from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.partitions import untried_faults
-from happysim.spec.convergence.answers import Answer, answers_on, why_undecided
+from happysim.spec.convergence.answers import Answer, why_undecided
 from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.property import Property, Sort
@@ -86,7 +86,7 @@ def _unreached_verdict(search: CheckedSearch, prop: Property, exploration: Explo
 def _convergence_verdict(search: CheckedSearch, holds: Holds, exploration: Exploration) -> Verdict:
     """Return `holds` if the replicas were seen to agree from each state, or else `Unknown`."""
     prop = holds.of
-    if why := why_undecided(answers_on(prop.name, search.checker.answers)):
+    if why := why_undecided(prop.name, search.checker.answers):
         return Unknown(prop, reason=why)
     is_bounded = exploration.depth_limited or exploration.outside
     if not (is_bounded or search.checker.converging[prop].are_agreements_final()):

@@ -23,7 +23,8 @@ from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.users_may_stop import with_endless_actions
 from happysim.search.stages.watched import EndedSearch, search_under_watchdog
 from happysim.spec.budget import Budget
-from happysim.spec.declared_bounds import under
+from happysim.spec.declared_bounds import under, with_assumption
+from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import Policy
 from happysim.spec.property import Property, check_property, shared_bounds
 from happysim.spec.report import Report
@@ -112,6 +113,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         budget=budget,
     )
     bounds = validated_bounds(given, scenario, properties)
+    if any(map(continues_states, properties)):
+        scenario = with_assumption(scenario, bounds.assuming)
 
     # 2 and 3. Search, and complete the report.
     exceptions = ExceptionStage(properties, bounds, progress, is_wanted=past_exceptions)

@@ -15,14 +15,12 @@ from typing import Any
 from happysim.errors import SearchRestart
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.model.program_node import RunPhase
-from happysim.sandbox.panics import exception_or_panic
-from happysim.sandbox.rejecting_sandbox import without_randomness
-from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.constrained_crashes import check_exclusion
 from happysim.search.convergence.check import ConvergenceCheck
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
 from happysim.spec.constraint import parts_of
+from happysim.spec.continuation_rule import checked_predicate
 from happysim.spec.convergence.answers import Answer, Answers
 from happysim.spec.exception_rule import ends_at_exception, is_ignored_exception
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
@@ -112,8 +110,7 @@ class PropertyChecker:
         self._step_checks = self._checks_of(properties, Sort.STEP_ALWAYS)
         # A checkpoint does not save the undecided states, so it allows only the quiescent ones.
         continued = [] if journaled else diverging_in(properties, tables)
-        assuming = None if within is None else parts_of(within)[1]
-        self.converging = {prop: ConvergenceCheck(prop, tables, assuming) for prop in continued}
+        self.converging = {prop: ConvergenceCheck(prop, tables) for prop in continued}
         # Runs turn this off, and call `divergences` for some of their states.
         self.continues_each_state = bool(continued)
         self.answers: Answers = Counter()
@@ -266,11 +263,11 @@ class PropertyChecker:
         for prop, check in self.converging.items():
             if prop in self.findings:
                 continue
-            answer = check.answer(world, is_sample)
-            may_fail = answer is Answer.FAILS and prop.applies_to(world)
+            outcome = check.outcome(world, is_sample)
+            may_fail = outcome.answer is Answer.FAILS and prop.applies_to(world)
             if may_fail and (wrong := prop.judge(world)) is not None:
                 failures[prop] = wrong
-            answers[prop.name, answer] += 1
+            answers[outcome.counted_for(prop.name)] += 1
         return failures
 
     def add_findings(self, index: int, failures: Mapping[Property, str]) -> int:
@@ -536,24 +533,5 @@ def bound(constraint: Callable[[World], bool]) -> Callable[[World], str | None]:
             return None
         check_exclusion(constraint, world)
         return reason
-
-    return check
-
-
-def checked_predicate(option: str, function: Callable[[World], bool]) -> Callable[[World], bool]:
-    """Wrap the `function` of `option` so that it returns a bool or raises `PropertyError`."""
-    redirect_type_calls([function])
-    is_inside = without_randomness(function)
-
-    def check(world: World) -> bool:
-        try:
-            inside = is_inside(world)
-        except (exception_or_panic(), SystemExit) as error:
-            raise PropertyError(f"{option} raised {type(error).__name__}: {error}") from error
-        if not isinstance(inside, bool):
-            raise PropertyError(
-                f"{option} returned {inside!r:.60}; return True to explore a state, or False"
-            )
-        return inside
 
     return check

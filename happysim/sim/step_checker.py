@@ -319,8 +319,9 @@ class StepChecker:
             return
         if prop.divergence and (continuations := prop.divergence.continuations(self.world)):
             with suppress(AccessorError):  # The property raises it again, with its own name.
-                answer = continuations.outcome(self.world).answer
-                self.answers[prop.name, answer] += 1
+                outcome = continuations.outcome(self.world)
+                self.answers[outcome.counted_for(prop.name)] += 1
+                answer = outcome.answer
                 if answer.needs_more_rounds:
                     self._next_stop += _STOP_STEPS * self._steps
                 elif answer is Answer.HELD:

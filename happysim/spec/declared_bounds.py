@@ -10,7 +10,7 @@ from types import CodeType, FunctionType
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.spec.constraint import both
+from happysim.spec.constraint import Predicate, both
 from happysim.spec.scenario import BOUNDS, Bounds, Scenario
 
 _LIMITS = ("max_depth", "max_worlds", "seconds", "memory_mib")
@@ -59,6 +59,14 @@ def under(scenario: Scenario, bounds: Bounds | None) -> Scenario:
     if merged == scenario.bounds:
         return scenario
     return replace(scenario, function=copy_with(scenario.function, merged))
+
+
+def with_assumption(scenario: Scenario, assumption: Predicate | None) -> Scenario:
+    """Return `scenario` with `assumption` in place of its own."""
+    if scenario.loose or scenario.bounds.assuming is assumption:
+        return scenario
+    bounds = replace(scenario.bounds, assuming=assumption)
+    return replace(scenario, function=copy_with(scenario.function, bounds))
 
 
 def copy_with(function: Callable[..., Any], bounds: Bounds) -> Callable[..., Any]:

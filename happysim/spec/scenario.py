@@ -339,6 +339,7 @@ class Scenario:
         )
         tables.fault_budgets.has_start_crashes = tables.has_deferred_start and not tables.has_prefix
         tables.errors, tables.kept_apart = self.errors, self.kept_apart
+        tables.assumption = None if self.loose else self.bounds.assuming
         if tables.programs is not None:
             tables.programs.keep_apart(self.kept_apart)
         return {

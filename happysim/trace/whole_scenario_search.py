@@ -23,7 +23,7 @@ from happysim.search.strategies.uniform import uniform
 from happysim.search.vacuity.notes import is_certain
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.evidence import is_raised
-from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -135,7 +135,7 @@ def search_states(
     `factor` multiplies that budget, but not the first search, whose cost is not known beforehand.
     """
     states = int(_FIRST_STATES * share)
-    if any(prop.divergence or recoveries_in(prop) for prop in properties):
+    if any(map(continues_states, properties)):
         states //= _OF_CONTINUATIONS
     states = min(limit, max(1, states))
     while True:

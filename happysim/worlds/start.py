@@ -25,11 +25,11 @@ def initial_world(
     tables = make_tables(timing=timing)
     if tables.has_programs and not tables.declared.programs:
         # A simulation needs the same programs in another form; see `program_forms.py`.
-        tables.in_form = cache(lambda form: _first(world_class, make_tables(form)))
-    return _first(world_class, tables)
+        tables.in_form = cache(lambda form: started_world(world_class, make_tables(form)))
+    return started_world(world_class, tables)
 
 
-def _first(world_class: type[World], tables: Tables) -> World:
+def started_world(world_class: type[World], tables: Tables) -> World:
     """Return the initial state of the scenario that has these `tables`."""
     cells = []
     for slot, process in enumerate(tables.processes):

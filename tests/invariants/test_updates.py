@@ -355,7 +355,7 @@ def test_an_unknown_name_is_an_error_that_lists_the_candidates(strategy):
         check(agree(["write", "wirte"], kind=Serving), **STRATEGIES[strategy])
 
 
-@pytest.mark.parametrize("updates", [3, [], [None]])
+@pytest.mark.parametrize("updates", [3, [None]])
 def test_something_other_than_steps_is_an_error(updates):
     with pytest.raises(ScenarioError, match="does not name a step"):
         agree(updates)

@@ -103,7 +103,7 @@ def walk_of(prop, *steps: str, within=None) -> Walk:
 
 def continued(prefix, rounds, *, demand=FIRST_TIME, phase=0, seed=0, **changes) -> Continuation:
     """Return a continuation of `prefix` after `rounds` rounds. `changes` apply to its `Start`."""
-    steps = Steps(prefix.space.tables, prefix.space.labels.duty, fills_rows=False)
+    steps = Steps(prefix.space.rule, prefix.space.labels.duty, fills_rows=False)
     start = prefix.start._replace(**changes)
     run = (start.kind or Continuation)(steps, start, demand, phase, seed)
     run.advance(rounds, 100_000)

@@ -142,7 +142,7 @@ class EndlessActions:
     def _fault_free_run(
         self, start: Start, stopped: Collection[str], until: Callable[[World], bool], seed: int
     ) -> Continuation:
-        steps = Steps(self._scenario.tables, partial(self._duty_without, stopped), fills_rows=False)
+        steps = Steps(self._space.rule, partial(self._duty_without, stopped), fills_rows=False)
         steps.needs_inboxes = True
         start = start._replace(observer=partial(_Until, until, start.world))
         run = (start.kind or Continuation)(steps, start, Demand(), 0, seed)
@@ -217,7 +217,7 @@ class EndlessActions:
         for name in self._stopped:
             others = [other for other in stopped if other != name]
             duty = partial(self._duty_without, others)
-            dead = DeadStates(stalls.space.tables, stalls.dead.goal, duty)
+            dead = DeadStates(stalls.space.rule, stalls.dead.goal, duty)
             dead.steps.spend = stalls.dead.steps.spend
             if dead.seems_dead(end.start, trial, QUICK_RUNS, _ROUNDS):
                 stopped = others

@@ -31,7 +31,7 @@ from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
-from happysim.spec.run_rules import UNTIMED, RunRules
+from happysim.spec.run_rules import UNTIMED, RunKind, RunRules, rules_of_scenario
 from happysim.spec.suite import SERVER_VALUES
 from happysim.spec.verdict import Broken, Holds
 from happysim.worlds.world import World
@@ -139,7 +139,7 @@ def stuttering_step(
         walk = Walk(space, space.first(world))
         return walk.stuttering_step(cycle) if all(map(walk.choose, schedule)) else None
 
-    return in_space(prop, world, UNTIMED, look)
+    return in_space(prop, world, _declared_rules(prop), look)
 
 
 def lasso_of(run: Run, prop: Property) -> Run | None:
@@ -156,9 +156,13 @@ def lasso_of(run: Run, prop: Property) -> Run | None:
     if not prop.is_of_liveness or prop.scenario.loose:
         return None
     try:
-        return in_space(prop, world, UNTIMED, look)
+        return in_space(prop, world, _declared_rules(prop), look)
     except NoClock:
         return None  # Listing the other enabled steps would need a clock.
+
+
+def _declared_rules(prop: Property) -> RunRules:
+    return rules_of_scenario(prop.scenario, RunKind.UNTIMED).beyond_bound()
 
 
 def shrink_lasso(

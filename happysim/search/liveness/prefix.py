@@ -14,8 +14,8 @@ from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.graph import ASKED, HOT, OWED
 from happysim.search.liveness.product_space import Offer, ProductSpace, State
 from happysim.search.schedule import similar_choice
+from happysim.spec.continuation_rule import repairs
 from happysim.spec.liveness.continuation import Ending, Start
-from happysim.spec.liveness.dead_states import repairs
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move

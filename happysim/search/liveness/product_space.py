@@ -31,6 +31,7 @@ from happysim.search.liveness.piled_messages import can_pile_up, key_without_pil
 from happysim.search.property_checker import bound
 from happysim.search.run_checker import moves_a_process
 from happysim.spec.constraint import combined, parts_of
+from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.suite import advice
@@ -108,7 +109,9 @@ class ProductSpace:
         self.ends_when_good = self.asks_at_start and not self.stays and not any(tables.budgets)
         # Each of these predicates returns None for true.
         self.inside = MemoizedProperty("within", bound(within or (lambda world: True)))
-        _, self._assuming = parts_of(within)
+        self.rule = ContinuationRule(tables, parts_of(within)[1])
+        # A step that cannot happen must not keep a fair run from stopping or from repeating.
+        self._omits_steps = is_fair and self.rule.assumption is not None
         self.good = MemoizedProperty(prop.name, partial(prop.ask, prop.function))
         self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
         # The flags of all states so far, as evidence that the property had something to check.
@@ -124,9 +127,11 @@ class ProductSpace:
     def is_of_worlds(self) -> bool:
         """True if a state is only a world, as the native explorer needs.
 
-        Then there is no monitor, view or record of undelivered messages, and the enabled steps
-        alone decide which timers must wait.
+        Then there is no monitor, view, assumption or record of undelivered messages, and the
+        enabled steps alone decide which timers must wait.
         """
+        if self._omits_steps:
+            return False
         return not (self.is_monitor or self.tracks_fresh or self.view or self.looks_into_queues)
 
     @property
@@ -148,7 +153,7 @@ class ProductSpace:
 
     def unbounded(self) -> ProductSpace:
         """Return a copy of this space, with the same labels, that only `assuming` constrains."""
-        other, assumption = copy(self), combined(None, self._assuming)
+        other, assumption = copy(self), combined(None, self.rule.assumption)
         check = bound(assumption) if assumption else lambda world: None
         other.inside = MemoizedProperty("within", check)
         other.is_constrained = assumption is not None
@@ -168,10 +173,28 @@ class ProductSpace:
     def offers(self, state: State) -> list[Offer]:
         """Return the enabled steps of `state`, in the order of `World.enabled`."""
         offers = [self._labelled(state, *step) for step in state.world.enabled()]
+        if self._omits_steps:
+            offers = [offer for offer in offers if not self._is_ruled_out(state, offer)]
         for at, offer in enumerate(offers):
             if self._must_wait(state, offer, offers):
                 offers[at] = offer._replace(is_held=True)
         return offers if self.view is None else self._least_first(offers)
+
+    def ruled_out(self, state: State) -> list[Choice]:
+        """Return the steps that would have to happen in `state` but for the assumption."""
+        if not self._omits_steps:
+            return []
+        offers = [self._labelled(state, *step) for step in state.world.enabled()]
+        owed = [offer for offer in offers if self.labels.flags[offer.label] & OWED]
+        return [offer.choice for offer in owed if self._is_ruled_out(state, offer)]
+
+    def _is_ruled_out(self, state: State, offer: Offer) -> bool:
+        return offer.raised is None and not self.rule.allows(self._world_after(state, offer))
+
+    def _world_after(self, state: State, offer: Offer) -> World:
+        if self._keeps_messages and is_ignored(offer.move):
+            return state.world
+        return state.world.take(offer.choice, offer.slot, offer.move)
 
     def offer_of(self, state: State, choice: Choice | str, offers: list[Offer]) -> Offer | None:
         """Return the step `choice` if it is possible in `state`. Its `offers` set its fairness."""
@@ -213,10 +236,9 @@ class ProductSpace:
 
         The step's handler must not raise.
         """
-        before, memory, fresh = state
+        _, memory, fresh = state
         choice = offer.choice
-        stays = self._keeps_messages and is_ignored(offer.move)
-        world = before if stays else before.take(choice, offer.slot, offer.move)
+        world = self._world_after(state, offer)
         if not self.is_inside(world):
             return None
         if memory is not None and moves_a_process(choice):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from itertools import chain
 from typing import NamedTuple
 
@@ -10,6 +11,7 @@ from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.probe_limit import CutShort
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.walk import Lasso, Walk
+from happysim.spec.continuation_rule import ruled_out_text
 from happysim.spec.liveness.continuation import Continuation, Ending, Start
 from happysim.spec.liveness.dead_states import ROUNDS, DeadStates, Goal, Trial
 from happysim.spec.liveness.durations import longest_declared
@@ -39,7 +41,7 @@ class Stalls:
 
     def __init__(self, space: ProductSpace) -> None:
         goal: Goal = "lasting" if space.stays else "once" if space.asks_at_start else "recurring"
-        self.space, self.dead = space, DeadStates(space.tables, goal, space.labels.duty)
+        self.space, self.dead = space, DeadStates(space.rule, goal, space.labels.duty)
         self.dead.duration = longest_declared(space.tables, space.prop.scenario)
         self.suspicion: Suspicion | None = None
 
@@ -161,7 +163,13 @@ class Stalls:
         for choice in prefix.repairs():
             word = choice.kind.value
             parts.append(f"no {word} has to happen{self.space.unless_fair('weakly_fair', word)}")
-        return "; ".join(dict.fromkeys(parts))
+        parts.append(ruled_out_text(self._ruled_out(prefix)))
+        return "; ".join(dict.fromkeys(filter(None, parts)))
+
+    def _ruled_out(self, prefix: Prefix) -> Iterable[Choice]:
+        if self.space.rule.assumption is None:
+            return ()
+        return self.dead.run(prefix.start, Trial(), 0).ruled_out_steps
 
 
 def shortest(*suspicions: Suspicion | None) -> Suspicion | None:

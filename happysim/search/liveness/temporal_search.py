@@ -117,7 +117,7 @@ class TemporalSearch(CheckedSearch):
             return False
         if not (lasso.hot or any(each.kind is Kind.FIRE for each in cycle)):
             return False
-        space = ProductSpace(self.prop, self.tables, None, self.history)
+        space = ProductSpace(self.prop, self.tables, self.bounds.assumption, self.history)
         prefix = Prefix(space, space.first(self.starts[start])).along(lasso.schedule)
         return prefix is not None and Stalls(space).recovers(prefix)
 

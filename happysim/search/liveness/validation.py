@@ -31,7 +31,7 @@ _RECOVERS = "the goal is reached after its last step"
 def lasso_flaw(verdict: Broken, world: World) -> str | None:
     """Return why the possible run `verdict` from `world` need not miss its goal, or None."""
     prop, schedule, cycle = verdict.of, verdict.schedule, verdict.cycle or 0
-    rules = verdict.rules.unconstrained()
+    rules = verdict.rules.beyond_bound()
     if cycle > len(schedule):
         return f"its cycle of {count_of(cycle, 'step')} is longer than the run"
     if cycle and prop.liveness.view is None:

@@ -16,6 +16,7 @@ from happysim.content.prng import Random
 from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, FairnessObligations
 from happysim.search.liveness.product_space import Offer, ProductSpace, State
+from happysim.spec.continuation_rule import ruled_out_text
 from happysim.spec.liveness.stall import Stall
 
 # A cycle that closes only modulo a view is accepted after this many repetitions.
@@ -303,7 +304,8 @@ class Walk:
             elif offer.choice.kind in REPAIRS and not offer.choice.crashing:
                 word = offer.choice.kind.value
                 parts.append(f"no {word} has to happen{space.unless_fair('weakly_fair', word)}")
-        return "; ".join(dict.fromkeys(parts))
+        parts.append(ruled_out_text(space.ruled_out(self.states[-1])))
+        return "; ".join(dict.fromkeys(filter(None, parts)))
 
     def _stays(self, label: int, is_held: bool, begin: int) -> bool:
         """Return whether every state from index `begin` on has a step with the fairness `label`.

@@ -53,7 +53,8 @@ def _seen(walks: Walks, policy: RandomStrategy) -> Seen | None:
 
 
 def _undecided(search: CheckedSearch) -> frozenset[str]:
-    return frozenset(name for name, answer in search.checker.answers if answer.is_undecided)
+    answers = search.checker.answers
+    return frozenset(counted.name for counted in answers if counted.answer.is_undecided)
 
 
 class _Batch(NamedTuple):

@@ -28,7 +28,7 @@ from happysim.search.property_checker import Finding
 from happysim.search.runs import work as prices
 from happysim.search.schedule import follow_under
 from happysim.search.state_sets.checks import Check, ConstraintCheck, PropertyCheck, RaiseCheck
-from happysim.search.state_sets.convergence import ECHOES, AgreementCheck, may_echo_forever
+from happysim.search.state_sets.convergence import AgreementCheck, why_messages_may_stay
 from happysim.search.state_sets.counterexample import RunBuilder, schedule_of
 from happysim.search.state_sets.link_order import in_link_order
 from happysim.search.state_sets.model import Mode, Model, repeats_all
@@ -165,8 +165,8 @@ class Attempt:
         if is_confirmed and self.starts == self._current_starts():
             self.is_finished = self._has_pass_ended
             converging = [prop for prop in self.open if prop.divergence]
-            if self.is_finished and converging and may_echo_forever(self.region.graph):
-                self.undecidable |= dict.fromkeys(converging, ECHOES)
+            if self.is_finished and converging and (why := why_messages_may_stay(self.region)):
+                self.undecidable |= dict.fromkeys(converging, why)
                 self.close(converging)
         else:
             self._begin_pass()

@@ -2,7 +2,7 @@
 
 From any state, end the faults and deliver what is in flight. That is a run, on ordered links too,
 and it reaches a state with an empty network whose combination is checked here. So the proof also
-needs the deliveries to end: see `may_echo_forever`. A bounded proof covers the states that get
+needs the deliveries to end: see `why_messages_may_stay`. A bounded proof covers the states that get
 there inside the bound.
 
 A combination fails unless its continuation reaches an agreement. That may be harmless, as when the
@@ -17,19 +17,23 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from happysim.kernel.state_sets.contract import FAILED, NONE, PASSED, Scope
+from happysim.search.property_checker import RULED_OUT
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.checks import ALL_FIELDS, Check
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.region import Region
 from happysim.search.unreachable_states import raise_unless_of_user_code
+from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.convergence.agreement import EXACT, Agreement, Rounds, unless_given_up
 from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.replicas import ABSENT, Point, Replicas
+from happysim.spec.convergence.writes import without_writes
 from happysim.spec.property import Property
 from happysim.step.local_step import DOWN, FAILING, NodeState
 
-ECHOES = "messages may cause each other forever, so the network need not become empty"
+_ECHOES = "messages may cause each other forever, so the network need not become empty"
+_HELD_BACK = "`assuming` may rule out a delivery, so the network need not become empty"
 # The class of each state of a process that the check does not read.
 _ANY = 1
 
@@ -95,6 +99,8 @@ class AgreementCheck(Check):
 
     def _is_repaired_first(self, state: NodeState) -> bool:
         """Return whether `state` has a fault that can always end, and so needs no check."""
+        if self._graph.tables.assumption is not None:  # It may rule out the end of the fault.
+            return False
         faults = self._graph.tables.faults
         if state.status == DOWN:
             return bool((faults.restarts or 0) >= faults.crashes + faults.fills > 0)
@@ -114,8 +120,9 @@ class AgreementCheck(Check):
 def _agreement_for(graph: LocalGraph, prop: Property) -> Agreement:
     """Return the results for `prop` that all bounds over `graph` share."""
     if prop not in graph.agreements:
-        stopped = prop.divergence.stopped_in(graph.tables)
-        graph.agreements[prop] = Agreement(Replicas(graph.tables, prop.divergence.value, stopped))
+        rule = ContinuationRule.of(graph.tables)
+        replicas = Replicas(rule, prop.divergence.value, prop.divergence.updates)
+        graph.agreements[prop] = Agreement(without_writes(replicas))
     return graph.agreements[prop]
 
 
@@ -158,7 +165,20 @@ class _Proof(Rounds):
         return Answer.HELD if point in self._held else self.agreement.passed.get(point)
 
 
-def may_echo_forever(graph: LocalGraph) -> bool:
+def why_messages_may_stay(region: Region) -> str:
+    """Return why the deliveries of some state of `region` may not empty the network, or ""."""
+    if _may_echo_forever(region.graph):
+        return _ECHOES
+    if region.graph.tables.assumption is None:
+        return ""
+    for slot, _, _, step in region.graph.deliveries():
+        leaving = None if step.after == NONE or step.is_fault else region.exit_of(slot, step.after)
+        if leaving is not None and leaving.reason == RULED_OUT:
+            return _HELD_BACK
+    return ""
+
+
+def _may_echo_forever(graph: LocalGraph) -> bool:
     """Return whether the known steps of `graph` may allow an endless run of deliveries alone.
 
     In such a run, a delivery that recurs has its message sent by one that recurs. It also lies on a

@@ -6,6 +6,7 @@ the run has reached a dead state, because another order of the timers may agree 
 not. Any other state is undecided.
 
 `states.py` turns a world into a `Point`, `prompt_run.py` takes the steps from there, and
-`agreement.py` decides, with `closure.py`, `prompt_states.py` and `timed_evidence.py`. `ending.py`
-shrinks a continuation that has failed.
+`agreement.py` judges them, with `closure.py`, `prompt_states.py` and `timed_evidence.py`.
+`decision.py` asks it twice: for a pass without the steps of `writes.py`, and for a failure with
+them. `ending.py` shrinks a continuation that has failed.
 """

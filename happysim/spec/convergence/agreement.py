@@ -7,12 +7,14 @@ from functools import cache, partial
 from typing import NamedTuple
 
 from happysim.errors import HappysimError, InternalError, NoClock
-from happysim.spec.convergence.answers import Answer
+from happysim.model.choice import Choice
+from happysim.spec.convergence.answers import Answer, Counted
 from happysim.spec.convergence.closure import possible_after
 from happysim.spec.convergence.prompt_run import GivenUp, PromptRun, Turn
 from happysim.spec.convergence.prompt_states import prompt_states
 from happysim.spec.convergence.replicas import AccessorError, Point, Replicas
 from happysim.spec.convergence.timed_evidence import timed_answer
+from happysim.worlds.world_parts import HistoryNotKept
 
 # If no state repeats, values count as steady once they have not changed for this many rounds.
 _STEADY_ROUNDS = 8
@@ -45,6 +47,8 @@ class Outcome(NamedTuple):
     Attributes:
         is_steady: Whether the values stay as they are at `end`, in the run that was made.
         is_proved: Whether `end` is dead on any network, and not only on a prompt one.
+        ruled_out: The steps that the assumption has kept from happening on the way there.
+        why: For an undecided state, a reason that says more than that of its `answer`.
     """
 
     answer: Answer
@@ -52,6 +56,12 @@ class Outcome(NamedTuple):
     turns: tuple[Turn, ...] = ()
     is_steady: bool = True
     is_proved: bool = True
+    ruled_out: tuple[Choice, ...] = ()
+    why: str = ""
+
+    def counted_for(self, name: str) -> Counted:
+        """Return the key under which this is counted for the property `name`."""
+        return Counted(name, self.answer, self.why or self.answer.value)
 
 
 class _Mark(NamedTuple):
@@ -83,11 +93,16 @@ class Agreement:
         """Deliver what is in flight at `point`, and continue from there. Raises `AccessorError`."""
         return unless_given_up(partial(self._outcome, point, effort))
 
+    def drained(self, point: Point) -> Point:
+        """Return `point` once its messages have arrived. Raises `GivenUp`."""
+        if not point.flight:
+            return point
+        run = PromptRun(self.replicas, point)
+        run.drain()
+        return run.point
+
     def _outcome(self, point: Point, effort: Effort) -> Outcome:
-        if point.flight:
-            run = PromptRun(self.replicas, point)
-            run.drain()
-            point = run.point
+        point = self.drained(point)
         known = self._outcomes.get((point, effort))
         if known is None:
             rounds = Rounds(self, PromptRun(self.replicas, point), effort)
@@ -129,6 +144,8 @@ def unless_given_up(decide: Callable[[], Outcome]) -> Outcome:
         return Outcome(given_up.answer)
     except NoClock:
         return Outcome(Answer.READS_CLOCK)
+    except HistoryNotKept:  # Only the assumption can have read it.
+        return Outcome(Answer.READS_HISTORY)
     except (AccessorError, InternalError):
         raise
     except HappysimError:  # A search reports it, if it gets there within its bounds.
@@ -264,14 +281,16 @@ class Rounds:
         *earlier, last = self._marks
         if earlier[-_STEADY_ROUNDS:][0].writes != self.run.writes:
             return True
-        if replicas.has_declared_updates:
+        if replicas.updates is not None:
             return False
         values = replicas.values(last.point.states)
         return all(replicas.values(mark.point.states) != values for mark in earlier)
 
     def _failure(self, end: _Mark, is_steady: bool, is_proved: bool) -> Outcome:
         turns = tuple(self.run.turns[: end.turns])
-        return Outcome(Answer.FAILS, end.point, turns, is_steady, is_proved)
+        return Outcome(
+            Answer.FAILS, end.point, turns, is_steady, is_proved, tuple(self.run.ruled_out)
+        )
 
     def _check_growth(self) -> None:
         if len(self._marks) <= 2:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 from collections import Counter
+from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import Note, assumption, vacuous
@@ -24,9 +25,15 @@ class Answer(enum.Enum):
         "the values kept changing; name each action, timer or client that writes with updates="
     )
     RAISES = "a handler raised an exception on the way"
-    RULED_OUT = "they diverge in a run that `assuming` rules out"
+    NEEDS_WRITE = "they stay different without a step that may be a write"
+    RULED_OUT = "`assuming` rules out a delivery or the end of a fault on the way"
+    READS_HISTORY = "`assuming` reads the history, which the run to an agreement does not keep"
+    OTHER_TIMING = "they agreed only in a run that ignores the timing"
     NOT_YET = "they diverge in a run that ignores all delays, which virtual time may rule out"
-    UNCLEAR = "they still differed after many rounds, but may yet agree"
+    UNCLEAR = (
+        "they still differed after many rounds, but may yet agree; "
+        "if a repair waits for many ticks, shorten that period"
+    )
 
     @property
     def passes(self) -> bool:
@@ -36,7 +43,7 @@ class Answer(enum.Enum):
     @property
     def needs_more_rounds(self) -> bool:
         """True if a run has used up its rounds, which is costly."""
-        return self in (Answer.UNCLEAR, Answer.KEEPS_CHANGING)
+        return self in (Answer.UNCLEAR, Answer.KEEPS_CHANGING, Answer.NEEDS_WRITE)
 
     @property
     def is_undecided(self) -> bool:
@@ -44,28 +51,28 @@ class Answer(enum.Enum):
         return not self.passes and self not in (Answer.FAILS, Answer.SKIPPED)
 
 
-# How many states had each answer, by the name of the property.
-Answers = Counter[tuple[str, Answer]]
+class Counted(NamedTuple):
+    """The `answer` of the property `name` for a state. `why` completes a sentence of a note."""
+
+    name: str
+    answer: Answer
+    why: str
 
 
-def undecided_text(count: int, answer: Answer) -> str:
-    """Say that `count` states are undecided, mostly with `answer`."""
-    states = count_of(count, "state")
-    return f"no lasting agreement was seen from at least {states}: {answer.value}"
+# How many states had each answer.
+Answers = Counter[Counted]
 
 
-def answers_on(name: str, answers: Answers) -> Counter[Answer]:
-    """Return the counts of `answers` for the property `name`, in a fixed order."""
-    return +Counter({answer: answers[name, answer] for answer in Answer})
-
-
-def why_undecided(counts: Counter[Answer]) -> str:
-    """Return why states with these `counts` of answers are not a proof, or ""."""
-    undecided = Counter({answer: counts[answer] for answer in counts if answer.is_undecided})
+def why_undecided(name: str, answers: Answers) -> str:
+    """Return why the `answers` of the property `name` are not a proof, or ""."""
+    own = [counted for counted in +answers if counted.name == name]
+    undecided = [counted for counted in own if counted.answer.is_undecided]
     if undecided:
-        [(commonest, _)] = undecided.most_common(1)
-        return undecided_text(undecided.total(), commonest)
-    if set(counts) == {Answer.SKIPPED}:
+        states = count_of(sum(answers[counted] for counted in undecided), "state")
+        # Ties go by the text, because the order of the counts depends on the workers.
+        commonest = min(undecided, key=lambda counted: (-answers[counted], counted.why))
+        return f"no lasting agreement was seen from at least {states}: {commonest.why}"
+    if {counted.answer for counted in own} == {Answer.SKIPPED}:
         return f"no state could be checked, because {Answer.SKIPPED.value} in each"
     return ""
 
@@ -73,14 +80,14 @@ def why_undecided(counts: Counter[Answer]) -> str:
 def notes_on(answers: Answers) -> list[Note]:
     """Return a note for each property with undecided `answers`. Its `detail` is `Answer`."""
     notes = []
-    for name in sorted({name for name, _ in answers}):
-        counts = answers_on(name, answers)
-        why = why_undecided(counts)
+    for name in sorted({counted.name for counted in answers}):
+        why = why_undecided(name, answers)
         if not why:
             continue
+        seen = {counted.answer for counted in +answers if counted.name == name}
         # A run in virtual time takes the steps that read a clock, and is checked after them.
-        causes = {answer for answer in counts if answer.is_undecided}
-        is_checked_later = causes == {Answer.READS_CLOCK} and any(it.passes for it in counts)
+        causes = {answer for answer in seen if answer.is_undecided}
+        is_checked_later = causes == {Answer.READS_CLOCK} and any(it.passes for it in seen)
         make_note = assumption if is_checked_later else vacuous
         notes.append(make_note(f"{name}: {why}", "some states are undecided", name, Answer))
     return notes

@@ -42,7 +42,7 @@ class Divergence:
 
     def new_continuations(self, tables: Tables) -> Continuations:
         """Return continuations for `tables` whose work does not depend on earlier searches."""
-        return Continuations(tables, self.value, self.stopped_in(tables))
+        return Continuations(tables, self.value, self.updates)
 
     def continuations(self, world: Any) -> Continuations | None:
         """Return cached continuations for `world`, or None unless it `covers` its tables."""
@@ -65,5 +65,5 @@ class Divergence:
         if kind not in self._cached or self._cached[kind].source is not tables:
             if not self.covers(tables):
                 return None
-            self._cached[kind] = kind(tables, self.value, self.stopped_in(tables))
+            self._cached[kind] = kind(tables, self.value, self.updates)
         return self._cached[kind]

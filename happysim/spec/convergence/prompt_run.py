@@ -52,6 +52,7 @@ class PromptRun:
         draws: The number of random draws so far.
         changes: The number of steps that have changed a value, once `watch_values` was called.
         writes: The number of turns that may have been updates, although none is declared as one.
+        ruled_out: The timers and actions that the assumption has kept from happening.
     """
 
     def __init__(
@@ -65,6 +66,8 @@ class PromptRun:
         self.draws = 0
         self.changes = 0
         self.writes = 0
+        self.ruled_out: dict[Choice, None] = {}
+        self._fault_state = point.fault_state
         self._replicas = replicas
         self._is_barred = is_barred
         self._flight_max = (_FLIGHT_MAX + len(self.flight)) * len(self.states)
@@ -73,7 +76,7 @@ class PromptRun:
     @property
     def point(self) -> Point:
         """The present state."""
-        return Point(tuple(self.states), tuple(self.flight))
+        return Point(tuple(self.states), tuple(self.flight), self._fault_state)
 
     def watch_values(self) -> None:
         """Keep `values` up to date from now on. Turns need that, but `drain` does not."""
@@ -120,6 +123,7 @@ class PromptRun:
     def drain(self) -> None:
         """Deliver the messages in flight, and those that they cause."""
         tables = self._replicas.tables
+        is_watched = self._replicas.steps.rule.assumption is not None
         for _ in range(_GENERATIONS_MAX):
             if not self.flight:
                 return
@@ -128,14 +132,14 @@ class PromptRun:
             arriving = self.flight
             self.flight = []
             held = []
-            for message in arriving:
+            for index, message in enumerate(arriving, 1):
                 slot = tables.envelopes.values[message].target
                 state = self.states[slot]
                 status = DOWN if state == ABSENT else self._replicas.status(slot, state)
                 if status == DOWN or tables.is_lost(slot, state, message):
                     continue
                 if status == UP:
-                    self._take(slot, message)
+                    self._take(slot, message, (*held, *arriving[index:]) if is_watched else ())
                 else:
                     held.append(message)
             self.flight[:0] = held
@@ -144,10 +148,19 @@ class PromptRun:
         self.draws += 1
         return int(_DRAWS[self.draws % len(_DRAWS)] * count)
 
-    def _take(self, slot: int, cause: int | Event) -> None:
+    def _take(self, slot: int, cause: int | Event, waiting: tuple[int, ...] = ()) -> None:
+        """Take a step for `cause`. The messages `waiting` are in flight too, besides `flight`."""
         replicas = self._replicas
         before = self.states[slot]
         outcomes = replicas.steps.outcomes(slot, before, cause)
+        if outcomes and replicas.steps.rule.assumption is not None:
+            choice = outcomes[0][0].choice
+            point = self.point._replace(flight=(*waiting, *self.flight))
+            outcomes = replicas.possible_outcomes(point, slot, cause)
+            if not outcomes and isinstance(cause, int):
+                raise GivenUp(Answer.RULED_OUT)  # Another order of the messages may be possible.
+            if not outcomes:
+                self.ruled_out[choice] = None
         if not outcomes:
             return
         effect, sent = outcomes[self._below(len(outcomes)) if len(outcomes) > 1 else 0]

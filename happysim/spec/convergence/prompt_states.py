@@ -54,7 +54,7 @@ class _Turns:
     def after(self, point: Point, slot: int, cause: int | Event) -> Iterator[Point]:
         """Yield the state after each outcome of `cause`, a message or an event at `slot`."""
         replicas = self._replicas
-        for effect, sent in replicas.steps.outcomes(slot, point.states[slot], cause):
+        for effect, sent in replicas.possible_outcomes(point, slot, cause):
             replicas.steps_taken += 1
             self._local_states.add((slot, effect.state))
             is_large = len(self._local_states) > _LOCAL_STATES_MAX
@@ -63,7 +63,7 @@ class _Turns:
             states = list(point.states)
             states[slot] = effect.state
             replicas.tables.update_peers(states, effect)
-            yield Point(tuple(states), (*point.flight, *sent))
+            yield Point(tuple(states), (*point.flight, *sent), point.fault_state)
 
     def _after_a_delivery(self, point: Point) -> Iterator[Point]:
         replicas = self._replicas
@@ -76,11 +76,19 @@ class _Turns:
                 continue
             queues.add(queue)
             state = point.states[slot]
-            rest = Point(point.states, point.flight[:index] + point.flight[index + 1 :])
+            rest = point._replace(flight=point.flight[:index] + point.flight[index + 1 :])
             status = replicas.status(slot, state)
             if status == DOWN or tables.is_lost(slot, state, message):
                 yield rest
             elif status == UP:
-                yield from list(self.after(rest, slot, message)) or [rest]
+                yield from self._after_arrival(rest, slot, message)
             else:
                 raise _TooMany
+
+    def _after_arrival(self, rest: Point, slot: int, message: int) -> list[Point]:
+        if not self._replicas.steps.outcomes(slot, rest.states[slot], message):
+            return [rest]
+        ends = list(self.after(rest, slot, message))
+        if not ends:  # The assumption holds it back, so the network is not prompt.
+            raise _TooMany
+        return ends

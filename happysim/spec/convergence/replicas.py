@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Hashable, Iterable
-from functools import cache
+from copy import copy
+from functools import cache, partial
 from typing import Any, NamedTuple
 
 from happysim.content.json_form import frozen_form
 from happysim.errors import ScenarioError
-from happysim.spec.convergence.updates import Source, StepsWithoutUpdates
+from happysim.spec.continuation_rule import ContinuationRule
+from happysim.spec.convergence.updates import Source, StepsWithoutUpdates, Updates
+from happysim.spec.liveness.continuation import Outcome
 from happysim.spec.liveness.fairness import Duty
 from happysim.step.local_step import UP, Event
 from happysim.step.process import NodeProcess
@@ -30,14 +33,18 @@ class AccessorError(ScenarioError):
 
 
 class Point(NamedTuple):
-    """The local state of each process, and the messages in flight in their order of arrival."""
+    """The local state of each process, and the messages in flight in their order of arrival.
+
+    The `fault_state` is kept only if there is an assumption, which may read it.
+    """
 
     states: tuple[int, ...]
     flight: tuple[int, ...] = ()
+    fault_state: int = 0
 
 
 class Replicas:
-    """The processes of `tables`, whose `stopped` sources make no update.
+    """The processes of the tables of `rule`, whose values `read` returns, without the `updates`.
 
     Attributes:
         steps: Their other steps. Use them inside `Tables.using_up(True)`.
@@ -46,19 +53,38 @@ class Replicas:
         is_causal: Whether `tables` stand for a causal network, so that no message may overtake.
     """
 
-    def __init__(self, tables: Tables, read: ReadValue, stopped: frozenset[Source]) -> None:
-        self.tables = tables
-        self.steps = StepsWithoutUpdates(tables, lambda _: Duty(is_owed=True), stopped)
-        self.has_declared_updates = bool(stopped)
+    def __init__(
+        self,
+        rule: ContinuationRule,
+        read: ReadValue,
+        updates: Updates | None,
+        also_stopped: frozenset[Source] = frozenset(),
+    ) -> None:
+        self.tables = rule.tables
+        self.read = read
+        self.updates = updates
+        stopped = also_stopped if updates is None else also_stopped | updates.sources(self.tables)
+        self.steps = StepsWithoutUpdates(rule, lambda _: Duty(is_owed=True), stopped)
         self.steps_taken = 0
         self.has_written = False
         self.is_causal = False
         self.value = cache(self._value)
         self.status = cache(self._status)
-        self._read = read
         self._reads = 0
         self._numbers: dict[Hashable, int] = {}
         self._values: list[Any] = []
+
+    def over(self, tables: Tables) -> Replicas:
+        """Return the same replicas in other `tables`."""
+        return Replicas(self.steps.rule.over(tables), self.read, self.updates, self.steps.sources)
+
+    def with_steps(self, steps: StepsWithoutUpdates) -> Replicas:
+        """Return replicas that take only `steps`. They share the numbers of the values."""
+        other = copy(self)
+        other.steps = steps
+        other.steps_taken = 0
+        other._reads = 0
+        return other
 
     @property
     def work(self) -> int:
@@ -68,6 +94,23 @@ class Replicas:
     def events(self, slot: int, state: int) -> Collection[Event]:
         """Return the timers, actions and requests that process `slot` has left in `state`."""
         return () if state == ABSENT else self.steps.events(slot, state)
+
+    def possible_outcomes(self, point: Point, slot: int, cause: int | Event) -> list[Outcome]:
+        """Return the outcomes of `cause` at `point` that the assumption allows.
+
+        If `cause` is a message, `point` lacks it.
+        """
+        outcomes = self.steps.outcomes(slot, point.states[slot], cause)
+        if self.steps.rule.assumption is None:
+            return outcomes
+        # A client that takes no part counts as being in its first state.
+        states = [0 if state == ABSENT else state for state in point.states]
+        is_possible = partial(self.steps.is_possible, states, slot)
+        return [
+            (effect, sent)
+            for effect, sent in outcomes
+            if is_possible(effect, (*point.flight, *sent), point.fault_state)
+        ]
 
     def values(self, states: Iterable[int]) -> tuple[int, ...]:
         """Return the number of the value in each of the local `states`."""
@@ -80,7 +123,7 @@ class Replicas:
             return ABSENT
         self._reads += 1
         try:
-            value = self._read(world[process.name])
+            value = self.read(world[process.name])
         except ScenarioError as error:
             raise AccessorError(str(error)) from error.__cause__ or error
         if not value:
@@ -97,7 +140,8 @@ class Replicas:
 
     def world(self, point: Point) -> World:
         """Return `point` as a world without a partition."""
-        return World(self.tables, self.tables.cells_of(*point), 0, -1)
+        cells = self.tables.cells_of(point.states, point.flight)
+        return World(self.tables, cells, point.fault_state, -1)
 
     def _value(self, slot: int, state: int) -> int:
         if state == ABSENT:

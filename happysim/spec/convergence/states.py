@@ -12,13 +12,14 @@ from typing import Any, NamedTuple
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import ordered
 from happysim.model.script import Post, Request
-from happysim.spec.convergence.agreement import USUAL, Agreement, Effort, Outcome, unless_given_up
+from happysim.spec.continuation_rule import ContinuationRule, repairs
+from happysim.spec.convergence.agreement import USUAL, Effort, Outcome, unless_given_up
 from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.decision import Decision
 from happysim.spec.convergence.ending import Ending
 from happysim.spec.convergence.prompt_run import GivenUp
 from happysim.spec.convergence.replicas import Point, ReadValue, Replicas
-from happysim.spec.convergence.updates import Source
-from happysim.spec.liveness.dead_states import repairs
+from happysim.spec.convergence.updates import Source, Updates
 from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.step_lookup import find
@@ -47,12 +48,17 @@ class _Cell(NamedTuple):
 
 
 class Continuations:
-    """Continues worlds of the tables `source`, once the `stopped` sources make no more updates."""
+    """Continues worlds of the tables `source`, once the `updates` have stopped."""
 
-    def __init__(self, source: Tables, read: ReadValue, stopped: frozenset[Source]) -> None:
+    # Whether a pass under a `Timing` is confirmed by a run in virtual time.
+    checks_timing = True
+
+    def __init__(self, source: Tables, read: ReadValue, updates: Updates | None) -> None:
         self.source = source
         self._read = read
-        self._stopped = stopped
+        self._updates = updates
+        self._stopped = frozenset() if updates is None else updates.sources(source)
+        self._rule = ContinuationRule.of(source)
         self._is_causal = source.network.kind == "causal"
         self._other_work = 0
         self._earlier_calls = 0
@@ -61,17 +67,16 @@ class Continuations:
     @property
     def work(self) -> int:
         """The work of all calls so far."""
-        replicas = self.agreement.replicas
-        return self._other_work + replicas.work + replicas.tables.surcharges.total
+        return self._other_work + self._decision.work + self._tables.surcharges.total
 
     @property
     def calls(self) -> int:
         """The number of handler calls so far. `work` prices them as those of a plain node."""
-        return self._earlier_calls + self.agreement.replicas.steps.calls
+        return self._earlier_calls + self._decision.calls
 
     def outcome(self, world: Any, effort: Effort = USUAL) -> Outcome:
         """Return the outcome for `world`, which is valid until the next call."""
-        if self.agreement.replicas.steps.calls > _CALLS_MAX:
+        if self._decision.calls > _CALLS_MAX:
             self._other_work = self.work
             self._earlier_calls = self.calls
             self._start_again()
@@ -85,10 +90,12 @@ class Continuations:
         return (*steps, *Ending(self.agreement, self._point(repaired), failure).steps(shrinks))
 
     def _start_again(self) -> None:
-        self.agreement = Agreement(self._new_replicas())
-        self._tables = self.agreement.replicas.tables
+        replicas = self._new_replicas()
+        self._tables = replicas.tables
         self._tables.pasts = None
         self._tables.uses_up = True
+        self._decision = Decision(replicas, self.checks_timing)
+        self.agreement = self._decision.agreement
         self._repairs: dict[tuple[object, ...], _Repair | None] = {}
         self._cell = cache(self._imported_cell)
         self._state = cache(self._imported_state)
@@ -100,17 +107,17 @@ class Continuations:
             # Delivery in the order of sending is causal, and without clocks a state can repeat.
             processes = [replace(process) for process in source.processes]
             tables = Tables(processes, ordered(), source.faults)
-            replicas = Replicas(tables, self._read, self._stopped)
+            replicas = Replicas(self._rule.over(tables), self._read, self._updates)
             replicas.is_causal = True
             return replicas
-        return Replicas(with_faults(source, source.faults), self._read, self._stopped)
+        tables = with_faults(source, source.faults)
+        return Replicas(self._rule.over(tables), self._read, self._updates)
 
     def _outcome(self, world: Any, effort: Effort) -> Outcome:
         repaired, steps = self._repaired(world)
-        if not is_in_virtual_time(world):
-            return self.agreement.outcome(self._point(repaired), effort)
-        found = self.agreement.outcome_in_place(self._point(repaired), effort)
-        if found.answer is Answer.FAILS and steps:
+        is_in_place = is_in_virtual_time(world)
+        found = self._decision.outcome(self._point(repaired), effort, is_in_place)
+        if is_in_place and found.answer is Answer.FAILS and steps:
             replicas = self.agreement.replicas
             if replicas.are_equal(replicas.values(self._point(world).states)):
                 return Outcome(Answer.NOT_YET)
@@ -130,6 +137,8 @@ class Continuations:
             self._other_work += _REPAIR_WORK
             steps.append(found[0])
             world = world.take(*found)
+            if not self._rule.allows(world):
+                raise GivenUp(Answer.RULED_OUT)
         if self._is_cut(world):
             raise GivenUp(Answer.SKIPPED)
         return world, steps
@@ -166,7 +175,11 @@ class Continuations:
             cell = self._cell(slot, number)
             states.append(cell.state)
             flight += cell.inbox
-        return Point(tuple(states), tuple(flight))
+        fault_state = 0
+        if self._rule.assumption is not None:
+            faults = self.source.fault_budgets.values[world.ledger]
+            fault_state = self._tables.fault_budgets.number(faults)
+        return Point(tuple(states), tuple(flight), fault_state)
 
     def _imported_cell(self, slot: int, number: int) -> _Cell:
         state, inbox = self.source.cells[slot].values[number]
@@ -200,19 +213,21 @@ class Continuations:
 class LiveContinuations(Continuations):
     """The same for the worlds of simulations, once their clients have ended or can stop."""
 
+    # The simulation itself goes on in virtual time, and its later states are checked too.
+    checks_timing = False
+
     def _new_replicas(self) -> Replicas:
         faults = self.source.faults
         if self.source.network.has_connections:
             # A simulation may break connections without a budget, so they must be tracked.
             faults = replace(faults, resets=1)
-        clients = {
+        clients = frozenset(
             Source(slot, "client", process.name)
             for slot, process in enumerate(self.source.processes)
             if isinstance(process, ScriptProcess)
-        }
-        replicas = Replicas(with_faults(self.source, faults), self._read, self._stopped | clients)
-        replicas.has_declared_updates = bool(self._stopped)
-        return replicas
+        )
+        rule = ContinuationRule(with_faults(self.source, faults), assumption=None)
+        return Replicas(rule, self._read, self._updates, clients)
 
     def _outcome(self, world: Any, effort: Effort) -> Outcome:
         frozen = world.without_time(self._has_stopped)
@@ -227,7 +242,7 @@ class LiveContinuations(Continuations):
         # The messages get the order that they have in a replay of the run.
         cells = tables.cells_of(numbers, map(tables.envelopes.imported, envelopes))
         point = Point(tuple(numbers), tuple(tables.in_flight(cells)))
-        return self.agreement.outcome_in_place(point, effort)
+        return self._decision.outcome(point, effort, is_in_place=True)
 
     def _has_stopped(self, slot: int, name: str, asked: Any) -> bool:
         """Return whether the client `name` at `slot` stops before the request `asked`."""

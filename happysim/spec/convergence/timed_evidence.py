@@ -10,6 +10,7 @@ from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.replicas import Point, Replicas
 from happysim.spec.liveness.continuation import Ending, Start
 from happysim.spec.liveness.dead_states import RUNS, DeadStates, Trial
+from happysim.spec.liveness.timed_continuation import timed_start
 from happysim.step.local_step import FAILING
 from happysim.worlds.world import World
 
@@ -21,8 +22,7 @@ def timed_answer(replicas: Replicas, point: Point, is_exhausted: bool) -> Answer
     """
     if any(replicas.status(slot, state) == FAILING for slot, state in enumerate(point.states)):
         return Answer.UNCLEAR
-    dead = DeadStates(replicas.tables, "lasting", replicas.steps.duty)
-    dead.steps = replicas.steps
+    dead = _dead_states(replicas)
     world = replicas.world(point)
     start = Start(world, partial(_Difference, replicas, world))
     try:
@@ -34,6 +34,22 @@ def timed_answer(replicas: Replicas, point: Point, is_exhausted: bool) -> Answer
         return Answer.UNCLEAR
     finally:
         replicas.steps_taken += dead.steps_taken
+
+
+def agrees_under_timing(replicas: Replicas, point: Point) -> bool:
+    """Return whether some run from `point` that obeys the `Timing` is seen to agree."""
+    dead = _dead_states(replicas)
+    world = replicas.world(point)
+    try:
+        return dead.can_recover(timed_start(world, partial(_Difference, replicas, world)))
+    finally:
+        replicas.steps_taken += dead.steps_taken
+
+
+def _dead_states(replicas: Replicas) -> DeadStates:
+    dead = DeadStates(replicas.steps.rule, "lasting", replicas.steps.duty)
+    dead.steps = replicas.steps
+    return dead
 
 
 class _Difference:

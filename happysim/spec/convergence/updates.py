@@ -11,6 +11,7 @@ from happysim.errors import ScenarioError
 from happysim.model.actions import action_name
 from happysim.model.choice import Choice
 from happysim.model.timer import ANY_TIMER, name_of
+from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.liveness.continuation import Steps
 from happysim.spec.liveness.fairness import Duty
 from happysim.step.local_step import Event
@@ -46,7 +47,17 @@ class Updates:
         is_several = isinstance(updates, list | tuple | set | frozenset)
         given: tuple[Any, ...] = tuple(updates) if is_several else (updates,)  # type: ignore[arg-type]
         is_valid = all(isinstance(update, str | type) or isroutine(update) for update in given)
-        return cls(given) if given and is_valid else None
+        return cls(given) if is_valid else None
+
+    @property
+    def names(self) -> list[str]:
+        """The name of each."""
+        return sorted(map(_name, self.given))
+
+    def leaves_out_steps(self, tables: Tables) -> bool:
+        """Return whether `tables` have an action or a client that is not among these."""
+        sources = {candidate.source for candidate in _candidates(tables)} - self.sources(tables)
+        return any(source.kind in ("action", "client") for source in sources)
 
     def sources(self, tables: Tables) -> frozenset[Source]:
         """Return their sources in `tables`. Raises `ScenarioError` if an update matches none."""
@@ -127,20 +138,20 @@ def _listed(candidates: list[_Candidate]) -> str:
 
 
 class StepsWithoutUpdates(Steps):
-    """The steps of continuations over `tables`, in which the `sources` make no further update.
+    """The steps of continuations under `rule`, in which the `sources` make no further update.
 
     A client that has stopped still receives its response, and its requests in flight still arrive.
     """
 
     def __init__(
-        self, tables: Tables, duty: Callable[[Choice], Duty], sources: frozenset[Source]
+        self, rule: ContinuationRule, duty: Callable[[Choice], Duty], sources: frozenset[Source]
     ) -> None:
-        super().__init__(tables, duty, fills_rows=False)
-        self._sources = sources
+        super().__init__(rule, duty, fills_rows=False)
+        self.sources = sources
         self._requesting = {source.slot for source in sources if source.kind == "request"}
 
     def over(self, tables: Tables) -> Steps:
-        return StepsWithoutUpdates(tables, self.duty, self._sources)
+        return StepsWithoutUpdates(self.rule.over(tables), self.duty, self.sources)
 
     def _events(self, slot: int, state: int) -> dict[Event, Duty]:
         events = super()._events(slot, state)
@@ -149,14 +160,14 @@ class StepsWithoutUpdates(Steps):
     def _is_update(self, slot: int, state: int, event: Event) -> bool:
         what: Any = event.what
         if isinstance(self.tables.processes[slot], ScriptProcess):
-            if (slot, "client", self.tables.names[slot]) in self._sources:
+            if (slot, "client", self.tables.names[slot]) in self.sources:
                 return True
             return slot in self._requesting and not self.outcomes(slot, state, event)
         if event.kind == "act":
-            return (slot, "action", action_name(what)) in self._sources
+            return (slot, "action", action_name(what)) in self.sources
         # A timer that only the catch-all handler accepts has both its own name and `ANY_TIMER`.
         names = (name_of(what), getattr(what, "name", what)) if event.kind == "fire" else ()
-        return any((slot, "timer", name) in self._sources for name in names)
+        return any((slot, "timer", name) in self.sources for name in names)
 
     def _outcomes(
         self, slot: int, state: int, cause: int | Event, *readings: int
@@ -168,4 +179,4 @@ class StepsWithoutUpdates(Steps):
 
     def _has_update(self, slot: int, sent: list[int]) -> bool:
         messages: list[Any] = [self.tables.envelopes.values[number].message for number in sent]
-        return any((slot, "request", message[0]) in self._sources for message in messages)
+        return any((slot, "request", message[0]) in self.sources for message in messages)

@@ -9,9 +9,10 @@ cancelled. So the longest timer sets the scale, even if it keeps doubling.
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Container, Hashable, Mapping, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Mapping, Sequence
 from functools import cache
 from heapq import heapify, heappop, heappush
+from itertools import chain
 from typing import Any, NamedTuple, Protocol
 from zlib import crc32
 
@@ -20,6 +21,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.choice import Choice, Kind
 from happysim.model.latency import NS_PER_S
 from happysim.model.timer import DEFAULT_DELAY, DefaultDelay, name_of
+from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.liveness.fairness import Duty
 from happysim.step.local_step import DOWN, FAILING, Event
 from happysim.step.script_process import ScriptProcess
@@ -43,6 +45,9 @@ _NEW_STATE_WORK, _VALUES_PER_WORK = 12, 6
 # An adopted object counts as this many values.
 _SNAPSHOT_VALUES = 300
 
+# An effect of a step, with the messages that it sends.
+Outcome = tuple[Effect, list[int]]
+
 
 class Ending(enum.Enum):
     """Why a continuation cannot go on."""
@@ -52,7 +57,7 @@ class Ending(enum.Enum):
     STOPPED = enum.auto()
     # The last step raised an exception, or violated a monitor.
     VIOLATED = enum.auto()
-    # It left the state constraint, or a node failed on its full disk.
+    # It left the bound, a step that cannot wait was ruled out, or a node failed on its full disk.
     ABANDONED = enum.auto()
 
 
@@ -107,19 +112,24 @@ class Demand(NamedTuple):
 
 
 class Steps:
-    """The steps that the continuations over `tables` have in common.
+    """The steps that the continuations under `rule` have in common.
 
     `calls` counts the handler calls that they would need if this were the only cache. With
     `fills_rows`, all timers and actions of a local state are computed together, because a
     checkpoint can restore the tables only in that way.
     """
 
-    def __init__(self, tables: Tables, duty: Callable[[Choice], Duty], fills_rows: bool) -> None:
-        self.tables, self.duty, self._fills_rows = tables, duty, fills_rows
+    def __init__(
+        self, rule: ContinuationRule, duty: Callable[[Choice], Duty], fills_rows: bool
+    ) -> None:
+        self.rule = rule
+        self.tables = rule.tables
+        self.duty = duty
+        self._fills_rows = fills_rows
         self.calls = 0
         # Gets the steps, handler calls and surcharges of each short part of a run. It may raise.
         self.spend: Callable[[int, int, int], None] | None = None
-        self.empty_cells = [EmptyCells(each.number) for each in tables.cells]
+        self.empty_cells = [EmptyCells(each.number) for each in self.tables.cells]
         # Whether the observers need worlds with their messages, which are slower to make.
         self.needs_inboxes = False
         # Each process with a class of message or a name for which its handler has read the clock.
@@ -129,7 +139,7 @@ class Steps:
 
     def over(self, tables: Tables) -> Steps:
         """Return steps with the same rules, and no cache, for other `tables` of these processes."""
-        return Steps(tables, self.duty, fills_rows=False)
+        return Steps(self.rule.over(tables), self.duty, fills_rows=False)
 
     def _events(self, slot: int, state: int) -> dict[Event, Duty]:
         """Return the enabled timers, actions and requests that have to happen."""
@@ -140,9 +150,27 @@ class Steps:
         name = self.tables.names[slot]
         return self.duty(Choice(Kind(event.kind), name, "", str(event.what or "")))
 
-    def _outcomes(
-        self, slot: int, state: int, cause: int | Event, *readings: int
-    ) -> list[tuple[Effect, list[int]]]:
+    def is_possible(
+        self,
+        states: Sequence[int],
+        slot: int,
+        effect: Effect,
+        flight: Iterable[int],
+        fault_state: int,
+        history: int = -1,
+    ) -> bool:
+        """Return whether the assumption allows `effect` at `slot` of the local `states`.
+
+        The other arguments are the parts of the state after it. An exception has no such state.
+        """
+        if self.rule.assumption is None or effect.raised is not None:
+            return True
+        after = list(states)
+        after[slot] = effect.state
+        self.tables.update_peers(after, effect)
+        return self.rule.allows_parts(after, flight, fault_state, history)
+
+    def _outcomes(self, slot: int, state: int, cause: int | Event, *readings: int) -> list[Outcome]:
         """Return each fault-free outcome of a message or an event, with the messages it sends."""
         tables = self.tables
         self.calls += 1
@@ -169,7 +197,8 @@ class Continuation:
     `phase` selects how much of its delay each pending timer has left; 0 means all of it. `seed`
     selects all other draws. `taken` has the effects of the steps so far, `round_ends` their number
     at the end of each round, and `relapses` the indexes of those that began a wait. `work`
-    estimates the cost so far, regardless of any cache.
+    estimates the cost so far, regardless of any cache. `ruled_out_steps` has the timers and actions
+    that the assumption has kept from happening.
 
     If it `spares_writes`, an action that has grown a large state waits for the next round. Many
     thousands may fit between two slow timers, each costlier than the last. Such a run is fair, but
@@ -197,6 +226,9 @@ class Continuation:
         self.recovering: Container[Hashable] = ()
         self.spares_writes = False
         self._spared: list[tuple[int, Event]] = []
+        # The events that the assumption has ruled out. They are tried again after the next change.
+        self._ruled_out: list[tuple[int, Event]] = []
+        self.ruled_out_steps: dict[Choice, None] = {}
         self._seen: set[Hashable] = set()
         # Entries are (time, ticket, process index, message or event). Tickets count up.
         self._queue: list[tuple[int, int, int, Any]] = []
@@ -396,7 +428,7 @@ class Continuation:
             self._disarm(slot, cause)
             self.passed_over.pop((slot, cause), None)
         if outcomes := self._outcomes(slot, state, cause):
-            self._take(slot, cause, *outcomes[int(self._draw() * len(outcomes))])
+            self._take_one(slot, cause, outcomes)
         if self._left <= 0 and self.ending is None:
             self._end_round()
 
@@ -405,6 +437,46 @@ class Continuation:
 
     def _outcomes(self, slot: int, state: int, cause: int | Event) -> Any:
         return self.steps.outcomes(slot, state, cause)
+
+    def _take_one(self, slot: int, cause: int | Event, outcomes: list[Outcome]) -> None:
+        if self.steps.rule.assumption is not None:
+            outcomes = self._possible(slot, cause, outcomes)
+            if not outcomes:
+                return
+        effect, sent = outcomes[int(self._draw() * len(outcomes))]
+        self._take(slot, cause, effect, sent)
+        if self._ruled_out and (type(cause) is int or not effect.idle):
+            self._retry_ruled_out()
+
+    def _possible(self, slot: int, cause: int | Event, outcomes: list[Outcome]) -> list[Outcome]:
+        """Return those `outcomes` of `cause` that the assumption allows."""
+        possible = [outcome for outcome in outcomes if self._is_possible(slot, *outcome)]
+        if possible:
+            return possible
+        if isinstance(cause, Event) and self._may_wait(cause):
+            self._ruled_out.append((slot, cause))
+            self.ruled_out_steps[outcomes[0][0].choice] = None
+        else:
+            self.ending = Ending.ABANDONED
+        return []
+
+    def _is_possible(self, slot: int, effect: Effect, sent: list[int]) -> bool:
+        history = self.history
+        if effect.record and history >= 0:
+            history = self.tables.record(history, effect.record)
+        flight = chain(self.in_flight, sent)
+        return self.steps.is_possible(self.states, slot, effect, flight, self.fault_state, history)
+
+    def _may_wait(self, event: Event) -> bool:
+        """Return whether the run can go on while `event` is ruled out."""
+        return True
+
+    def _retry_ruled_out(self) -> None:
+        for slot, event in self._ruled_out:
+            is_enabled = event in self.steps.events(slot, self.states[slot])
+            if is_enabled and event not in self._armed[slot]:
+                self._arm(slot, event, LATENCY)
+        self._ruled_out.clear()
 
     def _take(self, slot: int, cause: int | Event, effect: Effect, sent: list[int]) -> None:
         self.taken.append(effect)

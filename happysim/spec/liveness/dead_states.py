@@ -13,18 +13,15 @@ from collections.abc import Callable, Hashable, Iterator
 from typing import Literal, NamedTuple
 
 from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED
-from happysim.model.choice import REPAIRS, Choice
+from happysim.model.choice import Choice
+from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
 from happysim.spec.liveness.counting import CENTURY, Outlook, forecast
 from happysim.spec.liveness.durations import OUTLASTS, longest_declared
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.stall import COUNTS, TOO_LONG, Stall, Suspicion
 from happysim.spec.liveness.stall_analysis import stall_of
-from happysim.step.local_step import DOWN, FAILING, NodeState
 from happysim.worlds.local_world import MessagesRead
-from happysim.worlds.tables.rows import COSTS, FAIL, RESTART
-from happysim.worlds.tables.tables import Tables
-from happysim.worlds.world import World
 
 # The goal must be reached once; after each of several triggers; or for good.
 Goal = Literal["once", "recurring", "lasting"]
@@ -63,7 +60,7 @@ class Trial(NamedTuple):
 
 
 class DeadStates:
-    """Makes continuations over `tables` for one `goal`. Use it inside `Tables.using_up(True)`.
+    """Makes continuations under `rule` for one `goal`. Use it inside `Tables.using_up(True)`.
 
     `duty` gives the fairness of timers and actions, and `fills_rows` is as for `Steps`.
     `steps_taken` counts the steps of all runs, and
@@ -73,11 +70,15 @@ class DeadStates:
     """
 
     def __init__(
-        self, tables: Tables, goal: Goal, duty: Callable[[Choice], Duty], fills_rows: bool = False
+        self,
+        rule: ContinuationRule,
+        goal: Goal,
+        duty: Callable[[Choice], Duty],
+        fills_rows: bool = False,
     ) -> None:
-        self.steps, self.goal = Steps(tables, duty, fills_rows), goal
+        self.steps, self.goal = Steps(rule, duty, fills_rows), goal
         # The seconds that the long run must outlast. A search adds those of its suite.
-        self.duration = longest_declared(tables)
+        self.duration = longest_declared(rule.tables)
         self.steps_taken = self.undecided = self.slowest = self.cleared = 0
         # The last run that stopped short of the goal, raised an exception or violated a monitor.
         self.disproof: Continuation | None = None
@@ -132,6 +133,13 @@ class DeadStates:
         if is_fair and not has_failed and run.observer.wait is not None:
             self._suspect(run, TOO_LONG)
         return has_failed
+
+    def can_recover(self, start: Start) -> bool:
+        """Return whether one of `RUNS` continuations, or a long one, reaches the goal."""
+        trial = Trial(spares_writes=True)
+        if any(self.run(start, trial, seed).ending is Ending.RECOVERED for seed in range(RUNS)):
+            return True
+        return self.run(start, trial, RUNS, _LONG_ROUNDS, is_long=True).ending is Ending.RECOVERED
 
     def seems_dead(self, start: Start, trial: Trial, runs: int, rounds: int) -> bool:
         """Return whether the first `runs` continuations all still wait after `rounds` rounds."""
@@ -194,26 +202,6 @@ class DeadStates:
         """Note that `run` decides nothing, and `why`. The run `short` shows what repeats."""
         changing = () if short is None else stall_of(short, run, RUNS, False).changing
         self.suspicion = Suspicion(why, run.observer.unmet, len(run.taken), changing)
-
-
-def repairs(world: World) -> list[Choice]:
-    """Return the enabled steps of `world` that end a fault without causing another.
-
-    They include the crash of a node that has failed on its full disk, which a restart needs.
-    """
-    tables, found = world.tables, list[Choice]()
-    for slot, states in enumerate(tables.states):
-        number = world.state_number(slot)
-        state = states.values[number]
-        if isinstance(state, NodeState) and (state.full or state.status in (DOWN, FAILING)):
-            found += (
-                each.choice
-                for each in tables.own_effects(slot, number)[1]
-                if each.cost in (RESTART, FAIL, COSTS["frees"]) and not each.choice.crashing
-                if tables.pay(world.ledger, each.cost) >= 0
-            )
-    network = tables.fault_budgets.network_faults(world.ledger)
-    return found + [choice for _, choice in network if choice.kind in REPAIRS]
 
 
 def _advance_far(run: Continuation, rounds: int) -> None:

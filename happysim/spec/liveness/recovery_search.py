@@ -16,15 +16,23 @@ from happysim.model.choice import REPAIRS, Choice, Kind
 from happysim.model.raised import Raised
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.budget import Budget
+from happysim.spec.continuation_rule import (
+    ContinuationRule,
+    fault_free_steps,
+    is_fault_free,
+    repairs,
+    ruled_out_text,
+)
 from happysim.spec.liveness.continuation import Ending, Start
-from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
+from happysim.spec.liveness.dead_states import DeadStates, Trial
 from happysim.spec.liveness.fairness import Duty
 from happysim.spec.liveness.stall import Stall, Suspicion
+from happysim.spec.liveness.timed_continuation import timed_start
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError
 from happysim.spec.property_marks import PARTS
 from happysim.worlds.step_lookup import find
-from happysim.worlds.tables.rows import FAIL, Move
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.tables.surcharges import SMALL_CALL
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
@@ -45,6 +53,8 @@ class _Results:
     `undecided` has those that passed only because the search gave up, and `suspicion`
     is about the first of them that may be dead. `raised` is the first exception that has kept a
     search from seeing all runs. `is_capped` says whether a budget's cap on time has ended one.
+    `timed` has the states that were also continued under a `Timing`, and `needs_other_timing` says
+    whether one of them has then missed the goal.
     """
 
     known: dict[_Numbers, bool | str] = field(default_factory=dict)
@@ -53,6 +63,8 @@ class _Results:
     suspicion: Suspicion | None = None
     raised: Raised | None = None
     is_capped: bool = False
+    timed: set[_Numbers] = field(default_factory=set)
+    needs_other_timing: bool = False
 
 
 class RecoverySearch:
@@ -105,11 +117,14 @@ class RecoverySearch:
         tables = world.tables
         first = World(tables, world.cells, world.ledger, history)
         results = self._results.get(tables) or self._results.setdefault(tables, _Results())
-        if first.numbers not in results.known:
-            taken = tables.taken
-            with tables.using_up(True):
+        taken = tables.taken
+        with tables.using_up(True):
+            if first.numbers not in results.known:
                 results.known[first.numbers] = self._search(first, results)
-            tables.surcharges.total += _STEP * (tables.taken - taken)
+            has_passed = results.known[first.numbers] is True
+            if has_passed and tables.declared.timing is not None:
+                self._confirm_in_virtual_time(first, results)
+        tables.surcharges.total += _STEP * (tables.taken - taken)
         return first.numbers
 
     @contextmanager
@@ -122,6 +137,7 @@ class RecoverySearch:
         self._timed = None
         for results in self._results.values():
             results.known.clear()
+            results.timed.clear()
         outer = self._budget
         self._budget = budget
         try:
@@ -144,6 +160,8 @@ class RecoverySearch:
         results = self._results[tables]
         if results.raised:
             return f"a run that may lead to the goal ends because {results.raised}"
+        if results.needs_other_timing:
+            return "from some state, the goal was reached only by a run that ignores the timing"
         no_run = f"from {count_of(count, 'state')}, no run to the goal was found"
         if results.is_capped:
             return f"{no_run} within calm_worlds={self.worlds_max} and the cap on time"
@@ -156,9 +174,10 @@ class RecoverySearch:
 
     def _search(self, first: World, results: _Results) -> bool | str:
         goal = self.goal
-        before: dict[_Numbers, _Numbers | None] = {first.numbers: None}
-        exceptions: list[Raised] = []
-        worlds = _worlds_from(first, before, exceptions)
+        dead, memoized = self._timed_runs_in(first.tables)
+        dead.steps.spend = partial(_charge, first.tables)
+        futures = _Futures(first, dead.steps.rule)
+        worlds = futures.worlds()
 
         def finds_goal(count: int) -> bool:
             for world in islice(worlds, count):
@@ -166,7 +185,7 @@ class RecoverySearch:
                     at: _Numbers | None = world.numbers
                     while at is not None:
                         results.known.setdefault(at, True)
-                        at = before[at]
+                        at = futures.before[at]
                     return True
             return False
 
@@ -178,9 +197,7 @@ class RecoverySearch:
             results.is_capped = True
             return True
         # Programs keep their own time.
-        ends = [] if first.tables.has_programs else _repaired(first)
-        dead, memoized = self._timed_runs_in(first.tables)
-        dead.steps.spend = partial(_charge, first.tables)
+        ends = [] if first.tables.has_programs else _repaired(first, dead.steps.rule)
         starts = [Start(each, partial(_Observer, memoized, each)) for each, _ in ends]
         runs = (dead.run(each, Trial(spares_writes=True), 1) for each in starts)
         if any(each.ending is Ending.RECOVERED for each in runs):
@@ -188,14 +205,16 @@ class RecoverySearch:
         if finds_goal(self.worlds_max + 1 - nearby):
             return True
         has_more = next(worlds, None) is not None
-        if exceptions:  # The goal may lie beyond the step that has raised.
+        if futures.exceptions:  # The goal may lie beyond the step that has raised.
             results.undecided.add(first.numbers)
-            results.raised = results.raised or exceptions[0]
+            results.raised = results.raised or futures.exceptions[0]
             return True
         why = "no calm run from here gets there"
         if has_more:
             dead.suspicion = None
-            stalls = [dead.stall(each, Trial()) for each in starts]
+            # A timed run ends no fault, although the assumption may allow that later.
+            may_end_fault = any(step.kind in REPAIRS for step in futures.ruled_out)
+            stalls = [] if may_end_fault else [dead.stall(each, Trial()) for each in starts]
             if not stalls or not all(stalls):
                 results.undecided.add(first.numbers)
                 results.suspicion = results.suspicion or dead.suspicion
@@ -204,12 +223,32 @@ class RecoverySearch:
             aftermath = (*ends[0][1], *stall.aftermath)
             results.stalls[first.numbers] = replace(stall, aftermath=aftermath)
             why = stall.evidence
-        return "; ".join(filter(None, (goal.ask(goal.function, first), why)))
+        impossible = ruled_out_text(futures.ruled_out)
+        return "; ".join(filter(None, (goal.ask(goal.function, first), why, impossible)))
+
+    def _confirm_in_virtual_time(self, first: World, results: _Results) -> None:
+        """Leave `first` undecided if it reaches the goal only in runs that ignore the timing."""
+        if first.numbers in results.undecided or first.numbers in results.timed:
+            return
+        results.timed.add(first.numbers)
+        # One such state suffices for the warning, and each costs several long runs.
+        if not results.needs_other_timing and not self._recovers_in_virtual_time(first):
+            results.undecided.add(first.numbers)
+            results.needs_other_timing = True
+
+    def _recovers_in_virtual_time(self, first: World) -> bool:
+        dead, memoized = self._timed_runs_in(first.tables)
+        if first.tables.has_programs or not _is_unmet(self.goal, first):
+            return True
+        ends = [end for end, _ in _repaired(first, dead.steps.rule)]
+        starts = (timed_start(end, partial(_Observer, memoized, end)) for end in ends)
+        return any(map(dead.can_recover, starts))
 
     def _timed_runs_in(self, tables: Tables) -> tuple[DeadStates, MemoizedProperty]:
         if self._timed is None or self._timed[0].steps.tables is not tables:
             memoized = MemoizedProperty(self.goal.name, partial(self.goal.ask, self.goal.function))
-            self._timed = DeadStates(tables, "once", lambda _: Duty(), True), memoized
+            rule = ContinuationRule.of(tables)
+            self._timed = DeadStates(rule, "once", lambda _: Duty(), True), memoized
         return self._timed
 
 
@@ -222,6 +261,11 @@ def recoveries_in(prop: Property) -> list[RecoverySearch]:
     parts = PARTS.of(prop.function) or (prop,)
     found = (RECOVERY.of(each.function) for each in parts)
     return [each for each in found if each is not None]
+
+
+def continues_states(prop: Property) -> bool:
+    """Return whether the function of `prop` makes continuations, and so reads their rule."""
+    return bool(prop.divergence or recoveries_in(prop))
 
 
 def has_undecided_states(prop: Property, tables: Tables) -> bool:
@@ -260,7 +304,7 @@ class _Observer:
         self.wait, self.unmet = None if wrong is None else True, wrong or ""
 
 
-def _repaired(first: World) -> list[tuple[World, tuple[Choice, ...]]]:
+def _repaired(first: World, rule: ContinuationRule) -> list[tuple[World, tuple[Choice, ...]]]:
     """Return a state, and the steps to it, for each set of faults of `first` that may end."""
     ends, left, seen = [], [(first, tuple[Choice, ...]())], set[frozenset[Choice]]()
     while left:
@@ -269,7 +313,9 @@ def _repaired(first: World) -> list[tuple[World, tuple[Choice, ...]]]:
         allowed = [
             (choice, slot, move)
             for choice, slot, move in steps
-            if _is_fault_free(choice, move) and not _raised_by(move)
+            if is_fault_free(choice, move)
+            and not _raised_by(move)
+            and rule.allows(world.take(choice, slot, move))
         ]
         if not allowed:
             ends.append((world, taken))
@@ -280,35 +326,50 @@ def _repaired(first: World) -> list[tuple[World, tuple[Choice, ...]]]:
     return ends
 
 
-def _worlds_from(
-    first: World, before: dict[_Numbers, _Numbers | None], exceptions: list[Raised]
-) -> Iterator[World]:
-    """Yield each state that is reachable without faults, and record its parent in `before`.
+class _Futures:
+    """The states that continuations from `first` can reach under `rule`.
 
-    A step that raises is not taken, and its exception is added to `exceptions`.
-
-    Two orders alternate. Breadth first ensures that no state is postponed forever. The other takes
-    the deepest state among those with the fewest timers and actions on their path, because
-    protocols normally make progress that way.
+    Attributes:
+        before: The parent of each state that was generated.
+        exceptions: Those of the steps that raise, which are not taken.
+        ruled_out: The steps that the assumption has disabled.
     """
-    start = (0, 0, 0, first)
-    nearest, likeliest, done = deque([start]), [start], set[int]()
-    for take in cycle((lambda: heappop(likeliest), nearest.popleft)):
-        if len(done) == len(before):
-            return
-        timers, height, number, world = take()
-        if number in done:
-            continue
-        done.add(number)
-        yield world
-        for choice, slot, move in world.enabled():
-            if not _is_fault_free(choice, move):
+
+    def __init__(self, first: World, rule: ContinuationRule) -> None:
+        self._first = first
+        self._rule = rule
+        self.before: dict[_Numbers, _Numbers | None] = {first.numbers: None}
+        self.exceptions: list[Raised] = []
+        self.ruled_out: list[Choice] = []
+
+    def worlds(self) -> Iterator[World]:
+        """Yield each of the states once.
+
+        Two orders alternate. Breadth first ensures that no state is postponed forever. The other
+        takes the deepest state among those with the fewest timers and actions on their path,
+        because protocols normally make progress that way.
+        """
+        before = self.before
+        start = (0, 0, 0, self._first)
+        nearest, likeliest, done = deque([start]), [start], set[int]()
+        for take in cycle((lambda: heappop(likeliest), nearest.popleft)):
+            if len(done) == len(before):
+                return
+            timers, height, number, world = take()
+            if number in done:
                 continue
-            if raised := _raised_by(move):
-                exceptions.append(raised)
-                continue
-            after = world.take(choice, slot, move)
-            if after.numbers not in before:
+            done.add(number)
+            yield world
+            for choice, slot, move in fault_free_steps(world):
+                if raised := _raised_by(move):
+                    self.exceptions.append(raised)
+                    continue
+                after = world.take(choice, slot, move)
+                if after.numbers in before:
+                    continue
+                if not self._rule.allows(after):
+                    self.ruled_out.append(choice)
+                    continue
                 more = timers + (choice.kind in (Kind.FIRE, Kind.ACT))
                 entry = more, height - 1, len(before), after
                 before[after.numbers] = world.numbers
@@ -318,12 +379,3 @@ def _worlds_from(
 
 def _raised_by(move: Move | int) -> Raised | None:
     return move.raised if isinstance(move, Move) else None
-
-
-def _is_fault_free(choice: Choice, move: Move | int) -> bool:
-    # A node that has failed has to crash before it can restart.
-    if not choice.is_fault or (isinstance(move, Move) and move.cost == FAIL):
-        return True
-    return choice.kind is Kind.MEND or (
-        choice.kind in REPAIRS and not (choice.what or choice.crashing)
-    )

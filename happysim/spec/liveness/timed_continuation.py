@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from math import inf
@@ -14,11 +14,12 @@ from happysim.model.clock import Clock
 from happysim.model.latency import NS_PER_S
 from happysim.model.message_class import declared_class
 from happysim.model.timer import name_of
-from happysim.spec.liveness.continuation import LATENCY, Continuation, Start, Steps
+from happysim.spec.liveness.continuation import LATENCY, Continuation, Observer, Start, Steps
 from happysim.step.local_step import Event
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.schedule_steps import script_delays
 from happysim.worlds.tables.rows import Effect
+from happysim.worlds.world import World
 
 
 class Times(NamedTuple):
@@ -98,6 +99,9 @@ class TimedContinuation(Continuation):
     def _can_deliver(self) -> bool:
         return any(type(e[3]) is int and e[0] < self.now + 2 * LATENCY for e in self._queue)
 
+    def _may_wait(self, event: Event) -> bool:
+        return event.kind != "fire"  # Time cannot pass its deadline.
+
     def _outcomes(self, slot: int, state: int, cause: int | Event) -> Any:
         readers = self.steps.readers
         if isinstance(cause, int):
@@ -119,3 +123,26 @@ class TimedContinuation(Continuation):
     def _take(self, slot: int, cause: int | Event, effect: Effect, sent: list[int]) -> None:
         self._at.append(self._times.now + self.now)
         super()._take(slot, cause, effect, sent)
+
+
+def timed_start(world: World, observer: Callable[[], Observer]) -> Start:
+    """Return a start at `world` for runs that obey its timing, if the time of `world` is unknown.
+
+    Its messages have just been sent. Its timers have just been set, with their first delays.
+    """
+    tables = world.tables
+    delays = {}
+    for slot, process in enumerate(tables.processes):
+        first_delays = process.site.initial_delays or {}
+        for event in tables.events(slot, world.state_number(slot)):
+            timer: Any = event.what
+            if event.kind == "fire" and timer in first_delays:
+                low, high = tables.declared.delay_ns(name_of(timer), *first_delays[timer])
+                delays[slot, timer] = low / NS_PER_S, high / NS_PER_S
+    flights = []
+    for message in tables.in_flight(world.cells):
+        envelope = tables.envelopes.values[message]
+        link = tables.names[envelope.source], tables.names[envelope.target]
+        flights.append((message, *tables.declared.latency_ns(*link)))
+    times = Times(0, [Clock() for _ in tables.names], flights, is_slow=False)
+    return Start(world, observer, delays, kind=partial(TimedContinuation, times))

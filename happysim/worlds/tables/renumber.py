@@ -115,6 +115,7 @@ def with_faults(tables: Tables, faults: Faults, **of_nodes: Any) -> Tables:
     ]
     made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)
     made.in_form, made.declared = tables.in_form, tables.declared
+    made.assumption = tables.assumption
     if faults == tables.faults:
         made.early_starts = tables.early_starts
     if faults.partial_sends:

@@ -71,6 +71,8 @@ class Tables(LocalSteps):
         self.topology = Network(delivery=network) if topology is None else topology
         # Unlike `faults`, this stays as it is in tables with other budgets; see `with_faults`.
         self.declared = Declared(faults, network)
+        # The `assuming` of the scenario. Properties that continue a state have to obey it.
+        self.assumption: Callable[[Any], bool] | None = None
         slots = range(len(processes))
         # The numbers of the local states of each process, in the order in which the search visited
         # them, if random runs have added others. Otherwise None.

@@ -46,9 +46,10 @@ def test_an_error_of_the_accessor_is_reported(strategy):
 
 
 def test_undecided_states_are_counted_and_forbid_a_proof():
-    assert check(agree(), by=bfs(), max_depth=2).holds
-    # The initial state, and those after either write or either timer.
-    assert "from at least 5 states" in check(agree(None), by=bfs(), max_depth=2).reason
+    assert check(agree(breaks_ties=False), by=bfs(), max_depth=2).holds
+    # Only the state after both writes has a tie, and a further write would end it.
+    verdict = check(agree(None, breaks_ties=False), by=bfs(), max_depth=3)
+    assert "from at least 1 state:" in verdict.reason
 
 
 def test_many_writes_are_followed_to_their_end():
@@ -98,7 +99,7 @@ def test_the_count_of_undecided_states_does_not_depend_on_the_workers(strategy, 
     monkeypatch.setattr(episode, "_STEPS_MAX", 2000)
     monkeypatch.setattr(episode, "_FLOODING_WORK", 200)
     monkeypatch.setattr(batches, "_SLICE", 2000)
-    prop = agree(None)
+    prop = agree(None, breaks_ties=False)
     one, two = (explore(prop.scenario, prop, by=strategy(runs=runs, workers=n)) for n in (1, 2))
     assert any("no lasting agreement" in warning for warning in one.warnings)
     assert one.warnings == two.warnings

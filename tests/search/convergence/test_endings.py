@@ -35,10 +35,10 @@ def test_a_random_run_shrinks_to_its_cause_and_one_round_of_gossip():
     assert verdict.continuation == 4
 
 
-def test_writes_that_only_the_continuation_made_come_before_the_mark():
+def test_unnamed_writes_come_before_the_mark():
     verdict = check(agree(None, breaks_ties=False, writes=1), by=bfs())
     assert kinds(cause_of(verdict)) == ["act", "act"]
-    assert not verdict.shortest
+    assert verdict.shortest
 
 
 @pytest.mark.parametrize("length", [2, 6])

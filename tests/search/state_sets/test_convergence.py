@@ -41,9 +41,9 @@ def test_a_replica_that_does_not_merge_is_found() -> None:
     assert check(prop, by=state_sets()).broken
 
 
-def test_a_declared_update_does_not_count_as_a_repair() -> None:
+def test_a_write_does_not_count_as_a_repair() -> None:
     rules = replica() + WRITES, replica(merge="sync") + WRITES
-    assert check(convergence(*rules), by=state_sets()).holds
+    assert check(convergence(*rules), by=state_sets()).unknown
     assert check(convergence(*rules, updates="act"), by=state_sets()).broken
 
 

@@ -17,10 +17,11 @@ from happysim import (
     on,
     strongly_fair,
 )
+from happysim.spec.continuation_rule import repairs
 from happysim.spec.liveness import dead_states
 from happysim.spec.liveness.continuation import Demand, Ending
 from happysim.spec.liveness.counting import Forecast, Outlook
-from happysim.spec.liveness.dead_states import DeadStates, Trial, repairs
+from happysim.spec.liveness.dead_states import DeadStates, Trial
 from happysim.spec.liveness.durations import longest_declared
 from happysim.spec.liveness.stall import COUNTS, TOO_LONG, Change, Suspicion
 from happysim.spec.liveness.stall_analysis import stall_of
@@ -38,7 +39,7 @@ def _short_long_runs(monkeypatch):
 
 def examined(prop, goal="once"):
     prefix = prefix_of(prop)
-    return DeadStates(prefix.space.tables, goal, prefix.space.labels.duty), prefix.start
+    return DeadStates(prefix.space.rule, goal, prefix.space.labels.duty), prefix.start
 
 
 def ticking(limit=-1):

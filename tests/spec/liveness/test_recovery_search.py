@@ -208,8 +208,8 @@ def test_a_state_is_not_dead_if_an_exception_hides_what_follows():
     assert "too high" in exception_in(report).reason
 
 
-def test_such_an_exception_outside_the_assumption_is_named():
-    @bounded(assuming=lambda world: world["s"].height < 2)
+def test_such_an_exception_outside_the_bound_is_named():
+    @bounded(within=lambda world: world["s"].height < 2)
     def low():
         return World.of(Stumbler("s"))
 

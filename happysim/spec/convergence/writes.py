@@ -1,0 +1,212 @@
+"""Observes which steps write, because `updates=` may be missing or incomplete.
+
+A write is no repair: a second `add` of a lost item makes two carts equal, but the user need not add
+it. So a state passes only by a run without the steps that may write:
+
+- Every step of a client.
+- An action that changes its own replica's value, or that was seen to write (`observed_writers`).
+- Without `updates=`, every action, and a timer that does either or that belongs to no replica.
+
+Such a step may also be a repair, so a difference that only it ends is undecided, and not a failure.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from happysim.errors import HappysimError, InternalError, NoClock
+from happysim.model.actions import action_name
+from happysim.model.timer import name_of
+from happysim.spec.continuation_rule import ContinuationRule
+from happysim.spec.convergence.prompt_run import GivenUp, PromptRun
+from happysim.spec.convergence.replicas import ABSENT, Point, Replicas
+from happysim.spec.convergence.updates import StepsWithoutUpdates
+from happysim.spec.liveness.continuation import Steps
+from happysim.step.local_step import Event
+from happysim.step.script_process import ScriptProcess
+from happysim.worlds.start import started_world
+from happysim.worlds.tables.renumber import with_faults
+from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
+
+# The rounds of timers within which a step must have changed a value, to be seen as a write.
+_ROUNDS = 4
+# The most states after one write from which the other steps are tried, such as a removal.
+_STARTS_MAX = 8
+
+
+class Writer(NamedTuple):
+    """A "client", an "action" or a "timer", with the `name` that `updates=` would have for it."""
+
+    kind: str
+    name: str
+
+
+def writer_of(tables: Tables, slot: int, event: Event) -> Writer | None:
+    """Return the source of `event` at process `slot`, or None if it is a node's start."""
+    if isinstance(tables.processes[slot], ScriptProcess):
+        return Writer("client", tables.names[slot])
+    if event.kind == "act":
+        return Writer("action", action_name(event.what))  # type: ignore[arg-type]
+    if event.kind == "fire":
+        return Writer("timer", name_of(event.what))  # type: ignore[arg-type]
+    return None
+
+
+def without_writes(replicas: Replicas) -> Replicas:
+    """Return `replicas` without the steps that may write. It is the same object if none is left."""
+    if replicas.updates is not None and not replicas.updates.leaves_out_steps(replicas.tables):
+        return replicas
+    return replicas.with_steps(_StepsWithoutWrites(replicas, observed_writers(replicas)))
+
+
+class _StepsWithoutWrites(StepsWithoutUpdates):
+    def __init__(self, replicas: Replicas, observed: frozenset[Writer]) -> None:
+        steps = replicas.steps
+        super().__init__(steps.rule, steps.duty, steps.sources)
+        self._replicas = replicas
+        self._observed = observed
+
+    def over(self, tables: Tables) -> Steps:
+        return _StepsWithoutWrites(self._replicas.over(tables), self._observed)
+
+    def _is_update(self, slot: int, state: int, event: Event) -> bool:
+        writer = writer_of(self.tables, slot, event)
+        if writer is None:
+            return False
+        if writer.kind == "client" or super()._is_update(slot, state, event):
+            return True
+        if self._replicas.updates is not None:
+            return writer.kind == "action" and self._is_seen_to_write(writer, slot, state, event)
+        if writer.kind == "action" or self._replicas.value(slot, state) == ABSENT:
+            return True
+        return self._is_seen_to_write(writer, slot, state, event)
+
+    def _is_seen_to_write(self, writer: Writer, slot: int, state: int, event: Event) -> bool:
+        return writer in self._observed or _changes_own_value(self._replicas, slot, state, event)
+
+
+def _changes_own_value(replicas: Replicas, slot: int, state: int, event: Event) -> bool:
+    try:
+        outcomes = replicas.steps.outcomes(slot, state, event)
+    except NoClock:  # Only a run in virtual time can take it.
+        return False
+    states = {effect.state for effect, _ in outcomes if effect.raised is None} - {state}
+    return any(replicas.value(slot, after) != replicas.value(slot, state) for after in states)
+
+
+def observed_writers(replicas: Replicas) -> frozenset[Writer]:
+    """Return the steps that change a value although the replicas have nothing to repair.
+
+    They are tried in the initial state, and in the agreements after one write. That finds a write
+    that only sends a message, or that a timer applies later. The result depends on no search.
+    """
+    tables = with_faults(replicas.tables, replicas.tables.faults)
+    tables.assumption = None
+    trials = _Trials(Replicas(ContinuationRule.of(tables), replicas.read, None))
+    with tables.using_up(True), _until_given_up():
+        world = started_world(World, tables)
+        states = tuple(map(world.state_number, range(len(world.cells))))
+        trials.try_all(Point(states, tuple(tables.in_flight(world.cells))))
+    return frozenset(trials.writers)
+
+
+class _Trials:
+    """Short runs of `replicas` that collect their `writers`."""
+
+    def __init__(self, replicas: Replicas) -> None:
+        self._replicas = replicas
+        self.writers: set[Writer] = set()
+
+    def try_all(self, first: Point) -> None:
+        run = _drained(self._replicas, first)
+        if not self._replicas.are_equal(run.values):
+            return
+        while timer := self._first_changing_timer(_drained(self._replicas, first)):
+            self.writers.add(timer)
+        for agreed in self._try_users_steps(run.point)[:_STARTS_MAX]:
+            self._try_users_steps(agreed)
+
+    def _try_users_steps(self, start: Point) -> list[Point]:
+        """Try each action and request at `start`. Return the agreements that follow the writes."""
+        replicas = self._replicas
+        if self._first_changing_timer(_drained(replicas, start)):
+            return []
+        agreed = []
+        for slot, event, writer in _turns(replicas, start):
+            if writer.kind == "timer":
+                continue
+            with _until_given_up():
+                run = _drained(replicas, start)
+                run.take_turn(slot, event)
+                for _ in self._timer_turns(run):
+                    pass
+                if run.changes:
+                    self.writers.add(writer)
+                if run.changes and replicas.are_equal(run.values):
+                    agreed.append(run.point)
+        return agreed
+
+    def _first_changing_timer(self, run: PromptRun) -> Writer | None:
+        with _until_given_up():
+            return next((timer for timer in self._timer_turns(run) if run.changes), None)
+        return None
+
+    def _timer_turns(self, run: PromptRun) -> Iterator[Writer]:
+        """Fire the timers of `run` that are not known to write, and yield each after its turn."""
+        for _ in range(_ROUNDS):
+            for slot, event, writer in _turns(self._replicas, run.point):
+                if writer.kind == "timer" and writer not in self.writers:
+                    run.take_turn(slot, event)
+                    yield writer
+
+
+def _turns(replicas: Replicas, point: Point) -> Iterator[tuple[int, Event, Writer]]:
+    for slot, state in enumerate(point.states):
+        for event in replicas.events(slot, state):
+            if writer := writer_of(replicas.tables, slot, event):
+                yield slot, event, writer
+
+
+def _drained(replicas: Replicas, point: Point) -> PromptRun:
+    """Return a run from `point` whose messages have arrived, and whose nodes have started."""
+    run = PromptRun(replicas, point)
+    run.drain()
+    run.watch_values()
+    for slot, event in run.next_round():
+        if event is not None and event.kind == "start":
+            run.take_turn(slot, event)
+    run.changes = 0
+    return run
+
+
+@contextmanager
+def _until_given_up() -> Iterator[None]:
+    """End a trial at an error of the user's code. A search reports that, if it gets there."""
+    try:
+        yield
+    except InternalError:
+        raise
+    except (GivenUp, HappysimError):
+        return
+
+
+def omitted_writers(replicas: Replicas, without: Replicas, point: Point) -> list[Writer]:
+    """Return the steps that `replicas` have at `point`, and those `without` writes lack.
+
+    If some of them change a value at once, return only those.
+    """
+    omitted = []
+    changing = []
+    for slot, event, writer in _turns(replicas, point):
+        if event in without.events(slot, point.states[slot]):
+            continue
+        omitted.append(writer)
+        with _until_given_up():
+            run = _drained(replicas, point)
+            run.take_turn(slot, event)
+            if run.changes:
+                changing.append(writer)
+    return list(dict.fromkeys(changing or omitted))
