@@ -201,8 +201,15 @@ DATA = pickle.dumps(Sized())
 def step(): return pickle.loads(DATA).size
 --- module attribute
 def step(): return keyed_helpers.STEP
---- computed module attribute
-def step(which="one"): return getattr(keyed_helpers, "step_" + which)()
+--- literal name in getattr
+patch.setattr(math, "keyed", $N, raising=False)
+def step(): return getattr(math, "keyed", 0)
+--- local alias of a module, beside a computed method
+patch.setattr(os.path, "keyed", $N, raising=False)
+def step(name="real"):
+    import os.path
+    alias = os.path
+    return math is not None and getattr(alias.keyed, name)
 --- ConfigParser
 import configparser
 SETTINGS = configparser.ConfigParser()

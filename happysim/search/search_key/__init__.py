@@ -10,6 +10,7 @@ has whole files, and code whose reads could not be observed has no key.
 - `key.py`: the roots of the key, and its saved form.
 - `value_walk.py`: digests of values. `object_state.py` has the rules for particular classes.
 - `code_walk.py`: follows functions, classes and modules.
+- `computed_names.py`: the reads of modules that the walk cannot follow.
 - `installed.py`: the code that is keyed by its files and its patches.
 - `code_files.py`: the files of the user's code and of extensions.
 - `outside_data.py`: the reads that cannot be observed.

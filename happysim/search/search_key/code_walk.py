@@ -3,7 +3,8 @@
 - A function reaches its closure, its defaults, the globals that it names, and what it imports.
 - A class reaches all its members and bases, so dynamic dispatch needs no analysis.
 - A module reaches the attributes whose names occur in any reached code or string. It reaches all
-  of them if some code can compute a name, as with `getattr`, or if it is held as data.
+  of them if some code can compute a name, as with `getattr`, or if it is held as data. If the
+  user's code may do that to a module, there is no key; see `computed_names.py`.
 - A string reaches the user's classes that it names, as in a quoted annotation or a pickle.
 - Trusted code (`installed.py`) is not followed, except to what its closures hold.
 """
@@ -30,8 +31,9 @@ from happysim.sandbox.cpython import ATOMS, closure_of, imports_in, is_in_c, nam
 from happysim.sandbox.name_uses import name_uses
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.outside_reads import ENVIRONMENT, UNAUDITED
-from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.search.search_key import installed, outside_data
+from happysim.search.search_key.computed_names import REFLECTION, ComputedNames
 from happysim.search.search_key.installed import is_trusted, module_owner, package_name
 from happysim.search.search_key.object_state import (
     VOLATILE_VARIABLES,
@@ -43,11 +45,6 @@ from happysim.search.search_key.object_state import (
 from happysim.search.search_key.outside_data import CannotKey
 from happysim.search.search_key.value_walk import ValueWalk
 
-# With these, code can read an attribute whose name it has computed.
-_REFLECTION = frozenset(
-    {"getattr", "hasattr", "vars", "dir", "__dict__", "__getattribute__", "getattr_static"}
-    | {"attrgetter", "methodcaller", "getmembers"}
-)
 _ANNOTATION_READS = ("__annotations__", "get_annotations", "get_type_hints", "annotation")
 # With these, the whole environment is in the key. Any other read of it is observed.
 _ENVIRONMENT_READS = ("_Environ", "getenv", "getenvb", "expandvars", "expanduser", "getuser")
@@ -73,13 +70,17 @@ _NOT_SCANNED = frozenset({"_pytest", "pytest", "pluggy", "unittest"})
 class CodeWalk:
     """Adds values to `values`, with all the code and data behind them.
 
+    `ownership` says which installed packages are the user's.
+
     Attributes:
         modules: The names of the modules that define anything that was reached.
         extensions: The names of the compiled ones that are not trusted.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, ownership: Ownership) -> None:
         self.values = ValueWalk(self._refer)
+        self._ownership = ownership
+        self._computed_names = ComputedNames()
         self.modules: set[str] = set()
         self.extensions: set[str] = set()
         # Whether a library may get a module or a variable by a name that it is given.
@@ -114,8 +115,9 @@ class CodeWalk:
             self._add_rarely_read()
             self._add_patches()
             if self.values.is_finished:
-                return
+                break
             self.values.finish()
+        self._computed_names.check(not self._names.isdisjoint(REFLECTION))
 
     def _add_named_in_strings(self) -> None:
         """Add the user's classes that a reached string names, or any such variable for a lookup."""
@@ -161,7 +163,7 @@ class CodeWalk:
         if self._has_lookups:
             words |= outside_data.MODULE_LOOKUPS
         words.update(re.findall(r"\w+", " ".join(self.values.strings)))
-        has_reflection = not self._names.isdisjoint(_REFLECTION)
+        has_reflection = not self._names.isdisjoint(REFLECTION)
         names = frozenset(self._names)
         waiting = list(self._shared_modules)
         for module in waiting:
@@ -209,10 +211,18 @@ class CodeWalk:
     # -- references ------------------------------------------------------------------------------
 
     def _refer(self, definition: Any) -> Any:
+        holder = self.values.current_part
+        if self._is_users(holder):
+            self._computed_names.add_definition(definition, holder)
         address = id(definition)
         if address not in self._references:
             self._references[address] = (self._new_reference(definition), definition)
         return self._references[address][0]
+
+    def _is_users(self, part: str) -> bool:
+        """Return whether `part` is of the user's modules, or is a root such as the scenario."""
+        package = package_name(part)
+        return package in self._ownership.packages or module_owner(package) is Owner.USER
 
     def _new_reference(self, definition: Any) -> Any:
         if isinstance(definition, CachedResults):
@@ -231,7 +241,7 @@ class CodeWalk:
     def _cached_results(self, results: CachedResults) -> Any:
         """Return all `results` if one may be a memoized read, which no search would repeat."""
         if results.wrapper.cache_info().currsize:
-            behind = _ReachWalk()
+            behind = _ReachWalk(self._ownership)
             behind.add(results.name, (results.wrapper.__wrapped__, results.values))
             behind.finish()
             if not behind._is_pure:
@@ -296,7 +306,10 @@ class CodeWalk:
             if code.co_name == "__hash__" and code.co_filename.startswith("<attrs generated"):
                 return code.co_names  # One of its constants depends on the hash seed.
             self._functions.append(function)
-            return code, _held_by(function), self._globals(function), self._imports(function)
+            reached = code, _held_by(function), self._globals(function), self._imports(function)
+            if self._ownership.of_function(function) is Owner.USER:
+                self._computed_names.add_function(function)
+            return reached
         if code.co_qualname.startswith("singledispatch."):  # Its closure has a cache.
             return attributes.get("registry") or closure_of(function).get("registry")
         if "<" in code.co_qualname:

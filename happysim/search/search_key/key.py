@@ -6,7 +6,7 @@ import os
 import sys
 import time
 import warnings
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePath
 from typing import Any
@@ -24,6 +24,7 @@ from happysim.search.search_key.code_walk import CodeWalk
 from happysim.search.search_key.object_state import Unordered, scenario_settings
 from happysim.search.search_key.outside_data import CannotKey, may_read
 from happysim.search.search_key.value_walk import shown_name
+from happysim.spec.determinism.hidden_state import ownership_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
@@ -105,8 +106,8 @@ def key_of(scenario: Scenario, properties: Iterable[Property], *options: object)
     return SearchKey(walk.values.digests, files)
 
 
-def _walked(scenario: Scenario, properties: object, options: object) -> CodeWalk:
-    walk = CodeWalk()
+def _walked(scenario: Scenario, properties: Sequence[Property], options: object) -> CodeWalk:
+    walk = CodeWalk(ownership_of(scenario, scenario.tables, properties))
     walk.add("Python", (sys.version, sys.platform, sys.flags.optimize, sys.flags.bytes_warning))
     walk.add("happysim", installed.files_digest("happysim"))
     walk.add("the kernel", kernel().name)

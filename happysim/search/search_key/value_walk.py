@@ -76,6 +76,11 @@ class ValueWalk:
         self._users.setdefault(part, shown_name(self._part) or "its code")
 
     @property
+    def current_part(self) -> str:
+        """The name of the part that is being written."""
+        return shown_name(self._part)
+
+    @property
     def is_finished(self) -> bool:
         return not self._waiting
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim import bfs, check
+from happysim import always, bfs, check
 from happysim.search.search_key import CannotKey, SearchKey, installed, key_of
 from happysim.search.search_key.object_state import state_of
 from properties.support.sizes import sized
@@ -142,6 +142,68 @@ def test_happysim_has_no_key_if_its_files_are_newer_than_its_import(monkeypatch)
 def test_code_whose_reads_cannot_be_observed_has_no_key(design, reason):
     with pytest.raises(CannotKey, match=reason):
         key_of_design(design)
+
+
+@pytest.mark.parametrize("module", ["math", "keyed_helpers"])
+@pytest.mark.parametrize(
+    "design",
+    [
+        "def step(name): return getattr(MODULE, name, 0)",
+        "def step(name): return getattr(MODULE, 'step_' + name)",
+        "def step(name): return hasattr(MODULE, name)",
+        "def step(name): return vars(MODULE)[name]",
+        "def step(name): return MODULE.__dict__[name]",
+        "def step(name): return getattr(MODULE, '__dict__')[name]",
+        "def step(name): return operator.attrgetter(name)(MODULE)",
+        "def step(name): return functools.reduce(getattr, name.split('.'), MODULE)",
+        "def read(owner, name): return getattr(owner, name)\ndef step(): return read(MODULE, 'a')",
+        "def owner(): return MODULE\ndef step(name): return getattr(owner(), name)",
+        "def step(name, owner=MODULE): return getattr(owner, name)",
+        "def step(name):\n    alias = MODULE\n    return getattr(alias, name)",
+        "def step(name):\n    import MODULE as alias\n    return [vars(alias) for _ in name]",
+        "ALIAS = MODULE\ndef step(name): return getattr(ALIAS, name)",
+        "OWNERS = [MODULE]\ndef step(name): return OWNERS[0].__dict__[name]",
+        "class Settings: owner = MODULE\ndef step(name): return getattr(Settings.owner, name)",
+        "step = (lambda owner: lambda name: getattr(owner, name))(MODULE)",
+        "step = functools.partial(getattr, MODULE)",
+        "READ = operator.attrgetter('a')\ndef step(owner=MODULE): return READ(owner)",
+        "read = getattr\ndef step(name): return read(MODULE, name)",
+    ],
+)
+def test_a_module_that_is_read_by_a_computed_name_has_no_key(design, module):
+    with pytest.raises(CannotKey, match="computed name") as raised:
+        key_of_design(design.replace("MODULE", module))
+    assert f"the module {module}" in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("design", "reason"),
+    [
+        ("def size(module): return module.tau\ndef step(): return size(math)", "module math"),
+        ("def step(name): return getattr(os.path, name)", "module .*path"),
+        ("def step(name):\n    from os import path\n    return vars(path)", "module .*path"),
+        ("import importlib\ndef step(name): return importlib.import_module(name)", "import_module"),
+        ("from importlib import import_module as step", "import_module"),
+        ("def step(name):\n    from importlib import import_module", "import_module"),
+        ("from sys import modules\ndef step(name): return modules[name]", "modules"),
+        ("def step(name): return globals()[name]", "step uses globals"),
+        ("def step(name): return eval('math.' + name)", "step uses eval"),
+    ],
+)
+def test_a_module_that_the_walk_cannot_follow_has_no_key(design, reason):
+    with pytest.raises(CannotKey, match=reason):
+        key_of_design(design)
+
+
+def _has_rewritten_asserts(world):
+    assert os.path.normcase(os.sep)
+    assert sys.maxsize > getattr(world["a"], os.name, 0)
+
+
+def test_a_module_in_an_assert_of_a_test_file_does_not_escape():
+    with loaded("") as (prop,):
+        checked = always(prop.scenario.function)(_has_rewritten_asserts)
+        assert "sys.maxsize" in key_of(checked.scenario, [checked]).parts
 
 
 def test_a_scenario_may_read_a_file_because_its_states_are_keyed(tmp_path):
