@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from happysim.errors import HappysimError, ScheduleError
-from happysim.front.discovery.source_files import TRACE_FOLDER, trace_files
+from happysim.front.discovery.source_files import KEPT_FOLDER, TRACE_FOLDER, trace_files
 from happysim.front.reporting.drawn_findings import DrawnFindings
 from happysim.front.reporting.long_summary import ListedFinding, LongSummary
 from happysim.front.reporting.replay_text import verdict_of
@@ -33,8 +33,6 @@ from happysim.trace.file.storage import read
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 
-# The folder of the traces that a project keeps as tests.
-_KEPT_FOLDER = "traces"
 # The replays of saved traces get this part of the check's time, and at least so many seconds.
 _REPLAY_SHARE, _REPLAY_SECONDS_MIN = 0.25, 1.0
 
@@ -297,7 +295,7 @@ class Findings:
 def _saved_traces(root: Path, folder: Path | None) -> list[Path]:
     """Return the traces of the project at `root` and of `folder`, each once."""
     base = Path() if root == Path.cwd() else root
-    folders = filter(None, (base / _KEPT_FOLDER, base / TRACE_FOLDER, folder))
+    folders = filter(None, (base / KEPT_FOLDER, base / TRACE_FOLDER, folder))
     paths = (path for each in folders if each.is_dir() for path in trace_files(each))
     unique: dict[Path, Path] = {}
     for path in paths:

@@ -4,11 +4,43 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from happysim.content.plain_text import count_of
 from happysim.model.note import Note, NoteKind
 from happysim.spec.verdict import Verdict
 
 # The `Note.detail` that says why no bound is offered as a hint.
 NO_PROOF = "no proof"
+# The steps of a path that are not names of attributes.
+ITEMS = "[items]"
+VALUES = "[values]"
+
+
+class Limit(NamedTuple):
+    """The largest `size` that a bound allows for the integers at `path` in one `node`.
+
+    Attributes:
+        path: A field, and then the attributes, `ITEMS` and `VALUES` that lead into it.
+        field: That path in words, such as "`log[...].term` of Server".
+        is_length: Whether it limits the lengths of the values there instead.
+        is_signed: Whether it limits absolute values.
+        named_tuples: The name and the fields of each class of named tuples along `path`.
+    """
+
+    node: str
+    path: tuple[str, ...]
+    field: str
+    size: int
+    is_length: bool = False
+    is_signed: bool = False
+    named_tuples: tuple[tuple[str, tuple[str, ...]], ...] = ()
+
+    def reached_text(self, size: int) -> str:
+        """Say that the field reaches `size`."""
+        if self.is_length:
+            return f"{self.field} reaches {count_of(size, 'item')}"
+        if self.is_signed:
+            return f"{self.field} reaches an absolute value of {size:,}"
+        return f"{self.field} reaches {size:,}"
 
 
 class BoundedProof(NamedTuple):
@@ -18,11 +50,13 @@ class BoundedProof(NamedTuple):
         text: The limits in words, such as "every `term` is at most 4".
         condition: The same as a Python expression of `world`, for `within=`.
         beyond: The names of the scenario's properties that need a run beyond the limits.
+        limits: The limits as data, for each node whose class does not change.
     """
 
     text: str
     condition: str
     beyond: tuple[str, ...] = ()
+    limits: tuple[Limit, ...] = ()
 
     @property
     def note(self) -> Note:
@@ -38,7 +72,8 @@ def no_proof(text: str, brief: str) -> Note:
 def bounded_proof_of(verdict: Verdict) -> BoundedProof | None:
     """Return the bound under which the `Unknown` `verdict` was proved, if it has one.
 
-    If that bound excludes a timer or an action, its `text` ends by naming them.
+    If that bound excludes a timer, an action or a part of a finite field, its `text` ends by
+    naming them.
     """
     details = (note.detail for note in verdict.notes if verdict.unknown)
     return next((each for each in details if isinstance(each, BoundedProof)), None)

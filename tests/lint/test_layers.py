@@ -156,7 +156,7 @@ ORDERS = {
     "front": [
         "options reporting",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
-        "findings long_checks reproduction verification",
+        "findings long_checks reproduction saved_runs verification",
         "commands",
         "cli plugin",
         "pytest_plugin",

@@ -35,6 +35,7 @@ from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
 from happysim.front.reporting.totals import Outcome
+from happysim.front.saved_runs import SavedRuns
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner, Stage
@@ -101,6 +102,7 @@ class CheckResults(Observer):
 
     def __post_init__(self) -> None:
         options = self.options
+        self.saved_runs = SavedRuns(Path.cwd(), options.save)
         self.runner = Runner(
             self,
             options.workers,
@@ -224,7 +226,7 @@ class CheckResults(Observer):
                 self.note(search, prop, with_approximations(report[prop], report), is_failure)
             self.show_or_announce(search, goes_on=report.stopped == "turn")
         if needs_bound(report):
-            if proved := proved_bound_in(report):
+            if proved := proved_bound_in(self.saved_runs.compared(report)):
                 log(f"{search.where}: {proved}")
             elif why := self.growth(search, scenario_copy):
                 log(why)

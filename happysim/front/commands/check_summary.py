@@ -65,7 +65,8 @@ class CheckSummary:
             if search.report is None:
                 self._add_unchecked(search)
                 continue
-            reports.append(report := self.results.as_shown(search, search.report))
+            report = self.results.saved_runs.compared(self.results.as_shown(search, search.report))
+            reports.append(report)
             results = [self.results.result(prop, report) for prop in search.properties]
             self._add_to_document(report, results)
             checked = [each for each in results if error_behind(each.verdict) is None]

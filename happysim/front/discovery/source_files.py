@@ -10,6 +10,8 @@ from pathlib import Path
 FOLDER = "properties"
 # Where the traces of failures are saved by default.
 TRACE_FOLDER = ".happysim"
+# The folder in which the manual keeps the traces that are under version control.
+KEPT_FOLDER = "traces"
 # The modules whose functions return the decorators of properties.
 DECORATORS = ("happysim.spec.property", "happysim.spec.liveness.properties")
 # The names of the functions that define a property.

@@ -42,7 +42,9 @@ class CheckedTest(PropertyTest, Protocol):
 
 def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
     """Check the property of `item`, and return its report. Raises `PropertyFailure`."""
-    report = searches.report(item)
+    # Different properties inside tests often have one name, such as that of a lambda.
+    call = origin_of(item).test if calling_test(item.name) else ""
+    report = searches.saved_runs.compared(searches.report(item), call)
     result = result_of(item.prop, report, strict=searches.strict)
     item.user_properties += [
         ("verdict", result.text),

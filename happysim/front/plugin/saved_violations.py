@@ -6,10 +6,13 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from happysim.errors import HappysimError
 from happysim.front.plugin.cache.entries import Entries
 from happysim.front.plugin.cache.replays import replay_with_cache
 from happysim.front.reporting.replay_text import verdict_of
+from happysim.front.saved_runs import SavedRuns
 from happysim.sandbox.watchdog import Watchdog, interruptible
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario
@@ -24,6 +27,17 @@ from happysim.trace.shared_search import SharedSearch
 # The wall-clock seconds for the traces of one scenario. They only save time, because the search
 # that follows has its own budget. With slow handlers, the search near a fixed trace takes minutes.
 _SECONDS_MAX = 15.0
+_SAVED_RUNS = pytest.StashKey[SavedRuns]()
+
+
+def saved_runs_of(session: pytest.Session) -> SavedRuns:
+    """Return the traces in the project's usual folders, and those that `session` has collected."""
+    if _SAVED_RUNS not in session.stash:
+        config = session.config
+        collected = (item.path for item in session.items if item.path.suffix == ".trace")
+        folder = Path(config.getoption("happysim_save"))
+        session.stash[_SAVED_RUNS] = SavedRuns(config.rootpath, folder, collected)
+    return session.stash[_SAVED_RUNS]
 
 
 class SavedViolations:

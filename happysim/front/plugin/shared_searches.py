@@ -18,7 +18,7 @@ from happysim.front.plugin.cache.switch import entries_of
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
 from happysim.front.plugin.property_host import origin_of
-from happysim.front.plugin.saved_violations import SavedViolations
+from happysim.front.plugin.saved_violations import SavedViolations, saved_runs_of
 from happysim.front.plugin.searched_tests import (
     PropertyTest,
     fixtures_of,
@@ -105,6 +105,7 @@ class SharedSearches(Observer):
         self._entries = entries_of(config)
         folder = config.getoption("happysim_save")
         self._saved = SavedViolations(config.rootpath, folder, calls, self._entries)
+        self.saved_runs = saved_runs_of(self.session)
         self._is_unshared = has_coverage_by_test(config) and not (of_call or self._is_long)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
         self._first_to_fail: dict[ExternalError, PropertyTest] = {}
@@ -319,7 +320,7 @@ class SharedSearches(Observer):
         if report.stopped == "turn":
             self.announcements.announce_all(queued.properties, report)
         if needs_bound(report):  # The failure of each test will show how to bound it.
-            if proved := proved_bound_in(report):
+            if proved := proved_bound_in(self.saved_runs.compared(report)):
                 self.grown[queued] = plain(proved)
             self.new_growth(queued, scenario)
 

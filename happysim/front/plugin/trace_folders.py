@@ -13,10 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from happysim.front.discovery.source_files import TRACE_FOLDER, begins_like_trace
+from happysim.front.discovery.source_files import KEPT_FOLDER, TRACE_FOLDER, begins_like_trace
 
-# The folder in which the manual keeps the traces that are under version control.
-_USUAL_FOLDER = "traces"
 # The most files and folders that one look for traces visits.
 _ENTRIES_MAX = 5000
 # The folders outside `testpaths` that are collected if they have traces.
@@ -27,7 +25,7 @@ def pytest_sessionstart(session: pytest.Session) -> None:
     """Also collect the folder `traces` and that of `--happysim-save`, if they have traces."""
     config = session.config
     added = config.stash[_ADDED] = []
-    for name in _USUAL_FOLDER, config.getoption("happysim_save"):
+    for name in KEPT_FOLDER, config.getoption("happysim_save"):
         folder = Path(os.path.normpath(config.rootpath / name))
         if not _is_outside_testpaths(folder, config) or not folder.is_relative_to(config.rootpath):
             continue

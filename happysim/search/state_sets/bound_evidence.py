@@ -15,6 +15,7 @@ from happysim.errors import HandlerRaised, ScheduleError
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.work import MEASURED_STEP
+from happysim.search.state_sets.finite_fields import finite_size_above
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.run_sizes import Ceiling, RunSizes, exceeded
 from happysim.search.state_sets.sizes import Quantity
@@ -62,6 +63,7 @@ class BoundEvidence:
         self._paths_measured = 0
         self._sizes: defaultdict[Handler | Property, list[Limits]] = defaultdict(list)
         self._sampled: list[tuple[Limits, int]] = []
+        self._finite_sizes: dict[tuple[Quantity, int], int | None] = {}
         # Guided runs share most of their steps.
         self._steps: dict[tuple[object, Choice], World] = {}
 
@@ -148,6 +150,21 @@ class BoundEvidence:
         """Return the evidence for `prop` that only runs beyond `limits` have reached."""
         inside = [fact for fact in self._sizes if self.is_inside(fact, limits)]
         return lacks_of(prop, as_facts(inside), as_facts(self._sizes))
+
+    def finite_sizes_above(self, limits: Limits) -> dict[Quantity, int]:
+        """Return the sizes above `limits` at which quantities seem to stop growing in the runs."""
+        sizes = {}
+        for quantity, limit in limits.items():
+            if (quantity, limit) not in self._finite_sizes:
+                to_values = self._reached.values.runs_of((quantity.kind, quantity.path[0]))
+                runs = [
+                    *filter(None, map(self._replayed, [*self._reached.varied_runs, *to_values]))
+                ]
+                size = finite_size_above(limit, quantity, runs, self._run_sizes, self._search)
+                self._finite_sizes[quantity, limit] = size
+            if (size := self._finite_sizes[quantity, limit]) is not None:
+                sizes[quantity] = size
+        return sizes
 
     def needed(self, properties: Collection[Property], limits: Limits, work_max: float) -> Need:
         """Return the higher `limits` that admit the nearest run to evidence that they lack.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from happysim.content.plain_text import count_of
@@ -10,17 +10,9 @@ from happysim.model.node import Node
 from happysim.model.note import Note
 from happysim.search.state_sets.bound_evidence import is_essential
 from happysim.search.state_sets.growth import Growth
-from happysim.search.state_sets.sizes import (
-    COLLECTION,
-    ENUM,
-    INTEGER,
-    ITEMS,
-    MAPPING,
-    VALUES,
-    Quantity,
-)
+from happysim.search.state_sets.sizes import COLLECTION, ENUM, INTEGER, MAPPING, Quantity
 from happysim.search.vacuity.facts import Lack
-from happysim.spec.bounded_proof import BoundedProof, no_proof
+from happysim.spec.bounded_proof import ITEMS, VALUES, BoundedProof, Limit, no_proof
 from happysim.spec.scenario import Scenario
 
 
@@ -31,11 +23,22 @@ def bounded_proof(scenario: Scenario, growth: Growth, cuts: Iterable[Quantity]) 
     return BoundedProof(
         text=f"{', '.join(others)} and {last}" if others else last,
         condition=" and ".join(_as_code(scenario, growth, each) for each in ordered),
+        limits=tuple(limit for each in ordered for limit in _as_data(scenario, growth, each)),
     )
 
 
-def notes_on_bound(proof: BoundedProof, lacks: Sequence[Lack]) -> tuple[Note, ...]:
-    """Return the notes on `proof`. If it `lacks` evidence, they say so and rule out the hint."""
+def notes_on_bound(
+    scenario: Scenario, proof: BoundedProof, lacks: Sequence[Lack], finite: Mapping[Quantity, int]
+) -> tuple[Note, ...]:
+    """Return the notes on `proof`.
+
+    They rule out the hint if it `lacks` evidence, or stops short of the sizes of `finite` fields.
+    """
+    if finite:
+        reached = " and ".join(_reached_text(scenario, *item) for item in finite.items())
+        proof = proof._replace(text=f"{proof.text}, but runs take {reached}")
+        why = "as within=, that bound would cut a field that seems to stop growing by itself"
+        return proof.note, no_proof(why, "")
     if not lacks:
         return (proof.note,)
     missing = " and ".join(lack.text for lack in lacks)
@@ -46,13 +49,41 @@ def notes_on_bound(proof: BoundedProof, lacks: Sequence[Lack]) -> tuple[Note, ..
     return proof.note, no_proof("as within=, that bound would leave a handler untested", "")
 
 
-def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
+def _reached_text(scenario: Scenario, quantity: Quantity, size: int) -> str:
+    reached = count_of(size, "item") if quantity.is_length else f"{size:,}"
+    return f"{_name_of(scenario, quantity)} to {reached}"
+
+
+def _name_of(scenario: Scenario, quantity: Quantity) -> str:
     field, *steps = quantity.path
     name = field + "".join("[...]" if each in (ITEMS, VALUES) else f".{each}" for each in steps)
-    subject, limit = f"every `{name}`", growth.limit(quantity)
-    if _kinds_in(scenario) != {quantity.kind}:
-        plain = "a plain " if _has_subclass(scenario, quantity.kind) else ""
-        subject += f" of {plain}{quantity.kind.__name__}"
+    if _kinds_in(scenario) == {quantity.kind}:
+        return f"`{name}`"
+    plain = "a plain " if _has_subclass(scenario, quantity.kind) else ""
+    return f"`{name}` of {plain}{quantity.kind.__name__}"
+
+
+def _as_data(scenario: Scenario, growth: Growth, quantity: Quantity) -> Iterator[Limit]:
+    """Yield the limit of `quantity` for each node that has its class for good."""
+    kind, path, is_length = quantity
+    forms = (form for depth in range(len(path)) for form in growth.sizes.forms[kind, path[:depth]])
+    named_tuples = {(form.__name__, form._fields) for form in forms if hasattr(form, "_fields")}
+    for node in scenario.tables.nodes:
+        if all(version.kind is kind for version in (node, *node.upgrades)):
+            yield Limit(
+                str(node.name),
+                path,
+                _name_of(scenario, quantity),
+                growth.limit(quantity),
+                is_length,
+                is_signed=quantity in growth.sizes.negative,
+                named_tuples=tuple(sorted(named_tuples)),
+            )
+
+
+def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
+    subject = f"every {_name_of(scenario, quantity)}"
+    limit = growth.limit(quantity)
     if quantity.is_length:
         return f"{subject} has at most {count_of(limit, 'item')}"
     if quantity in growth.sizes.negative:

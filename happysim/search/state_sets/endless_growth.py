@@ -38,10 +38,12 @@ class RunGrowth(NamedTuple):
         longest: The most steps in which one field has grown.
         goes_on: False if the run has ended, and True if a field still grew in its second half.
             None if it showed neither, or could not be made.
+        largest: The largest size of a field.
     """
 
     longest: int = 0
     goes_on: bool | None = None
+    largest: int = 0
 
     @property
     def may_be_finite(self) -> bool:
@@ -50,9 +52,10 @@ class RunGrowth(NamedTuple):
 
 
 class GreedyRun:
-    """A run from `start` inside `region`."""
+    """A run from `start` inside `region`. If `only` is given, no other quantity counts."""
 
-    def __init__(self, region: Region, start: World) -> None:
+    def __init__(self, region: Region, start: World, only: Quantity | None = None) -> None:
+        self._only = only
         self._region = region
         self._graph = region.graph
         faults = self._graph.tables.faults
@@ -88,7 +91,8 @@ class GreedyRun:
             goes_on = False
         elif 2 * self._seen_at_last_rise > len(self._seen):
             goes_on = True
-        return RunGrowth(max(self._rises.values(), default=0), goes_on)
+        longest = max(self._rises.values(), default=0)
+        return RunGrowth(longest, goes_on, max(self._records.values(), default=0))
 
     def _take_turn(self, slot: int) -> None:
         state, sideways = self._states[slot], []
@@ -110,7 +114,11 @@ class GreedyRun:
             self._take(slot, message, step)
 
     def _new_records(self, slot: int, state: int) -> dict[tuple[int, Quantity], int]:
-        sizes = {(slot, quantity): size for quantity, size in self._sizes.of(slot, state)}
+        sizes = {
+            (slot, quantity): size
+            for quantity, size in self._sizes.of(slot, state)
+            if self._only in (None, quantity)
+        }
         return {key: size for key, size in sizes.items() if size > self._records.get(key, 0)}
 
     def _take(self, slot: int, message: int, step: Transition) -> None:
@@ -132,8 +140,8 @@ class GreedyRun:
                 inbox.appendleft(message)
 
 
-def growth_of(search: CheckedSearch) -> RunGrowth:
-    """Return how the fields grow in a run of `search` that heads for growth.
+def growth_of(search: CheckedSearch, only: Quantity | None = None) -> RunGrowth:
+    """Return how the fields grow, or `only` one quantity, in a run of `search` that heads for that.
 
     It is a guess, for which any network is taken to be unordered.
     """
@@ -148,6 +156,6 @@ def growth_of(search: CheckedSearch) -> RunGrowth:
     try:
         with declining_hangs():
             region = Region(LocalGraph(search, [start]), constraint, None)
-            return GreedyRun(region, start).growth()
+            return GreedyRun(region, start, only).growth()
     except Declined:
         return RunGrowth()

@@ -399,7 +399,9 @@ class Prover(CheckedSearch):
                 self._evidence.add_run(goal, verdicts[goal])
         self._evidence.sample_within(limits, self._bounded, _WORK_OF_LAST_SAMPLE)
         names = [goal.name for goal in self._goals_beyond(prop) if not is_companion(goal)]
-        notes = notes_on_bound(proof._replace(beyond=(*names,)), self._evidence.lacks(prop, limits))
+        lacks = self._evidence.lacks(prop, limits)
+        finite = {} if lacks else self._evidence.finite_sizes_above(limits)
+        notes = notes_on_bound(self.scenario, proof._replace(beyond=(*names,)), lacks, finite)
         return (*notes, *self._reached.notes)
 
     def cut_off_warnings(self, verdicts: Mapping[Property, Verdict]) -> list[Note]:

@@ -14,6 +14,8 @@ from happysim.worlds.world import World
 
 # A run is measured only until a container has so many items, because large states are costly.
 _ITEMS_MAX = 12
+# A container that gains so many items in one run is taken to fill up without end.
+_GROWTH_MAX = 32
 
 
 class Ceiling(NamedTuple):
@@ -24,6 +26,13 @@ class Ceiling(NamedTuple):
 
     size: int
     is_data: bool
+
+
+class Peak(NamedTuple):
+    """The largest `size` of a quantity in a run, and the `depth` at which it first has that."""
+
+    size: int
+    depth: int
 
 
 class _Rise(NamedTuple):
@@ -67,6 +76,27 @@ class RunSizes:
             for world in {world.state_number(slot): world for world in run}.values():
                 keep_largest(sizes, self._of(world, slot).items())
         return sizes
+
+    def peak(self, quantity: Quantity, run: Sequence[World]) -> Peak | None:
+        """Return the peak of `quantity` in `run`, which is measured until its container fills up.
+
+        Returns None if it has still been growing by then.
+        """
+        peak = Peak(0, 0)
+        lengths: dict[Quantity, int] = {}
+        for depth, world in enumerate(run):
+            for slot in self._slots:
+                if depth and run[depth - 1].state_number(slot) == world.state_number(slot):
+                    continue
+                for measured, size in self._sizes.in_world(world, slot, quantity.path[0]):
+                    if measured.kind is not quantity.kind:
+                        continue
+                    if measured == quantity and size > peak.size:
+                        peak = Peak(size, depth)
+                    is_container = measured.is_length and quantity.is_within(measured.path)
+                    if is_container and size - lengths.setdefault(measured, size) >= _GROWTH_MAX:
+                        return peak if 2 * peak.depth < depth else None
+        return peak
 
     def ceilings(self, runs: Sequence[Sequence[World]]) -> dict[Quantity, Ceiling]:
         """Guess which quantities stop growing, from `runs` of very different lengths.

@@ -10,11 +10,10 @@ from typing import Any, NamedTuple
 
 from happysim.model.node import Node
 from happysim.search.state_sets.local_graph import LocalGraph
+from happysim.spec.bounded_proof import ITEMS, VALUES
 from happysim.worlds.views.view import views_of
 from happysim.worlds.world import World
 
-# The steps of a path that are not names of attributes.
-ITEMS, VALUES = "[items]", "[values]"
 # What a value is, if it is not an object with attributes.
 INTEGER, MAPPING, COLLECTION, OTHER = "integer", "mapping", "collection", "other"
 ENUM = "enum"
@@ -37,6 +36,10 @@ class Quantity(NamedTuple):
     def is_nested(self) -> bool:
         """True if it is inside a container."""
         return ITEMS in self.path or VALUES in self.path
+
+    def is_within(self, path: Path) -> bool:
+        """Return whether it measures the value at `path`, or a part of that."""
+        return self.path[: len(path)] == path
 
     def sort_key(self) -> tuple[Any, ...]:
         """Return a key that puts fields before their parts, and that no hash seed changes."""
@@ -63,14 +66,19 @@ class Sizes:
         """Yield each quantity of process `slot` in `state`, with its largest size there."""
         return self.in_world(self._graph.world_with(slot, state), slot)
 
-    def in_world(self, world: World, slot: int) -> Iterator[tuple[Quantity, int]]:
-        """Like `of`. All worlds that one `Sizes` measures must have the same tables."""
+    def in_world(self, world: World, slot: int, field: str = "") -> Iterator[tuple[Quantity, int]]:
+        """Like `of`, for all fields or one `field`.
+
+        All worlds that one `Sizes` measures must have the same tables.
+        """
         if slot not in self._nodes:
             return
         (view,) = views_of(world, (slot,))
         kind: Any = view.__class__
         for index, name in enumerate(kind.happysim_fields):
             if name in kind.happysim_hidden:  # A bound on it would mean nothing to the user.
+                continue
+            if field and name != field:
                 continue
             key = kind, index, world.mark(("field", slot, index))
             if key not in self._of_fields:

@@ -7,6 +7,7 @@ unreachable states. So a fact counts only with a run that leads to it. Recording
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
+from functools import partial
 from typing import Any, NamedTuple
 
 from happysim.errors import NoClock
@@ -14,6 +15,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.vacuity.facts import handler_of
+from happysim.search.vacuity.field_values import FieldValues
 from happysim.search.vacuity.witnesses import companion_of
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -55,6 +57,7 @@ class Reached:
         contested: A new companion for each `Contest` that has had a second winner.
         open_contests: The other contests.
         varied_runs: Some runs with different beginnings, and of very different lengths.
+        values: A run to each value of the fields that have few.
         work: The work of all runs; see `runs/work.py`.
         error: The error or hang of the user's code that has ended a sample early, or None.
     """
@@ -69,6 +72,7 @@ class Reached:
             if (contest := CONTEST.of(part.function))
         ]
         self.varied_runs: list[Path] = []
+        self.values = FieldValues[Path]()
         self.work = 0
         self.error: Exception | None = None
 
@@ -96,6 +100,8 @@ class Recorder:
         self._tables = tables
         # The handler of each step that was computed, but that no run has taken yet.
         self._untaken: dict[int, Handler] = {}
+        # Likewise the process and the next state of each step that gives a field a new value.
+        self._with_new_value: dict[int, tuple[int, int]] = {}
         self._depths: dict[Handler, int] = {}
         self._longest = 0
         self._beginnings: set[tuple[int, ...]] = set()
@@ -110,7 +116,11 @@ class Recorder:
     ) -> None:
         """Note the `effects` of one call, which are numbered from `first`; see `handler_of`."""
         for number, effect in enumerate(effects, first):
-            if effect.idle or effect.cost or effect.raised is not None:
+            if effect.idle or effect.raised is not None:
+                continue
+            if self._reached.values.new_in(self._tables, slot, effect.state):
+                self._with_new_value[number] = slot, effect.state
+            if effect.cost:
                 continue
             if handler := handler_of(self._tables, slot, state, envelope, effect.choice):
                 self._untaken[number] = handler
@@ -145,6 +155,9 @@ class Recorder:
             if index < self._depths.get(handler, len(steps)):
                 self._depths[handler] = index
                 reached.paths.append((handler, path_of(steps[: index + 1])))
+        for index in sorted(map(steps.index, self._with_new_value.keys() & steps)):
+            slot, state = self._with_new_value.pop(steps[index])
+            reached.values.add(self._tables, slot, state, partial(path_of, steps[: index + 1]))
         if length := self._steps_to_keep(steps):
             start, schedule = path_of(steps[:length])
             reached.varied_runs.append(Path(start, schedule[:_STEPS_MAX]))

@@ -134,6 +134,60 @@ def test_a_bound_without_an_action_says_so_and_has_no_hint():
     assert not proved_bound_in(report)
 
 
+class Staged(Node):
+    """Each stage takes one of 6 moves, and any other move starts again. So the last is rare."""
+
+    rounds: int = 0
+    stage: int = 0
+
+    @action(over=range(6))
+    def move(self, host, number):
+        self.stage = self.stage + 1 if number == self.stage < 4 else 0
+        self.rounds += self.stage == 0
+
+
+class Locker(Node):
+    rounds: int = 0
+    held: list[str] = []
+
+    @action
+    def lock(self, host):
+        self.held = [*self.held, "table"] if len(self.held) < 3 else []
+        self.rounds += not self.held
+
+
+class Queue(Node):
+    """Most of its steps empty it, so random runs keep it short."""
+
+    jobs: list[str] = []
+
+    @action(over=range(12))
+    def work(self, host, number):
+        self.jobs = [] if number else [*self.jobs, "job"]
+
+
+@pytest.mark.parametrize(
+    ("kind", "reached"), [(Staged, "`stage` to 4"), (Locker, "`held` to 3 items")]
+)
+def test_a_bound_that_cuts_a_finite_field_says_so_and_has_no_hint(kind, reached):
+    prop = always(lambda: World.of(kind("a")))(is_up)
+    report = report_after_bounds(prop, 1)
+    assert bounded_proof_of(report[prop]).text.endswith(f", but runs take {reached}")
+    assert not proved_bound_in(report)
+
+
+@pytest.mark.parametrize("kind", [Counters, Queue])
+def test_a_bound_that_cuts_only_endless_fields_has_a_hint(kind):
+    assert proved_bound_in(report_after_bounds(always(lambda: World.of(kind("a")))(is_up), 1))
+
+
+def test_a_bound_has_a_hint_once_it_has_all_of_a_finite_field():
+    prop = always(lambda: World.of(Locker("a")))(is_up)
+    hint = proved_bound_in(report_after_bounds(prop, 7))
+    assert "each.rounds <=" in hint
+    assert "held" not in hint
+
+
 def test_fields_are_raised_in_turn():
     verdict = after_bounds(always(lambda: World.of(Counters("a")))(is_up), 4)
     text = bounded_proof_of(verdict).text

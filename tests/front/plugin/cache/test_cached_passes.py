@@ -15,6 +15,7 @@ import pytest
 
 from happysim.front.plugin.cache import entries
 from tests.front.test_default_budget import MODELS, STYLES
+from tests.front.test_saved_runs import OUTSIDE, VOTERS
 from tests.support.project import COUNTER, LOCK, fresh_imports
 from tests.support.tables import slow_case
 
@@ -438,3 +439,31 @@ import os, pytest
     assert "4 cached" in session()
     monkeypatch.setenv("STEP", "2")
     assert "3 cached" in session()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "model",
+    [
+        pytest.param(VOTERS, id="collected"),
+        pytest.param(
+            VOTERS.replace("@always(voters)\n", "") + "def test_it(): verify(always(voters)(safe))",
+            id="verify",
+        ),
+    ],
+)
+def test_pytest_compares_a_cached_pass_with_the_traces_of_today(project, session, model):
+    project.write("test_a.py", model.replace("$TERM", "1"))
+    session("--happysim-budget=0.2", code=1)
+    (trace,) = Path(".happysim").rglob("*.trace")
+    line = OUTSIDE.format(trace.as_posix())
+    project.write("test_a.py", model.replace("$TERM", "-1"))
+    assert line in session("--happysim-budget=0.2")
+    cached = session("--happysim-budget=0.2", "-q")
+    assert " cached" in cached
+    assert line in cached
+    trace.unlink()
+    cached = session("--happysim-budget=0.2")
+    assert "(cached)" in cached
+    assert "proved while" in cached
+    assert "saved run" not in cached

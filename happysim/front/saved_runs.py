@@ -1,0 +1,98 @@
+"""Says on the line "proved while ..." that a saved run of the property leaves that bound.
+
+After a fix, the line would otherwise read as a proof that the saved bug is gone. This is added when
+a report is shown, so that a cached pass gets it too. Nothing is said of any other run, because a
+file cannot show that its run stays inside a bound.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from functools import cached_property
+from pathlib import Path
+
+from happysim.content.plain_text import count_of
+from happysim.errors import HappysimError
+from happysim.front.discovery.source_files import KEPT_FOLDER, TRACE_FOLDER, trace_files
+from happysim.front.reporting.errors_as_text import short_path
+from happysim.spec.bounded_proof import BoundedProof, bounded_proof_of, no_proof
+from happysim.spec.property import Property
+from happysim.spec.report import Report
+from happysim.spec.verdict import Verdict
+from happysim.trace.file.apply_renames import renamed
+from happysim.trace.file.format import Trace
+from happysim.trace.file.record import home_of
+from happysim.trace.file.saved_sizes import largest_size
+from happysim.trace.file.storage import read
+
+
+class SavedRuns:
+    """The traces of the project at `root`: in its usual folders, in `folder`, and `others`.
+
+    They are read once, and only if some property has a bounded proof.
+    """
+
+    def __init__(self, root: Path, folder: Path | None, others: Iterable[Path] = ()) -> None:
+        self._root = root
+        self._folders = [root / name for name in (KEPT_FOLDER, folder, TRACE_FOLDER) if name]
+        self._others = [*others]
+
+    @cached_property
+    def _traces(self) -> dict[Path, Trace]:
+        listed = [path for folder in self._folders for path in trace_files(folder)]
+        unique = {path.resolve(): path for path in (*self._others, *listed)}
+        traces = {}
+        for path in unique.values():
+            try:
+                traces[path] = renamed(read(path), self._root)
+            except HappysimError:
+                continue  # It names no property. Its replay reports the error.
+        return traces
+
+    def compared(self, report: Report, test: str = "") -> Report:
+        """Return `report`, in which each bounded proof names the saved runs that leave it.
+
+        If a `test` is given, only the traces that name it count.
+        """
+        verdicts = {
+            prop: self._compared(prop, verdict, test)
+            for prop, verdict in report.verdicts.items()
+            if bounded_proof_of(verdict)
+        }
+        return replace(report, verdicts={**report.verdicts, **verdicts}) if verdicts else report
+
+    def _compared(self, prop: Property, verdict: Verdict, test: str) -> Verdict:
+        proof = bounded_proof_of(verdict)
+        assert proof is not None
+        outside = [*self._runs_outside(prop, proof, test)]
+        if not outside:
+            return verdict
+        text = f"{proof.text}; this bound does not cover the saved run in {outside[0]}"
+        if outside[1:]:
+            text += f" (nor {count_of(len(outside) - 1, 'other saved run')})"
+        line = proof._replace(text=text).note
+        notes = [line if note.detail is proof else note for note in verdict.notes]
+        for run in outside:
+            notes.append(no_proof(f"as within=, that bound would exclude the run in {run}", ""))
+        return replace(verdict, notes=tuple(notes))
+
+    def _runs_outside(self, prop: Property, proof: BoundedProof, test: str) -> Iterator[str]:
+        """Yield the path and the excess of each saved run of `prop` that leaves `proof`."""
+        if not self._traces:
+            return
+        home = home_of(prop)
+        for path, trace in self._traces.items():
+            is_of_property = trace.prop == home and (not test or trace.test == test)
+            if is_of_property and (excess := _excess(trace, proof)):
+                yield f"{short_path(path)}: {excess}"
+
+
+def _excess(trace: Trace, proof: BoundedProof) -> str:
+    """Describe the fields that `trace` takes beyond the limits of `proof`, or return ""."""
+    sizes = [(largest_size(trace, limit), limit) for limit in proof.limits]
+    largest: dict[tuple[str, bool], str] = {}
+    for size, limit in sorted(sizes, key=lambda pair: pair[0], reverse=True):
+        if size > limit.size:
+            largest.setdefault((limit.field, limit.is_length), limit.reached_text(size))
+    return " and ".join(f"its {text}" for text in largest.values())
