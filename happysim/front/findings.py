@@ -1,6 +1,7 @@
 """The findings of a long check: each kind of failure once, with its trace, and whether it is new.
 
 One bug usually fails an invariant of a suite in several scenarios, so those share a finding.
+Two bugs may fail in the same way, so a run that needs fewer or other faults is another finding.
 """
 
 from __future__ import annotations
@@ -22,14 +23,16 @@ from happysim.front.reporting.trace_commands import Origin
 from happysim.runner.series import Finding, Series
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.watchdog import Watchdog, interruptible
-from happysim.spec.failure_kinds import kind_of_verdict
+from happysim.spec.failure_kinds import has_place_in_code, kind_of_verdict
+from happysim.spec.injected_faults import InjectedFaults
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobOutcome
 from happysim.spec.suite import invariant_of
-from happysim.spec.verdict import Broken
+from happysim.spec.verdict import Broken, Holds
 from happysim.step.call_limit import is_hang
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.storage import read
+from happysim.trace.needed_faults import faults_of_trace, needs_other_faults
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 
@@ -55,7 +58,7 @@ class Source(NamedTuple):
     origin: Origin | None = None
 
 
-@dataclass
+@dataclass(eq=False)
 class Entry:
     """A finding in the summary, which stands for its `findings` in one or more searches.
 
@@ -64,7 +67,9 @@ class Entry:
         name: That of the property, or of the scenario if there is none.
         scenario: The first scenario in which it occurred.
         command: Repeats the first job in which it occurred. It is empty if there is none.
-        is_known: Whether a trace of its kind, saved before the check, still fails.
+        faults: Those that its runs need.
+        jobs: The search and the number of each job in which it has occurred.
+        is_known: Whether a trace of its kind and faults, saved before the check, still fails.
         trace: Its shortest trace.
         steps: The length of that.
         reason: The message of its violation.
@@ -76,6 +81,8 @@ class Entry:
     scenario: str
     command: str
     findings: list[Finding] = field(default_factory=list)
+    faults: InjectedFaults = field(default_factory=InjectedFaults)
+    jobs: set[tuple[Series, int]] = field(default_factory=set)
     is_known: bool = False
     trace: Path | None = None
     steps: int | None = None
@@ -85,7 +92,7 @@ class Entry:
     @property
     def count(self) -> int:
         """The number of jobs in which it has occurred. An ordinary check counts as one."""
-        return sum(finding.count for finding in self.findings)
+        return len(self.jobs)
 
     @property
     def text(self) -> str:
@@ -101,11 +108,18 @@ class Entry:
         prop = self.findings[0].prop
         return prop is not None and not (self.text or prop.is_of_liveness)
 
+    @property
+    def may_hide_others(self) -> bool:
+        """Whether it is known, and nothing but its faults distinguishes it from another bug."""
+        is_violation = self.findings[0].outcome is JobOutcome.FOUND
+        return self.is_known and is_violation and not has_place_in_code(self.reason)
+
 
 class _SavedTrace(NamedTuple):
     path: Path
     steps: int
     reason: str
+    faults: InjectedFaults
 
 
 @dataclass
@@ -114,7 +128,7 @@ class Findings:
 
     Attributes:
         knows_saved: Whether the saved traces are replayed first, so that a finding is new or known.
-        entries: By group, name and kind.
+        entries: By group, name and kind. Those of one key differ in their faults.
         gone: The traces from before the check that no longer fail.
         notes: Why the entries may be incomplete.
         drawn: By group. The front end adds the diagrams that it draws itself.
@@ -122,17 +136,22 @@ class Findings:
 
     reporter: Reporter
     knows_saved: bool = True
-    entries: dict[Hashable, Entry] = field(default_factory=dict)
+    entries: dict[Hashable, list[Entry]] = field(default_factory=dict)
     gone: list[Path] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     drawn: dict[Hashable, DrawnFindings] = field(default_factory=lambda: defaultdict(DrawnFindings))
-    _known: dict[Hashable, _SavedTrace] = field(default_factory=dict)
+    _known: dict[Hashable, list[_SavedTrace]] = field(default_factory=dict)
+    # The entry of each finding, and the run by which that was decided.
+    _placed: dict[Finding, tuple[Entry, Broken | None]] = field(default_factory=dict)
     _overflowed: set[str] = field(default_factory=set)
 
     @property
     def has_new(self) -> bool:
         """Whether some finding is not known."""
-        return any(not entry.is_known for entry in self.entries.values())
+        return any(not entry.is_known for entry in self._all_entries())
+
+    def _all_entries(self) -> list[Entry]:
+        return [entry for entries in self.entries.values() for entry in entries]
 
     def is_known(self, group: Hashable, prop: Property, kind: str) -> bool:
         """Return whether a saved trace still shows this `kind` of failure of `prop` in `group`."""
@@ -189,12 +208,15 @@ class Findings:
             return
         verdict = verdict_of(replayed)
         assert isinstance(verdict, Broken)
-        saved = _SavedTrace(path, len(verdict.schedule), verdict.reason)
         failed = verdict.of if verdict.of.sort is Sort.NO_RAISE else prop
         key = _key_of(group, failed, kind_of_verdict(verdict))
         if is_hang(verdict.reason):
-            key = group, JobOutcome.HUNG
-        self._known[key] = min(self._known.get(key, saved), saved, key=lambda each: each.steps)
+            key, faults = (group, JobOutcome.HUNG), InjectedFaults()
+        else:
+            faults = faults_of_trace(replayed, verdict)
+        known = self._known.setdefault(key, [])
+        known.append(_SavedTrace(path, len(verdict.schedule), verdict.reason, faults))
+        known.sort(key=lambda saved: saved.steps)
 
     def take(self, series: Series, source: Source, seconds: float | None) -> None:
         """Add the findings of `series`, and save those without a trace. Shrink for `seconds`."""
@@ -205,41 +227,121 @@ class Findings:
             assert isinstance(each.verdict, Broken)
             series.add_shrunk(each.verdict)
         for finding in series.findings.values():
-            entry = self._entry(finding, series, source)
-            if finding.verdict is None or entry.is_known:
-                continue
-            for each in shown:
-                assert isinstance(each.verdict, Broken)
-                is_same = each.verdict.of.name == finding.verdict.of.name
-                if is_same and kind_of_verdict(each.verdict) == finding.kind:
-                    self._offer(entry, each, is_own=False)
-            if entry.steps is None or len(finding.verdict.schedule) < entry.steps:
-                try:
-                    self._show(entry, finding, source, seconds)
-                except ScheduleError as error:  # The other findings must still be listed.
-                    finding.verdict, step = None, str(error).partition("\n")[0]
-                    self.notes.append(f"a run of {entry.name} did not replay ({step})")
+            entry, run = self._placed.get(finding, (None, None))
+            if entry is None or run is not finding.verdict:
+                alike = [each for each in shown if _is_of_kind(each, finding)]
+                entry = self._place(finding, series, source, alike, seconds)
+                self._placed[finding] = entry, finding.verdict
+            if finding not in entry.findings:
+                entry.findings.append(finding)
+            entry.jobs.update((series, job) for job in finding.jobs)
         remedy = "check again to see more" if self.knows_saved else "fix some to see the others"
         for name in sorted(series.overflowed - self._overflowed):
             self._overflowed.add(name)
             self.notes.append(f"{name} has more kinds of failure than are listed; {remedy}")
 
-    def _entry(self, finding: Finding, series: Series, source: Source) -> Entry:
-        """Return the entry of `finding`, to which it is added if it is new."""
-        scenario = str(series.search.scenario)
+    def _place(
+        self,
+        finding: Finding,
+        series: Series,
+        source: Source,
+        shown: Sequence[Shown],
+        seconds: float | None,
+    ) -> Entry:
+        """Return the entry for the latest run of `finding`, and save that run if it is the best.
+
+        `shown` are the runs of its kind that the front end has saved.
+        """
         key: Hashable = source.group, finding.outcome
         if finding.prop is not None:
             key = _key_of(source.group, finding.prop, finding.kind)
-        if key not in self.entries:
-            name = scenario if finding.prop is None else invariant_of(finding.prop.name)
-            command = source.repeat(finding.job) if finding.job else ""
-            self.entries[key] = entry = Entry(source.group, name, scenario, command)
-            if key in self._known:
-                entry.is_known = True
-                entry.trace, entry.steps, entry.reason = self._known[key]
-        entry = self.entries[key]
-        if finding not in entry.findings:
-            entry.findings.append(finding)
+        entry = None
+        try:
+            faults, shrunk = self._needed_faults(key, finding, shown, seconds)
+            entry = self._entry(key, faults, finding, series, source)
+            if finding.verdict is None or entry.is_known:
+                return entry
+            for each in shown:
+                if _has_just(each.verdict, entry.faults):
+                    self._offer(entry, each, is_own=False)
+            best = finding.verdict if shrunk is None else shrunk
+            if entry.steps is None or len(best.schedule) < entry.steps:
+                if shrunk is None:
+                    shrunk = self.reporter.shrunk(finding.verdict, seconds)
+                # The trace must have the faults of its entry, because the next check reads them.
+                if entry.steps is None or _has_just(shrunk, entry.faults):
+                    is_only = len(self.entries[key]) == 1
+                    self._show(entry, shrunk, source, is_only)
+        except ScheduleError as error:  # The other findings must still be listed.
+            assert finding.verdict is not None
+            faults = InjectedFaults.of(finding.verdict)
+            faults = next(iter(self._faults_within(key, faults)), faults)
+            entry = entry or self._entry(key, faults, finding, series, source)
+            finding.verdict, step = None, str(error).partition("\n")[0]
+            self.notes.append(f"a run of {entry.name} did not replay ({step})")
+        return entry
+
+    def _needed_faults(
+        self, key: Hashable, finding: Finding, shown: Sequence[Shown], seconds: float | None
+    ) -> tuple[InjectedFaults, Broken | None]:
+        """Return the faults of the entry for `finding`, and its shrunk run if that was needed.
+
+        A sampled run has needless faults, so only a shrunk one can make another entry.
+        """
+        verdict = finding.verdict
+        if verdict is None or finding.prop is None:
+            return InjectedFaults(), None
+        faults = InjectedFaults.of(verdict)
+        earlier = self._faults_within(key, faults)
+        for known in earlier:
+            # Programs are too slow to shrink again, and are not replayed without a fault.
+            if not faults.kinds_beyond(known) or verdict.of.scenario.tables.has_programs:
+                return known, None
+        if not faults.total:
+            return faults, None
+        drawn = [each.verdict for each in shown if each.is_drawn]
+        if drawn and key not in self.entries and not finding.jobs - {finding.job}:
+            shrunk = drawn[0]  # The front end has shrunk it.
+            assert isinstance(shrunk, Broken)
+        else:
+            shrunk = self.reporter.shrunk(verdict, seconds)
+        faults = InjectedFaults.of(shrunk)
+        for known in self._faults_within(key, faults):
+            if not needs_other_faults(shrunk, known):
+                return known, shrunk
+        return faults, shrunk
+
+    def _faults_within(self, key: Hashable, faults: InjectedFaults) -> list[InjectedFaults]:
+        """Return the faults of each saved trace and entry of `key` that `faults` include."""
+        earlier = [saved.faults for saved in self._known.get(key, ())]
+        earlier += (entry.faults for entry in self.entries.get(key, ()))
+        return [each for each in earlier if faults.includes(each)]
+
+    def _entry(
+        self,
+        key: Hashable,
+        faults: InjectedFaults,
+        finding: Finding,
+        series: Series,
+        source: Source,
+    ) -> Entry:
+        """Return the entry with `key` and `faults`. If there is none, `finding` begins it."""
+        entries = self.entries.setdefault(key, [])
+        for entry in entries:
+            if entry.faults == faults:
+                return entry
+        scenario = str(series.search.scenario)
+        name = scenario if finding.prop is None else invariant_of(finding.prop.name)
+        command = source.repeat(finding.job) if finding.job else ""
+        entry = Entry(source.group, name, scenario, command, [finding], faults)
+        entries.append(entry)
+        saved = next((each for each in self._known.get(key, ()) if each.faults == faults), None)
+        if saved is not None:
+            entry.is_known = True
+            entry.trace, entry.steps, entry.reason = saved.path, saved.steps, saved.reason
+        elif key in self._known:
+            others = " or ".join(dict.fromkeys(str(each.faults) for each in self._known[key]))
+            self.notes.append(f"{name} fails with {faults}, but its saved trace needs {others}")
         return entry
 
     def _offer(self, entry: Entry, shown: Shown, is_own: bool) -> None:
@@ -252,12 +354,13 @@ class Findings:
         entry.trace, entry.steps, entry.is_own = shown.trace, steps, is_own
         entry.reason = shown.verdict.reason
 
-    def _show(self, entry: Entry, finding: Finding, source: Source, seconds: float | None) -> None:
-        """Shrink and save the run of `finding`. Draw it, unless `entry` has been drawn before."""
-        assert finding.verdict is not None
-        verdict = self.reporter.shrunk(finding.verdict, seconds)
+    def _show(self, entry: Entry, verdict: Broken, source: Source, is_only: bool) -> None:
+        """Save the shrunk `verdict`. Draw it, unless `entry` has been drawn before.
+
+        If the entry `is_only` of its kind, any diagram of that kind stands for it.
+        """
         drawn = self.drawn[source.group]
-        if entry.steps is None and verdict not in drawn:
+        if entry.steps is None and not (is_only and verdict in drawn):
             shown = self.reporter.shown(verdict, origin=source.origin)
             command = [f"find it again: {entry.command}"] if entry.command else []
             self.reporter.write([shown.text, *command])
@@ -268,14 +371,16 @@ class Findings:
 
     def summary(self, seed: int, name_of: Callable[[Hashable], str] = str) -> LongSummary:
         """Return the findings of the check with `seed`. `name_of` gives a group a unique name."""
-        findings = [self._listed(entry, name_of(entry.group)) for entry in self.entries.values()]
+        entries = self._all_entries()
+        findings = [self._listed(entry, name_of(entry.group)) for entry in entries]
         gone = [path.as_posix() for path in self.gone]
-        return LongSummary(seed, findings, gone=gone, notes=[*self.notes])
+        notes = [*self.notes, *(_hiding_note(entry) for entry in entries if entry.may_hide_others)]
+        return LongSummary(seed, findings, gone=gone, notes=[*dict.fromkeys(notes)])
 
     def _listed(self, entry: Entry, group: str) -> ListedFinding:
         first = entry.findings[0]
         return ListedFinding(
-            key=repr((group, first.outcome.value, entry.name, first.kind)),
+            key=repr((group, first.outcome.value, entry.name, first.kind, str(entry.faults))),
             name=entry.name,
             scenario=entry.scenario,
             outcome=first.outcome.value,
@@ -290,6 +395,25 @@ class Findings:
             steps=entry.steps,
             lacks_message=entry.lacks_message,
         )
+
+
+def _hiding_note(entry: Entry) -> str:
+    return (
+        f"{entry.name} cannot distinguish its bugs any further: another one that fails like "
+        f"{entry.trace}, with {entry.faults}, counts as known"
+    )
+
+
+def _is_of_kind(shown: Shown, finding: Finding) -> bool:
+    assert isinstance(shown.verdict, Broken)
+    is_same = finding.verdict is not None and shown.verdict.of.name == finding.verdict.of.name
+    return is_same and kind_of_verdict(shown.verdict) == finding.kind
+
+
+def _has_just(verdict: Broken | Holds, faults: InjectedFaults) -> bool:
+    """Return whether the run of `verdict` has `faults`, and no others."""
+    own = InjectedFaults.of(verdict)
+    return own.includes(faults) and faults.includes(own)
 
 
 def _saved_traces(root: Path, folder: Path | None) -> list[Path]:

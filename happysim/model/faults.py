@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from contextvars import ContextVar
+from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Any
 
 from happysim.content.as_code import print_as_code
 from happysim.errors import ScenarioError
-from happysim.model.choice import BUDGET_OF, BUDGETS
+from happysim.model.choice import BUDGET_OF, BUDGETS, Kind
 from happysim.model.disk import LIES_KEPT, Atlas
 
 unlimited = math.inf
@@ -23,6 +25,8 @@ DISK_BUDGETS = {
 NAMED_BUDGETS = frozenset(
     {*DISK_BUDGETS, "fills", "frees", "partial_sends", "cuts", "mends", "resets"}
 )
+# `Scenario.fault_limits`, while the function of a scenario runs.
+FAULT_LIMITS: ContextVar[tuple[tuple[str, int], ...]] = ContextVar("FAULT_LIMITS", default=())
 
 
 def budget_text(name: str, budget: float) -> str:
@@ -187,6 +191,18 @@ class Faults:
                 f"Faults({name}={budget!r}): a budget is a whole number of at least 0, or "
                 "happysim.unlimited"
             )
+
+    def at_most(self, limits: tuple[tuple[str, int], ...]) -> Faults:
+        """For the engine: return these faults with no budget above its number in `limits`."""
+        lower: dict[str, Any] = {}
+        for name, limit in limits:
+            if name in (*BUDGETS, "pauses") and limit < getattr(self, name):
+                lower[name] = limit
+        if lower.get("crashes") == 0:
+            lower |= {name: 0 for name, kind in BUDGETS.items() if kind is Kind.CRASH}
+        if lower.get("pauses") == 0:
+            lower["pause_max"] = None
+        return replace(self, **lower) if lower else self
 
     def may_drop(self, source: str, target: str) -> bool:
         """For the engine: return whether `droppable` covers a message from `source` to `target`."""

@@ -4,13 +4,14 @@ A job depends only on its search, the seed of the check and its number, so one c
 It checks all properties of its search, because their runs depend on each other.
 
 A search stops checking a property at its first violation. So a job that has found one searches
-again, and skips that kind of failure. No job knows what another has found.
+again, and skips that kind of failure. Another bug may fail in the same way, so it also searches
+with fewer faults than that run has. No job knows what another has found.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, fields, replace
 from itertools import count
 from math import inf
@@ -20,6 +21,7 @@ from happysim.content.describe import describe
 from happysim.content.prng import Random
 from happysim.errors import ExternalError, HappysimError, ProtocolError
 from happysim.model.note import NoteKind, RunBeyondBound, SampledBeyondBound, kind_of
+from happysim.runner.fewer_faults import with_fault_limits, without_fault_limits
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
@@ -30,6 +32,7 @@ from happysim.search.strategies.guided import Guided
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in
 from happysim.spec.failure_kinds import kind_of_failure, kind_of_verdict, skipping_with_parts
+from happysim.spec.injected_faults import InjectedFaults
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
@@ -42,6 +45,8 @@ from happysim.spec.verdict import Broken, Verdict, found_after
 _SIZE_MAX = 8
 # The most times that a job searches again because it has found a new kind of failure.
 _RESTARTS_MAX = 4
+# The most searches with fewer faults that follow one failure.
+_FEWER_FAULTS_MAX = 3
 # The least work for each unit of size. A job with less goes on with other seeds.
 _WORK_MIN = SECOND // 4
 # The start of a run costs as much as so many steps.
@@ -64,6 +69,11 @@ class Failure(NamedTuple):
     kind: str
     verdict: Broken
 
+    @property
+    def faults(self) -> InjectedFaults:
+        """The faults of its run, which need not be shrunk."""
+        return InjectedFaults.of(self.verdict)
+
 
 class Part(NamedTuple):
     """One of the searches of a job: its `seed`, and its `size` in multiples of the usual runs."""
@@ -73,7 +83,7 @@ class Part(NamedTuple):
 
 
 class JobResult(NamedTuple):
-    """The `report` of a job, the sample of its `states`, and one of its `failures` of each kind."""
+    """The `report` of a job, the sample of its `states`, and its distinct `failures`."""
 
     report: Report
     states: list[int]
@@ -183,9 +193,12 @@ class Job:
                 report = self._with_sizes(report)
                 total = report if total is None else with_job(total, report)
                 is_stopped = report.stopped not in ENDED_BY_ITSELF
+                found_before = len(failures.distinct)
                 if failures.take(report):
                     if is_stopped or not self.goes_on or restarts == _RESTARTS_MAX:
                         break
+                    for failure in failures.distinct[found_before:]:
+                        failures.distinct += self._with_fewer_faults(failure, part, deadline)
                     restarts += 1
                     continue
                 has_ended = report.stopped not in ("runs", "worlds") or not report.steps
@@ -198,6 +211,52 @@ class Job:
         assert total is not None
         total = replace(total, stopped=report.stopped)
         return JobResult(total, sample_of(hashes), tuple(failures.distinct), part)
+
+    def _with_fewer_faults(self, failure: Failure, part: Part, deadline: float) -> list[Failure]:
+        """Return failures of the same kind, each from a search that lacks a fault of the last.
+
+        That fault is picked at random, because a sampled run does not show which it needs.
+        """
+        random = Random(part.seed, f"fewer faults for {failure.prop.name}")
+        found: list[Failure] = []
+        limits: dict[str, int] = {}
+        last = failure
+        while last.faults.total and len(found) < _FEWER_FAULTS_MAX:
+            name, number = random.choice(last.faults.counts)
+            limits[name] = random.below(number)
+            verdict = self._failure_within(limits, failure, part, deadline)
+            if verdict is None:
+                break
+            last = failure._replace(verdict=verdict)
+            found.append(last)
+        return found
+
+    def _failure_within(
+        self, limits: Mapping[str, int], like: Failure, part: Part, deadline: float
+    ) -> Broken | None:
+        """Repeat `part` with `limits` on its faults. Return a run that fails `like` the other."""
+        scenario, options = self._arguments(part, deadline - time.perf_counter())
+        limited = with_fault_limits(scenario, options["by"], limits)
+        if limited is None:
+            return None
+        scenario, options["by"] = limited
+        names = like.verdict.of.scenario.tables.names
+        properties = [each for each in self.search.properties if each.name == like.prop.name]
+
+        def is_other(prop: Property, reason: str) -> bool:
+            return prop.name == like.prop.name and kind_of_failure(prop, reason, names) != like.kind
+
+        with skipping_with_parts(properties, is_other):
+            report = explore(scenario, *(properties or self.search.properties), **options)
+        report.scenario.renew()
+        if report.stopped == "interrupt":
+            raise KeyboardInterrupt
+        for failure in failures_in(self._with_sizes(report)):
+            if failure.prop.name == like.prop.name and failure.kind == like.kind:
+                verdict = without_fault_limits(failure.verdict)
+                if verdict is not None and fails_first_as(failure._replace(verdict=verdict)):
+                    return verdict
+        return None
 
     def _with_sizes(self, report: Report) -> Report:
         """Return `report` with the jobs up to this one as the size of each violation's search."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
 from happysim.cluster.job_pool import DIED
 from happysim.content.plain_text import count_of
@@ -23,6 +24,7 @@ from happysim.runner.seeded_jobs import (
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.watchdog import Hang
 from happysim.spec.failure_kinds import kind_of_verdict
+from happysim.spec.injected_faults import InjectedFaults
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.report import JobOutcome, JobTotals, Report
 from happysim.spec.seen_states import sample_of
@@ -45,7 +47,7 @@ _MOSTLY_UNFINISHED = "mostly unfinished"
 
 @dataclass(eq=False)
 class Finding:
-    """One kind of failure of a search.
+    """One kind of failure of a search, in the runs with the same kinds of faults.
 
     Attributes:
         outcome: That of the jobs in which it occurs.
@@ -53,8 +55,9 @@ class Finding:
         job: The number of the first job in which it occurred, or 0 for the ordinary check.
         prop: The violated property, if its outcome is `FOUND`.
         kind: Its kind among the failures of that.
-        verdict: Its shortest counterexample so far, as it was found, or the run to a hang.
-        count: The number of jobs in which it has occurred. The ordinary check counts as one.
+        verdict: Its counterexample with the fewest faults and steps, as it was found, or the run
+            to a hang.
+        jobs: The numbers of the jobs in which it has occurred, or 0.
     """
 
     outcome: JobOutcome
@@ -63,7 +66,19 @@ class Finding:
     prop: Property | None = None
     kind: str = ""
     verdict: Broken | None = None
-    count: int = 0
+    jobs: set[int] = field(default_factory=set)
+
+    @property
+    def count(self) -> int:
+        """The number of jobs in which it has occurred. The ordinary check counts as one."""
+        return len(self.jobs)
+
+
+class _Key(NamedTuple):
+    outcome: JobOutcome
+    name: str = ""
+    kind: str = ""
+    faults: frozenset[str] = frozenset()
 
 
 @dataclass(eq=False)
@@ -75,7 +90,7 @@ class Series:
         is_known: Says whether a property and a kind of failure were known before the check.
         is_dropped: Whether the front end has no more use for it.
         error: The exception that has ended the series.
-        findings: By outcome, name of the property and kind.
+        findings: By outcome, name of the property, kind of failure and kinds of faults.
         overflowed: The names of the properties that have had more than `KINDS_MAX` new kinds.
     """
 
@@ -86,7 +101,7 @@ class Series:
     is_dropped: bool = False
     error: Exception | None = None
     totals: JobTotals = field(default_factory=JobTotals)
-    findings: dict[tuple[JobOutcome, str, str], Finding] = field(default_factory=dict)
+    findings: dict[_Key, Finding] = field(default_factory=dict)
     overflowed: set[str] = field(default_factory=set)
     _states: list[int] = field(default_factory=list)
     _disregarded: set[str] = field(default_factory=set)
@@ -126,14 +141,14 @@ class Series:
         self._disregarded = {prop.name for prop in self.search.properties if prop in properties}
         if len(self._disregarded) == len(self.search.properties):
             self._disregarded.add(NO_RAISE)
-        kept = (key for key in self.findings if key[1] not in self._disregarded)
+        kept = (key for key in self.findings if key.name not in self._disregarded)
         self.findings = {key: self.findings[key] for key in kept}
 
     def add_shrunk(self, verdict: Broken) -> None:
         """Add the shrunk counterexample `verdict`, if a suite has shown it with another kind."""
         failure = Failure(verdict.of, kind_of_verdict(verdict), verdict)
         is_counted = verdict.of.name in self._counted
-        if is_counted and (JobOutcome.FOUND, verdict.of.name, failure.kind) not in self.findings:
+        if is_counted and failure.kind not in self._kinds_of(verdict.of):
             self._add_failure(failure, 0)
 
     def take(self, job: Job, result: JobResult | JobError | Exception | str) -> bool:
@@ -149,13 +164,13 @@ class Series:
         self._lost_in_a_row = self._lost_in_a_row + 1 if is_lost else 0
         is_news = isinstance(result, JobResult) and self._add_result(job, result)
         if text:
-            key, said = (outcome, "", ""), f"job {job.number} with the seed {job.seed} {text}"
+            key, said = _Key(outcome), f"job {job.number} with the seed {job.seed} {text}"
             if key not in self.findings:
                 self.findings[key], is_news = Finding(outcome, said, job.number), True
                 if isinstance(result, JobResult) and self.goes_on:
                     steps = job.steps_to_hang(result.last_part, _SECONDS_FOR_STEPS)
                     self.findings[key].verdict = steps
-            self.findings[key].count += 1
+            self.findings[key].jobs.add(job.number)
             if isinstance(result, JobError):
                 self.error = result.kind(said)
             elif isinstance(result, Exception):
@@ -190,24 +205,27 @@ class Series:
         """Count `failure`, and return whether it is of a new kind or has a shorter run."""
         prop, kind, verdict = failure
         self._has_misuse |= verdict.reason in (verdict.of.scenario.errors or ())
-        key = JobOutcome.FOUND, prop.name, kind
+        key = _Key(JobOutcome.FOUND, prop.name, kind, failure.faults.kinds)
         if prop.name in self._disregarded:
             return False
         if key not in self.findings:
-            if not self.is_known(prop, kind) and self._count_new_kinds(prop) >= KINDS_MAX:
+            is_new = kind not in self._kinds_of(prop) and not self.is_known(prop, kind)
+            if is_new and self._count_new_kinds(prop) >= KINDS_MAX:
                 self.overflowed.add(prop.name)
                 return False
             self.findings[key] = Finding(JobOutcome.FOUND, verdict.reason, job, prop, kind)
         finding = self.findings[key]
-        finding.count += 1
-        if finding.verdict is not None and len(finding.verdict.schedule) <= len(verdict.schedule):
+        finding.jobs.add(job)
+        if finding.verdict is not None and _size_of(finding.verdict) <= _size_of(verdict):
             return False
         finding.verdict = verdict
         return True
 
     def _count_new_kinds(self, prop: Property) -> int:
-        kinds = [kind for _, name, kind in self.findings if name == prop.name]
-        return sum(not self.is_known(prop, kind) for kind in kinds)
+        return sum(not self.is_known(prop, kind) for kind in self._kinds_of(prop))
+
+    def _kinds_of(self, prop: Property) -> set[str]:
+        return {key.kind for key in self.findings if key.name == prop.name}
 
     def _with_conclusions(self, report: Report) -> Report:
         """Return `report` with what follows from the outcomes of the jobs."""
@@ -238,6 +256,12 @@ class Series:
             text = "the time ran out before the first run had ended; give the check more time"
             warnings.append(Note(NoteKind.WARNING, text, "no run was made", "", _MOSTLY_UNFINISHED))
         return replace(report, verdicts=verdicts, warnings=tuple(warnings), jobs=totals)
+
+
+def _size_of(verdict: Broken) -> tuple[int, int]:
+    """Return the numbers of faults and of steps. The first counts only in an untimed run."""
+    faults = InjectedFaults.of(verdict)
+    return len(faults.kinds) if faults.is_timed else faults.total, len(verdict.schedule)
 
 
 def _outcome_of(job: Job, result: JobResult | JobError | Exception | str) -> tuple[JobOutcome, str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any, ClassVar
@@ -10,6 +10,7 @@ from typing import Any, ClassVar
 from happysim.cluster.executors import check_executor
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
+from happysim.sim.faults.beginnings import may_inject
 from happysim.sim.liveness import check_core
 from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.run_series import RunSeries
@@ -66,6 +67,11 @@ class Simulated:
     def for_each_property(self) -> Simulated:
         """Return a copy that goes on after a violation, to check the other properties."""
         return replace(self, checks_each=True)
+
+    def without_faults(self, names: Collection[str]) -> Simulated:
+        """Return a copy that injects none of the faults with `names`; see `InjectedFaults`."""
+        plans = (plan for plan in self.faults if not may_inject(plan.fault, names))
+        return replace(self, faults=tuple(plans))
 
     def in_one_process(self) -> Simulated:
         """Return a copy that starts no worker processes."""

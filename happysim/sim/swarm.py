@@ -10,7 +10,7 @@ finds more bugs than including all of them in every run.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from inspect import Parameter
@@ -29,6 +29,7 @@ from happysim.sandbox.annotations import signature
 from happysim.sim.declared_faults import permitted, within_timing
 from happysim.sim.error_counterexample import noted_errors
 from happysim.sim.faults import Fault
+from happysim.sim.faults.beginnings import may_inject
 from happysim.sim.faults.network import Clog, Echo, Partition, Reset
 from happysim.sim.faults.node import Crash, Pause
 from happysim.sim.liveness import check_core
@@ -86,6 +87,18 @@ class Swarm(Simulated):
     def drawn_faults(self) -> tuple[Any, ...]:
         """The faults of `menu`, from which each run draws its own."""
         return tuple(fault for _, fault in self.menu)
+
+    def without_faults(self, names: Collection[str]) -> Swarm:
+        """See `Simulated`."""
+        if "duplicates" in names:  # An echo duplicates messages too.
+            names = [*names, "link faults"]
+        return replace(
+            self,
+            faults=super().without_faults(names).faults,
+            menu=tuple((name, fault) for name, fault in self.menu if not may_inject(fault, names)),
+            loss_max=0.0 if "drops" in names else self.loss_max,
+            duplicate_max=0.0 if "duplicates" in names else self.duplicate_max,
+        )
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """Return a function that draws a run's configuration from the seed and its number."""

@@ -21,7 +21,8 @@ from happysim.model.declared import is_of_stream
 from happysim.model.link import Link
 from happysim.model.raised import is_deadlock
 from happysim.model.reread import Reread
-from happysim.sim.faults import Fault, disk, network, node
+from happysim.sim.faults import Fault, network
+from happysim.sim.faults.beginnings import BEGINS
 from happysim.sim.first_clocks import clocks_within
 from happysim.sim.given_times import clocks_of
 from happysim.sim.nemesis import At, is_built_in
@@ -41,21 +42,7 @@ from happysim.step.local_step import FAILING, NEW
 from happysim.worlds.program_forms import in_form
 from happysim.worlds.world import World
 
-# The kinds of step with which each built-in fault begins.
-_BEGINS: dict[type, Kind] = {
-    **dict.fromkeys([node.Crash, node.Upgrade], Kind.CRASH),
-    **dict.fromkeys([disk.Wipe, disk.RollBack, disk.Restore, disk.Rot, disk.Misdirect], Kind.CRASH),
-    **dict.fromkeys([disk.LoseUnsynced, disk.TearWrites, disk.LyingSync], Kind.DISK),
-    **dict.fromkeys([disk.FillDisk, disk.SlowDisk], Kind.DISK),
-    **dict.fromkeys([node.Skew, node.Drift, node.Jump, node.FreezeClock], Kind.CLOCK),
-    **dict.fromkeys([network.Partition, network.Bridge, network.Ring], Kind.CUT),
-    **dict.fromkeys([network.Clog, network.Swizzle], Kind.CLOG),
-    **dict.fromkeys([network.Echo, network.Degrade], Kind.LINK),
-    network.Reset: Kind.RESET,
-    node.Pause: Kind.PAUSE,
-    node.Slow: Kind.SLOW,
-}
-_BEGINNINGS = frozenset(_BEGINS.values())
+_BEGINNINGS = frozenset(BEGINS.values())
 
 
 def flaw_in_time(
@@ -104,9 +91,9 @@ def _is_planned(choice: Choice, course: Course, down: int) -> bool:
     if kind not in _BEGINNINGS or course.plans is None:
         return True
     for fault, plan in _faults_of(course):
-        if type(fault) not in _BEGINS:
+        if type(fault) not in BEGINS:
             return True  # It draws or injects other faults.
-        is_alike = _BEGINS[type(fault)] is kind and _has_its_names(fault, choice)
+        is_alike = BEGINS[type(fault)] is kind and _has_its_names(fault, choice)
         if is_alike and down < getattr(fault, "down_max", inf) and _is_due(plan, choice, course):
             return True
     return False
@@ -120,7 +107,7 @@ def _faults_of(course: Course) -> list[tuple[Fault, Any]]:
 
 def _longest_pause(course: Course) -> float:
     """Return the most nanoseconds that a pause can last."""
-    plans = [plan for fault, plan in _faults_of(course) if _BEGINS.get(type(fault)) is Kind.PAUSE]
+    plans = [plan for fault, plan in _faults_of(course) if BEGINS.get(type(fault)) is Kind.PAUSE]
     return max((getattr(each, "lasting_max_ns", inf) for each in plans), default=inf)
 
 

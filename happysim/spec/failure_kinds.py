@@ -10,7 +10,7 @@
     an inconsistent history   there is only one
 
 Shrinkers keep it (`same_failure.py`), a replay compares it with the saved one (`saved_failure.py`),
-and a long check lists each once.
+and a long check lists each once for the faults that it needs (`injected_faults.py`).
 """
 
 from __future__ import annotations
@@ -64,6 +64,11 @@ def kind_of_failure(prop: Property, reason: str, names: Collection[str]) -> str:
 def kind_of_verdict(verdict: Broken) -> str:
     """Return the kind of failure that the counterexample `verdict` shows."""
     return kind_of_failure(verdict.of, verdict.reason, verdict.of.scenario.tables.names)
+
+
+def has_place_in_code(reason: str) -> bool:
+    """Return whether the kind of the failure `reason` is a line of the user's code."""
+    return raised_in(reason) is not None or check_in(reason) is not None
 
 
 def reason_at_deadline(prop: Property, after_steps: str | None, simulated: str) -> str:

@@ -12,6 +12,7 @@ from typing import Any
 
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
+from happysim.model.faults import FAULT_LIMITS
 from happysim.model.program_form import TIMED
 from happysim.model.raised import AfterRaise
 from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE, OLD_SEND_ORDER
@@ -159,6 +160,8 @@ class Scenario:
     after_raise: AfterRaise = field(default=AfterRaise.END, repr=False, kw_only=True)
     # The CPU seconds after which a handler of a node raises; see `step/call_limit.py`.
     call_seconds: float | None = field(default=None, repr=False, kw_only=True)
+    # Lower budgets than its function declares, by name; see `runner/fewer_faults.py`.
+    fault_limits: tuple[tuple[str, int], ...] = field(default=(), repr=False, kw_only=True)
     # By program: why its states may not be merged, once a search has found that.
     kept_apart: dict[str, str] = field(default_factory=dict, compare=False, repr=False)
     # The ghost state that its properties read.
@@ -292,6 +295,7 @@ class Scenario:
         clocks, pace = OLD_CLOCKS.set(self.has_old_clocks), OLD_PACE.set(self.has_old_pace)
         names = OLD_NAMES.set(self.has_old_names)
         send_order = OLD_SEND_ORDER.set(self.has_old_send_order)
+        fault_limits = FAULT_LIMITS.set(self.fault_limits)
         try:
             with one_scenario():
                 made = sandbox.run(dict(self.arguments))
@@ -300,6 +304,7 @@ class Scenario:
             OLD_PACE.reset(pace)
             OLD_NAMES.reset(names)
             OLD_SEND_ORDER.reset(send_order)
+            FAULT_LIMITS.reset(fault_limits)
         vars(self)["is_drawn"] = "chance" in sandbox.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():

@@ -148,7 +148,7 @@ ORDERS = {
         "equal_search explanation saved_failure saved_steps weaker_scenario",
         "bug_search minimize same_run",
         "replayed",
-        "legacy_replays minimality pass_doubts",
+        "legacy_replays minimality moved_items needed_faults pass_doubts",
         "replay",
         "update",
     ],

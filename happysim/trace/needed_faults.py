@@ -1,0 +1,51 @@
+"""Finds out which faults a saved trace or a new counterexample needs."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from happysim.model.choice import Choice
+from happysim.search.liveness.lassos import run_of
+from happysim.search.shrinking.shrink import shrink
+from happysim.spec.injected_faults import InjectedFaults
+from happysim.spec.verdict import Broken
+from happysim.trace.explanation.explain import explain
+from happysim.trace.replayed import Replayed
+from happysim.trace.timed.shrink import shrink_in_time
+
+
+def faults_of_trace(replayed: Replayed, verdict: Broken) -> InjectedFaults:
+    """Return the faults that a trace needed when it was saved. `verdict` is that of its replay.
+
+    They come from the file, because another bug may now end its run before the first fault.
+    """
+    trace = replayed.trace
+    steps = (Choice.parse(step.choice, step.at) for step in trace.steps)
+    saved = InjectedFaults.of_steps(filter(None, steps), trace.is_timed)
+    if not saved.total or replayed.is_minimal or not replayed.as_recorded:
+        return saved
+    # The trace may not have been shrunk. A search for a shorter run could find another bug.
+    verdict = replace(verdict, shortest=False, minimal=False)
+    if not verdict.rules.kind.has_times:
+        return InjectedFaults.of(shrink(verdict, prove_worlds=0, quick=True))
+    if verdict.of.scenario.tables.has_programs:  # That could take all the time for the replays.
+        return saved
+    return InjectedFaults.of(shrink_in_time(verdict, quick=True))
+
+
+def needs_other_faults(shrunk: Broken, known: InjectedFaults) -> bool:
+    """Return whether the run of `shrunk` passes without a fault of a kind that `known` lacks."""
+    faults = InjectedFaults.of(shrunk)
+    if not faults.kinds_beyond(known):
+        return False
+    # If shrinking was cut short, a shorter run may do without that fault.
+    if not (faults.is_timed or shrunk.minimal or shrunk.shortest):
+        return False
+    run = run_of(shrunk)
+    for fault in explain(shrunk, run).needed_faults:
+        first = run.schedule[fault.steps[0] - 1]
+        # Without the crash, its run passes whether or not it needs a torn write in that crash.
+        kinds = InjectedFaults.of_steps([first], faults.is_timed)
+        if kinds.total and kinds.kinds_beyond(known) == kinds.kinds:
+            return True
+    return False
