@@ -52,6 +52,11 @@ class Accessors:
         """The user's accessors, in which the check for vacuity looks for misspelled strings."""
         return list(self._given.values())
 
+    @property
+    def given_arguments(self) -> list[object]:
+        """The user's class and accessors, by which a trace recognizes the invariant."""
+        return [self._of, *(pair for pair in self._given.items() if pair[1] is not None)]
+
     def covers(self, kind: type[Node]) -> bool:
         """Return whether the invariant applies to nodes of the class `kind`."""
         if self._of is not None:

@@ -25,6 +25,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from happysim.errors import NoClock, ProtocolError
@@ -42,6 +43,7 @@ from happysim.trace.file.format import Trace
 from happysim.trace.file.resolve import start_of
 from happysim.trace.legacy_replays import follow_under_best_rules, saved_property
 from happysim.trace.minimality import is_claim_outdated
+from happysim.trace.moved_items import on_own_item
 from happysim.trace.pass_doubts import questioned_pass, with_hash_seed_doubt
 from happysim.trace.replayed import EarlierPass, Replayed
 from happysim.trace.saved_failure import is_saved_failure
@@ -73,6 +75,19 @@ def replay(
     step that names something which no longer exists raises it only if no violation is found.
     """
     shared = shared or SharedSearch(root)
+    replay_on = partial(_replay_item, root=root, effort=effort, shared=shared, announce=announce)
+    return on_own_item(replay_on(trace, earlier=earlier), root, replay_on)
+
+
+def _replay_item(
+    trace: Trace,
+    root: Path,
+    effort: Effort,
+    shared: SharedSearch,
+    announce: Callable[[str], None] | None,
+    earlier: EarlierPass | None = None,
+) -> Replayed:
+    """Replay `trace` on the property that it names. In a list, it may be of another item."""
     # Intercept clocks and I/O for the sandbox, and end the processes of external nodes afterwards.
     with patched(), children_stopped():
         prop = saved_property(trace, root)

@@ -16,6 +16,7 @@ from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearchResult
 from happysim.trace.equal_search import smaller_search
 from happysim.trace.file.format import Trace, one_line
+from happysim.trace.file.list_items import ITEM
 from happysim.trace.file.setup import changed_parts, setup_of
 from happysim.trace.saved_failure import is_saved_failure
 from happysim.trace.weaker_scenario import changed_numbers, changed_settings
@@ -169,7 +170,7 @@ class Replayed:
     @cached_property
     def changed_setup(self) -> list[str]:
         """The parts of the scenario that have changed since the trace was saved."""
-        if not self.trace.setup:
+        if not self.trace.setup.keys() - {ITEM}:
             return []
         scenario = self.prop.scenario
         world = self.run.worlds[0]

@@ -30,6 +30,7 @@ from happysim.model.faults import Faults
 from happysim.sandbox.annotations import signature
 from happysim.spec.property import no_handler_raises
 from happysim.spec.verdict import Course
+from happysim.trace.file.declared_arguments import name_undeclared_texts
 from happysim.trace.file.external_commands import check_commands
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.hosted import DRAWN, property_name
@@ -113,7 +114,9 @@ class RunHost(ReplayHost):
                 is_budget = isinstance(arguments[key], Faults)
                 arguments[key] = Faults(**saved[key]) if is_budget else saved[key]
             module = sys.modules[function.__module__]
-            check_commands(self.trace, module, no_handler_raises(like._scenario), arguments)
+            prop = no_handler_raises(like._scenario)
+            name_undeclared_texts(self.trace, module, prop, arguments)
+            check_commands(self.trace, module, prop, arguments)
             first = run_after(function, arguments, (), self.trace.start)
             steps = followed_run(self.trace, first.world).schedule
             return run_after(function, arguments, steps, self.trace.start)

@@ -115,7 +115,9 @@ class SavedViolations:
                 replayed, _ = replay_with_cache(self._entries, bound, root, Effort.NEARBY, shared)
             except HappysimError:
                 continue  # The trace is stale, and the search that follows does not need it.
-            if replayed.broken:
+            # In a list, the trace may be of the item that had the place of `prop`.
+            is_own = replayed.prop.function is prop.function or replayed.prop.sort is Sort.NO_RAISE
+            if replayed.broken and (is_own or replayed.prop.name == home.partition(":")[2]):
                 verdict = verdict_of(replayed)
                 assert isinstance(verdict, Broken)
                 return verdict

@@ -14,6 +14,7 @@ from happysim.content.plain_text import plain
 from happysim.errors import ExternalError
 from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.plugin.announcements import Announcements
+from happysim.front.plugin.argument_warnings import showing_argument_warnings
 from happysim.front.plugin.cache.switch import entries_of
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
@@ -259,7 +260,10 @@ class SharedSearches(Observer):
         findings = self._findings = Findings(reporter_of(config), knows_saved)
         if knows_saved:
             groups = [(each.search, key_of(each.items[0])) for each in queue]
-            findings.replay_saved(config.rootpath, self._saved.folder, groups, long.seconds_left)
+            with showing_argument_warnings(config):
+                findings.replay_saved(
+                    config.rootpath, self._saved.folder, groups, long.seconds_left
+                )
         limit = self.failures.seconds
         runner.series = []
         if long.goes_on:
@@ -292,7 +296,8 @@ class SharedSearches(Observer):
     def known_violations(self, queued: TestsSearch) -> dict[Property, Broken]:
         """Return the violations that saved traces still show."""
         on_timeout = partial(self.on_overrun, queued)
-        return self._saved.still_violated(queued.scenario, queued.properties, on_timeout)
+        with showing_argument_warnings(self.session.config):
+            return self._saved.still_violated(queued.scenario, queued.properties, on_timeout)
 
     def report_of_turn(self, queued: TestsSearch, take_turn: Callable[[], Report]) -> Report:
         """See `Observer`."""

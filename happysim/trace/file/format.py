@@ -62,9 +62,9 @@ not count for the file's name, so the same run is saved once, however it was fou
 
 A user may add `accept: 10 steps`, if a fix lets a replay follow only so many of the steps.
 
-A trace is data. It holds no seeds, indices or pickles, and loading one evaluates nothing: arguments
-are literals or names of classes, choices are compared as text. `resolve.py` says what is imported,
-and run, when a trace is replayed.
+A trace is data. It holds no seeds or pickles, and loading one evaluates nothing: arguments are
+literals or names of classes, choices are compared as text. But a replay calls the scenario with
+those arguments. `resolve.py` says what is imported and run.
 """
 
 from __future__ import annotations

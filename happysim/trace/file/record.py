@@ -17,12 +17,13 @@ from happysim.spec.identity.failed_check import check_in
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Scenario
-from happysim.spec.suite import Suite, invariant_of, members_in
+from happysim.spec.suite import Suite, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.file.changed_fields import changed_fields
 from happysim.trace.file.class_arguments import name_of
 from happysim.trace.file.format import DIGITS, Step, Trace, TraceError, argument_text, one_line
 from happysim.trace.file.initial_state import checksum, fields_of
+from happysim.trace.file.list_items import ITEM, digest_for, no_raise_beside
 from happysim.trace.file.setup import FAILED_CHECK, RAISING_LINE, digest_of_raising_line, setup_of
 from happysim.trace.file.source_digest import SOURCE, source_digest
 from happysim.trace.message_origins import times_of_sending
@@ -215,15 +216,6 @@ def _properties_in(modules: list[str]) -> Iterator[tuple[str, str, Property]]:
                 yield module_name, each.name, each.prop
 
 
-def no_raise_beside(member: str) -> str:
-    """Return the name of `no_handler_raises` for the scenario of the suite's property `member`.
-
-    `no_handler_raises` is the implicit property that no handler raises an exception.
-    """
-    invariant = invariant_of(member)
-    return f"{invariant.rpartition('.')[0]}.{NO_RAISE}{member.removeprefix(invariant)}"
-
-
 def _is_loosened(prop: Property, value: Property) -> bool:
     """Return whether `prop` is the copy of the property `value` that a simulation checks.
 
@@ -281,7 +273,10 @@ def trace_of(verdict: Broken | Holds, test: str = "", options: Sequence[str] = (
         loose=scenario.loose,
         course=verdict.course if isinstance(verdict, Broken) else None,
     )
-    return with_origin(replace(trace, test=test, options=tuple(options)), verdict, run)
+    trace = with_origin(replace(trace, test=test, options=tuple(options)), verdict, run)
+    if item := digest_for(trace.prop):
+        return replace(trace, setup={**trace.setup, ITEM: item})
+    return trace
 
 
 def with_origin(trace: Trace, verdict: Broken | Holds, run: Run) -> Trace:

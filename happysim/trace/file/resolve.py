@@ -22,11 +22,12 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.class_arguments import class_of
+from happysim.trace.file.declared_arguments import name_undeclared_texts
 from happysim.trace.file.external_commands import check_commands
 from happysim.trace.file.format import ClassName, Trace, TraceError
 from happysim.trace.file.hosted import is_hosted
+from happysim.trace.file.list_items import items_for, no_raise_beside
 from happysim.trace.file.project_settings import FILE, RENAME_ADVICE
-from happysim.trace.file.record import no_raise_beside
 from happysim.trace.file.safe_import import folder_to_import, import_below
 from happysim.worlds.world import World
 
@@ -50,11 +51,12 @@ def resolve(trace: Trace, root: Path) -> Property:
         if invariant_of(name).rpartition(".")[2] == NO_RAISE:
             prop = no_handler_raises(prop.scenario)
         else:
+            prop = _item_in_test(trace, module, prop)
             name = prop.name
         # The name of a test module depends on pytest's import mode.
         is_same = prop.scenario.name.partition(":")[2] == trace.scenario.partition(":")[2]
     else:
-        module, prop = _imported(written, trace, root)
+        module, name, prop = _imported(written, trace, root)
         is_same = prop.scenario.name == trace.scenario
     if not is_same:
         raise TraceError(
@@ -72,6 +74,7 @@ def resolve(trace: Trace, root: Path) -> Property:
             f"{trace.where('scenario')}: the arguments do not match the scenario "
             f"{trace.scenario}: {error}"
         ) from None
+    name_undeclared_texts(trace, module, prop, dict(trace.arguments))
     check_commands(trace, module, prop, arguments)
     pairs = tuple(arguments.items())
     scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
@@ -94,11 +97,12 @@ def _bound(trace: Trace) -> Property:
     return prop
 
 
-def _imported(written: Trace, trace: Trace, root: Path) -> tuple[ModuleType, Property]:
-    """Return the module and the property of `trace`, which is `written` after the renames."""
+def _imported(written: Trace, trace: Trace, root: Path) -> tuple[ModuleType, str, Property]:
+    """Return the module, present name and property of `trace`, which is `written` but renamed."""
     module_name, _, name = trace.prop.partition(":")
     try:
         module = import_below(root, module_name, trace.where("property"), name)
+        name = next((item.name for item in items_for(trace, module)), name)
         prop = _find(module, name, trace)
     except TraceError as error:
         if written.prop != trace.prop:
@@ -106,7 +110,17 @@ def _imported(written: Trace, trace: Trace, root: Path) -> tuple[ModuleType, Pro
         raise
     if written.prop != trace.prop:
         _check_not_reused(written, prop, root)
-    return module, prop
+    return module, name, prop
+
+
+def _item_in_test(trace: Trace, module: ModuleType, bound: Property) -> Property:
+    """Return `bound`, or the item that has left its place, with the arguments of that test."""
+    items = items_for(trace, module)
+    if not items or items[0].prop.function is bound.function:
+        return bound
+    own = items[0].prop
+    scenario = replace(own.scenario, arguments=bound.scenario.arguments)
+    return replace(own, name=items[0].name, scenario=scenario, case_of=own)
 
 
 def folder_to_replay(trace: Trace, prop: Property, root: Path) -> Path:

@@ -7,7 +7,7 @@ from types import ModuleType
 import pytest
 
 from happysim import always
-from happysim.trace.file.external_commands import _declared, _is_among
+from happysim.trace.file.declared_arguments import declared_values, is_among
 from happysim.trace.file.source_check import SourceCheck, file_of
 from tests.trace.export.test_formats import dials
 
@@ -87,6 +87,6 @@ def test_a_module_declares_the_values_of_its_defaults_properties_and_marks():
     module.same = always(dials, count=3, jams=True)(holds)
     module.other = always(lambda count: dials(), count=9)(holds)
     prop = always(dials, count=2, jams=True)(holds)
-    assert list(_declared("count", module, prop)) == [2, 1, 3, 4, 5, 6, 7]
-    assert list(_declared("unknown", module, prop)) == []
-    assert [_is_among(value, [1]) for value in (1, True, 2)] == [True, False, False]
+    assert list(declared_values("count", module, prop)) == [2, 1, 3, 4, 5, 6, 7]
+    assert list(declared_values("unknown", module, prop)) == []
+    assert [is_among(value, [1]) for value in (1, True, 2)] == [True, False, False]

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +20,7 @@ import pytest
 from happysim.front.options import UsageError
 from happysim.front.plugin.every_order.traces import root_of
 from happysim.spec.property import Property
+from happysim.trace.file.declared_arguments import argument_warnings, print_warning, warn_of_texts
 from happysim.trace.file.format import Trace, TraceError
 
 _HOST = pytest.StashKey["ReplayHost"]()
@@ -49,7 +51,10 @@ class ReplayHost:
     @property
     def example(self) -> dict[str, Any]:
         """The test's arguments that Hypothesis had generated for the saved run; empty if none."""
-        return dict(self._argument("example", dict) or {})
+        example = dict(self._argument("example", dict) or {})
+        for name, value in example.items():
+            warn_of_texts(self.trace, "its test", str(name), value, "which only the trace declares")
+        return example
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_cmdline_main(self, config: pytest.Config) -> None:
@@ -67,7 +72,11 @@ class ReplayHost:
             raise UsageError(f"--pytest={options}: {error}") from None
         if str(Path.cwd()) not in sys.path:  # As `python -m pytest` does.
             sys.path.insert(0, str(Path.cwd()))
-        with redirect_stdout(io.StringIO()) as output, redirect_stderr(output):
+        with (
+            argument_warnings(partial(print_warning, stream=self._streams[1])),
+            redirect_stdout(io.StringIO()) as output,
+            redirect_stderr(output),
+        ):
             pytest.main(words, plugins=[self])
         if self._error is not None:
             raise self._error
