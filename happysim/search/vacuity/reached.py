@@ -6,6 +6,7 @@ unreachable states. So a fact counts only with a run that leads to it. Recording
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Container, Sequence
 from functools import partial
 from typing import Any, NamedTuple
@@ -102,6 +103,8 @@ class Recorder:
         self._untaken: dict[int, Handler] = {}
         # Likewise the process and the next state of each step that gives a field a new value.
         self._with_new_value: dict[int, tuple[int, int]] = {}
+        # By process: the local states that have no such value. Many steps lead to each.
+        self._without_new_value: defaultdict[int, set[int]] = defaultdict(set)
         self._depths: dict[Handler, int] = {}
         self._longest = 0
         self._beginnings: set[tuple[int, ...]] = set()
@@ -118,12 +121,20 @@ class Recorder:
         for number, effect in enumerate(effects, first):
             if effect.idle or effect.raised is not None:
                 continue
-            if self._reached.values.new_in(self._tables, slot, effect.state):
+            if self._has_new_value(slot, effect.state):
                 self._with_new_value[number] = slot, effect.state
             if effect.cost:
                 continue
             if handler := handler_of(self._tables, slot, state, envelope, effect.choice):
                 self._untaken[number] = handler
+
+    def _has_new_value(self, slot: int, state: int) -> bool:
+        if state in self._without_new_value[slot]:
+            return False
+        if self._reached.values.new_in(self._tables, slot, state):
+            return True
+        self._without_new_value[slot].add(state)
+        return False
 
     def finds_rival(self, world: World, decided: Container[Property]) -> bool:
         """Return whether `world` shows a new second winner. If so, call `add_findings` next.
