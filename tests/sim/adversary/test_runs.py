@@ -296,7 +296,7 @@ class Tenant(Node):
 def test_a_probe_learns_a_deadline_that_an_action_keeps_putting_off(seed: int) -> None:
     prop = always(lambda: World.of(Tenant("a"), Tenant("b"), timing=Timing()))(lambda world: True)
     series = LiveRuns(prop.scenario.worlds[""], no_handler_raises(prop.scenario), seed)
-    for _ in range(2):
+    while series._runs < 2:  # Rough runs do not count.
         series.run([prop])
     assert any(6.5e9 < each < 7.5e9 for each in series._scales.values())
 
@@ -322,7 +322,7 @@ def test_a_probe_learns_a_deadline_that_only_an_action_starts(seed: int) -> None
     nodes = Applicant("a"), Applicant("b")
     prop = always(lambda: World.of(*nodes, timing=Timing()))(lambda world: True)
     series = LiveRuns(prop.scenario.worlds[""], no_handler_raises(prop.scenario), seed)
-    for _ in range(6):
+    while series._runs < 6:  # Rough runs do not count.
         series.run([prop])
     assert any(6.5e9 < each < 7.5e9 for each in series._scales.values())
 
