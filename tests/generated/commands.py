@@ -120,6 +120,7 @@ def _warm_up() -> None:
 
 def _import_all() -> None:
     import_module("tests.generated.by_hand")
+    import_module("tests.generated.finite.laws")
     for name in _MODULES.split():
         import_module(f"happysim.{name}")
     for name in _PACKAGES.split():
@@ -186,6 +187,6 @@ def _main(words: list[str]) -> int:
         return _main(words[:place]) or _main(words[place + 1 :])
     if words[0] == "pytest":
         return int(import_module("pytest").main(words[1:]))
-    if words[0] in ("by_hand", "needs_by_hand"):
+    if words[0] in ("by_hand", "needs_by_hand", "finite.laws"):
         return import_module(f"tests.generated.{words[0]}").main(words[1:])
     return import_module("happysim.front.cli").main(words)

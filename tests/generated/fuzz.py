@@ -1,4 +1,4 @@
-"""Tries generated model files, and exits with 1 if one breaks a law of `laws.py`."""
+"""Tries generated model files, and exits with 1 if one breaks a law of their profile."""
 
 from __future__ import annotations
 
@@ -18,12 +18,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.generated import commands
-from tests.generated.draw import draw
-from tests.generated.laws import try_model
-from tests.generated.model import Model
-from tests.generated.reduce import reduce
+from tests.generated.profiles import PROFILES, Profile
 from tests.generated.trial import Breach, Trial
-from tests.generated.write import source
 
 _COMMAND = "python -m tests.generated.fuzz"
 
@@ -32,6 +28,7 @@ def _options(words: list[str] | None) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog=_COMMAND, description=__doc__)
     add = parser.add_argument
     add("models", nargs="*", metavar="MODEL", help="a seed, or the JSON file of a model")
+    add("--profile", choices=PROFILES, default="commands", help="the kind of file, and its laws")
     add("--first", type=int, help="the first of consecutive seeds; by default a fresh one")
     add("--count", type=int, help="the number of seeds")
     add("--minutes", type=float, help="begin no file after this time; 10 without a count")
@@ -69,10 +66,10 @@ def _options(words: list[str] | None) -> argparse.Namespace:
     return options
 
 
-def _load(name: str) -> Model:
+def _load(profile: Profile, name: str) -> Any:
     if name.isdecimal():
-        return draw(int(name))
-    return Model.from_json(Path(name).read_text(encoding="utf-8"))
+        return profile.draw(int(name))
+    return profile.from_json(Path(name).read_text(encoding="utf-8"))
 
 
 def _names(options: argparse.Namespace) -> Iterable[str]:
@@ -95,21 +92,24 @@ def _work(options: argparse.Namespace, taken: Any) -> None:
 
 
 def _passes(options: argparse.Namespace, name: str) -> bool:
-    model = _load(name)
+    profile = PROFILES[options.profile]
+    model = _load(profile, name)
     if options.stage:
         model.stages = {key: value for key, value in model.stages.items() if key in options.stage}
     label = Path(name).stem
     # Some slow files get all their stages, because stalls and shipped protocols are always slow.
     is_whole = options.models or int(name) % 7 == 0
-    trial = try_model(model, options.out / label, math.inf if is_whole else options.per_file)
+    cpu_seconds = math.inf if is_whole else options.per_file
+    trial = profile.try_model(model, options.out / label, cpu_seconds)
     row = _row(label, trial)
     with (options.out / "results.jsonl").open("a", encoding="utf-8") as rows:
         rows.write(json.dumps(row) + "\n")
     if trial.breaches:
-        print(f"{label}: {trial.breaches[0]}\n  repeat: {_COMMAND} {name}", flush=True)
-        reduced = _reduced(trial, options.reduce)
+        repeat = f"{_COMMAND} --profile {options.profile} {name}"
+        print(f"{label}: {trial.breaches[0]}\n  repeat: {repeat}", flush=True)
+        reduced = _reduced(profile, trial, options.reduce)
         path = options.out / f"reduced_{label}.py"
-        path.write_text(source(reduced), encoding="utf-8")
+        path.write_text(profile.source(reduced), encoding="utf-8")
         path.with_suffix(".json").write_text(reduced.to_json(), encoding="utf-8")
         print(f"  reduced: {path}, and .json", flush=True)
     elif not options.keep and not row["cut_short"]:
@@ -117,22 +117,22 @@ def _passes(options: argparse.Namespace, name: str) -> bool:
     return not trial.breaches
 
 
-def _reduced(trial: Trial, cpu_seconds: float) -> Model:
+def _reduced(profile: Profile, trial: Trial, cpu_seconds: float) -> Any:
     breach = trial.breaches[0]
     scratch = trial.folder / "reducing"
 
-    def still_fails(model: Model) -> bool:
+    def still_fails(model: Any) -> bool:
         nonlocal cpu_seconds
         if cpu_seconds <= 0:
             return False
-        attempt = try_model(model, scratch)
+        attempt = profile.try_model(model, scratch)
         shutil.rmtree(scratch)
         cpu_seconds -= attempt.cpu_seconds
         return any(other.signature == breach.signature for other in attempt.breaches)
 
     stages = {name: value for name, value in trial.model.stages.items() if name == breach.stage}
     about = f"It broke the law {breach.law}."
-    return reduce(replace(trial.model, about=about, stages=stages), still_fails)
+    return profile.reduce(replace(trial.model, about=about, stages=stages), still_fails)
 
 
 def _row(label: str, trial: Trial) -> dict[str, Any]:
@@ -153,10 +153,12 @@ def tally(rows: list[dict[str, Any]]) -> str:
     """Return the summary of `rows` of `results.jsonl`."""
     kernels = Counter(row["kernel"] for row in rows)
     broken = Counter(Breach(**row["breaches"][0]).signature for row in rows if row["breaches"])
+    findings = Counter(finding for row in rows for finding in row["findings"].values())
     lines = [
         f"files: {len(rows)}",
         f"timed: {sum(row['timed'] for row in rows)}",
         f"kernels: {kernels['native']} native, {kernels['reference']} reference",
+        f"verdicts: {findings.total()}, of which {findings['proved']} are proofs",
         f"cut short: {sum(row['cut_short'] for row in rows)}",
         f"too slow for their later stages: {sum(row['skipped_stages'] for row in rows)}",
         f"CPU seconds: {sum(row['cpu_seconds'] for row in rows):.0f}",
@@ -188,8 +190,9 @@ def _run_processes(options: argparse.Namespace) -> bool:
 def main(words: list[str] | None = None) -> int:
     options = _options(words)
     if options.show:
+        profile = PROFILES[options.profile]
         for name in options.models:
-            print(source(_load(name)), end="")
+            print(profile.source(_load(profile, name)), end="")
         return 0
     commands.preload(options.checkout, options.full_effort)
     print(f"testing {sys.modules['happysim'].__path__[0]}", flush=True)
