@@ -13,17 +13,17 @@ _T = TypeVar("_T")
 _FAULTS = [
     ({}, 2),
     ({"drops": 1}, 9),
-    ({"drops": 2}, 1),
+    ({"drops": 2}, 0.5),
     ({"duplicates": 1}, 1),
     ({"crashes": 1}, 3),
-    ({"crashes": 1, "restarts": 0}, 1),
+    ({"crashes": 1, "restarts": 0}, 0.7),
     ({"partitions": 1}, 2),
-    ({"partitions": 1, "heals": 0}, 0.5),
+    ({"partitions": 1, "heals": 0}, 0.3),
     ({"cuts": 1}, 0.5),
 ]
 _SECOND_FAULTS = ["drops", "crashes", "partitions"]
 # The limit on `_size`, under which nearly all designs have fewer states than the oracle walks.
-_SIZE_MAX = 250
+_SIZE_MAX = 300
 
 
 def draw(seed: int) -> Design:
@@ -43,10 +43,10 @@ def _pick(random: Random, weights: dict[_T, float]) -> _T:
 
 def _design(random: Random) -> Design:
     design = Design()
-    design.data = _pick(random, {"set": 6, "max": 3, "first": 1, "last": 1})
+    design.data = _pick(random, {"set": 8, "max": 4, "first": 1, "last": 1})
     design.is_durable = random.random() < 0.7
-    design.sync = _pick(random, {"": 3, "timer": 5, "action": 3, "start": 0.5})
-    design.window = _pick(random, {0: 1, 1: 3, 2: 4})
+    design.sync = _pick(random, {"": 2.5, "timer": 7, "action": 2, "start": 0.3})
+    design.window = _pick(random, {0: 1.5, 1: 1.5, 2: 7})
     design.pushes = not design.sync or random.random() < 0.5
     if design.sync in ("", "start") and random.random() < 0.25:
         design.replicas = ["a", "b", "c"]
@@ -57,7 +57,7 @@ def _design(random: Random) -> Design:
     design.faults = dict(random.choices(faults, weights)[0])
     if random.random() < 0.15:
         design.faults.setdefault(random.choice(_SECOND_FAULTS), 1)
-    if random.random() < 0.35:
+    if random.random() < 0.25:
         _add_assumption(random, design)
     _add_checks(random, design)
     return design
@@ -65,7 +65,7 @@ def _design(random: Random) -> Design:
 
 def _writer(random: Random, design: Design, number: int) -> Writer:
     replicas = design.replicas
-    step = _pick(random, {"action": 6, "timer": 2, "script": 2, "start": 1})
+    step = _pick(random, {"action": 6, "timer": 2, "script": 1.5, "start": 0.4})
     writer = Writer(f"write_{number}", step, at=[random.choice(replicas)])
     writer.item = random.choice([1, 1, 2])
     writer.times = _pick(random, {1: 3, 2: 1, ENDLESS: 4})
@@ -109,7 +109,7 @@ def _add_checks(random: Random, design: Design) -> None:
     design.claims["recovers"] = _pick(random, {"agree": 3, "all_written": 2, "settled": 1})
     design.claims["eventually"] = _pick(random, {"all_written": 3, "b_written": 2, "settled": 1})
     design.fair = list(_pick(random, {(): 2, ("repairs",): 6, ("synchrony",): 1}))
-    if random.random() < 0.15:
+    if random.random() < 0.1:
         design.fair.append(random.choice([*design.updates, "sync"]))
     if random.random() < 0.3:
         design.stages["clock"] = [random.choice(["(0, 2)", "(0, 0.5)", "(0.5, 3)"])]

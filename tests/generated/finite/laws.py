@@ -3,7 +3,7 @@
 proofs-are-right       Nothing holds that the oracle refutes.
 failures-are-right     Nothing is broken that the oracle confirms. A counterexample obeys the
                        assumption, and that of `converges` or `recovers` ends in a dead state.
-unnamed-writes         Leaving out `updates=` never turns `Broken` into `Holds`.
+unnamed-writes         Leaving out `updates=`, or a part of it, never turns `Broken` into `Holds`.
 excluded-states        A pass under `assuming=` stands if the excluded step is removed instead.
 harmless-clock         A read of the clock that has no effect hides no violation.
 
@@ -133,8 +133,10 @@ class Checks:
 def _unnamed(checks: Checks) -> None:
     if "converges" not in checks.verdicts or not checks.design.updates:
         return
-    if checks.check("unnamed").holds and checks.verdicts["converges"].broken:
-        checks.breach("unnamed-writes", "converges is broken, but holds without updates=")
+    names = ["unnamed", "partly_named"] if len(checks.design.updates) > 1 else ["unnamed"]
+    for name in names:
+        if checks.check(name).holds and checks.verdicts["converges"].broken:
+            checks.breach("unnamed-writes", f"converges is broken, but {name} holds")
 
 
 def _excluded(checks: Checks) -> None:

@@ -252,6 +252,9 @@ def _claims(design: Design) -> list[str]:
             updates = design.updates or None
             parts.append(f'my_converges = converges(cluster, value="value", updates={updates})')
             parts.append('my_unnamed = converges(cluster, value="value")')
+            if len(design.updates) > 1:
+                arguments = f'cluster, value="value", updates="{design.updates[0]}"'
+                parts.append(f"my_partly_named = converges({arguments})")
         elif kind == "always":
             parts.append(_invariant(design, goal))
         else:
