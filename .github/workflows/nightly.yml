@@ -41,6 +41,7 @@ jobs:
         with:
           python-version: "3.11"
       - run: make fuzz FUZZ="--minutes 30 --processes 4"
+      - run: make fuzz FUZZ="--profile finite --minutes 10 --processes 4"
       - if: always()
         uses: actions/upload-artifact@v7
         with:

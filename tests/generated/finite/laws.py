@@ -28,8 +28,8 @@ from tests.generated.finite.write import IN_FLIGHT_MAX, source
 from tests.generated.trial import Breach
 
 _STATES_MAX = 20_000
-# The budget of a timed check. With a read of the clock it only samples, which is slow.
-_TIMED_STATES_MAX = 2000
+# The budget of a timed check without a read of the clock. A timed proof would take seconds.
+_TIMED_STATES_MAX = 400
 # A sample may miss a deeper violation, which breaks no law.
 _TIMED_STEPS_MAX = 5
 _TIMED_TARGETS = 2
@@ -155,6 +155,8 @@ def _clock(checks: Checks, latency: str) -> None:
     graph = checks.graph
     if graph is None:
         return
+    # If a handler reads the clock, runs are only sampled. An assumption may reject nearly all.
+    readers = ["property"] if checks.design.assumption else ["property", "handler"]
     targets = {}
     for world, depth in zip(graph.worlds, graph.depths, strict=True):
         if 0 < depth <= _TIMED_STEPS_MAX:
@@ -164,9 +166,9 @@ def _clock(checks: Checks, latency: str) -> None:
         verdict = checks.variant("timed", **timed).check("always", _TIMED_STATES_MAX)
         if not isinstance(verdict, Broken) or len(verdict.schedule) > _TIMED_STEPS_MAX:
             continue
-        for reader in ("property", "handler"):
+        for reader in readers:
             file = checks.variant(f"{reader}_reads_clock", clock_reader=reader, **timed)
-            if not file.check("always", _TIMED_STATES_MAX).broken:
+            if not file.check("always").broken:
                 checks.breach("harmless-clock", f"a read by a {reader} hides the values {target}")
                 return
 

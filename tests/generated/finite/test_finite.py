@@ -1,6 +1,7 @@
 """Small designs obey the laws of `laws.py`, and the oracle decides known designs rightly."""
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -10,6 +11,7 @@ from tests.generated.finite.design import DELETE, ENDLESS, Design, Writer, reduc
 from tests.generated.finite.draw import draw
 from tests.generated.finite.laws import Checks, File
 
+KEPT = sorted(Path(__file__).with_name("kept").glob("*.json"))
 CLAIMS = {"converges": "", "recovers": "all_written", "eventually": "all_written"}
 # Replica a writes once, and sends that to b once. One message can be lost.
 PUSHES_ONCE = Design(
@@ -76,9 +78,16 @@ def test_a_wrong_verdict_breaks_its_law(tmp_path, monkeypatch, law):
     assert law in laws_broken_by(verdicts, design, tmp_path, monkeypatch)
 
 
-@pytest.mark.parametrize("seed", range(sized(10, 200)))
+@pytest.mark.parametrize("seed", range(sized(4, 200)))
 def test_a_seed_breaks_no_law(tmp_path, seed):
     checks = Checks(draw(seed), tmp_path)
+    checks.run()
+    assert not checks.breaches
+
+
+@pytest.mark.parametrize("path", KEPT, ids=lambda path: path.stem)
+def test_a_kept_design_breaks_no_law(tmp_path, path):
+    checks = Checks(Design.from_json(path.read_text(encoding="utf-8")), tmp_path)
     checks.run()
     assert not checks.breaches
 
