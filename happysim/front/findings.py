@@ -68,7 +68,7 @@ class Entry:
         scenario: The first scenario in which it occurred.
         command: Repeats the first job in which it occurred. It is empty if there is none.
         faults: Those that its runs need.
-        jobs: The search and the number of each job in which it has occurred.
+        series: That of each of its findings.
         is_known: Whether a trace of its kind and faults, saved before the check, still fails.
         trace: Its shortest trace.
         steps: The length of that.
@@ -82,7 +82,7 @@ class Entry:
     command: str
     findings: list[Finding] = field(default_factory=list)
     faults: InjectedFaults = field(default_factory=InjectedFaults)
-    jobs: set[tuple[Series, int]] = field(default_factory=set)
+    series: dict[Finding, Series] = field(default_factory=dict)
     is_known: bool = False
     trace: Path | None = None
     steps: int | None = None
@@ -92,7 +92,7 @@ class Entry:
     @property
     def count(self) -> int:
         """The number of jobs in which it has occurred. An ordinary check counts as one."""
-        return len(self.jobs)
+        return len({(series, job) for found, series in self.series.items() for job in found.jobs})
 
     @property
     def text(self) -> str:
@@ -234,7 +234,7 @@ class Findings:
                 self._placed[finding] = entry, finding.verdict
             if finding not in entry.findings:
                 entry.findings.append(finding)
-            entry.jobs.update((series, job) for job in finding.jobs)
+            entry.series[finding] = series
         remedy = "check again to see more" if self.knows_saved else "fix some to see the others"
         for name in sorted(series.overflowed - self._overflowed):
             self._overflowed.add(name)
