@@ -21,7 +21,7 @@ from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
 from happysim.spec.constraint import parts_of
 from happysim.spec.continuation_rule import checked_predicate
-from happysim.spec.convergence.answers import Answer, Answers
+from happysim.spec.convergence.answers import Answers
 from happysim.spec.exception_rule import ends_at_exception, is_ignored_exception
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
@@ -259,16 +259,13 @@ class PropertyChecker:
 
     def divergences(self, world: World, answers: Answers, is_sample: bool) -> dict[Property, str]:
         """Return the message of each open `converges` that `world` violates. Add to `answers`."""
-        failures = {}
-        for prop, check in self.converging.items():
-            if prop in self.findings:
-                continue
-            outcome = check.outcome(world, is_sample)
-            may_fail = outcome.answer is Answer.FAILS and prop.applies_to(world)
-            if may_fail and (wrong := prop.judge(world)) is not None:
-                failures[prop] = wrong
-            answers[outcome.counted_for(prop.name)] += 1
-        return failures
+        checks = self.open_convergence_checks()
+        found = {check.prop: check.judge(world, answers, is_sample).wrong for check in checks}
+        return {prop: wrong for prop, wrong in found.items() if wrong is not None}
+
+    def open_convergence_checks(self) -> list[ConvergenceCheck]:
+        """Return the check of each `converges` that has no finding yet."""
+        return [check for prop, check in self.converging.items() if prop not in self.findings]
 
     def add_findings(self, index: int, failures: Mapping[Property, str]) -> int:
         """Record the result of `divergences` for the state `index`, and return the flags."""

@@ -2,9 +2,20 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from happysim.search.runs.call_cost import CALL, call_cost
-from happysim.spec.convergence.agreement import EXACT, HASTY, PATIENT, USUAL, Outcome
-from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.agreement import (
+    BRIEF,
+    EXACT,
+    HASTY,
+    PATIENT,
+    USUAL,
+    Effort,
+    Outcome,
+    Repair,
+)
+from happysim.spec.convergence.answers import Answer, Answers
 from happysim.spec.convergence.replicas import AccessorError
 from happysim.spec.convergence.states import Continuations
 from happysim.spec.judging.errors import raise_as_property_error
@@ -15,6 +26,13 @@ from happysim.worlds.world import World
 
 # The average work for each state that may go to continuations which decide nothing.
 _UNDECIDED_WORK = 200
+
+
+class Result(NamedTuple):
+    """The message of a state that is `wrong`, or None; and the `repair` that it needs."""
+
+    wrong: str | None
+    repair: Repair
 
 
 class ConvergenceCheck:
@@ -31,18 +49,27 @@ class ConvergenceCheck:
         # The states of an exhaustive search that have passed with `Answer.HELD`.
         self._held: list[World] = []
 
-    def outcome(self, world: World, is_sample: bool) -> Outcome:
-        """Return the outcome for `world`, and charge its work to the search.
+    def judge(
+        self, world: World, answers: Answers, is_sample: bool, is_brief: bool = False
+    ) -> Result:
+        """Check `world`, count its answer in `answers`, and charge its work to the search.
 
-        If the state `is_sample`, whether it fails does not depend on the earlier calls.
+        If the state `is_sample`, whether it fails does not depend on the earlier calls. If its
+        run `is_brief`, that ends as soon as the values are equal.
         """
+        outcome = self._charged_outcome(world, is_sample, BRIEF if is_brief else USUAL)
+        answers[outcome.counted_for(self.prop.name)] += 1
+        may_fail = outcome.answer is Answer.FAILS and self.prop.applies_to(world)
+        return Result(self.prop.judge(world) if may_fail else None, outcome.repair)
+
+    def _charged_outcome(self, world: World, is_sample: bool, effort: Effort) -> Outcome:
         if self._call_surcharge is None:
             self._call_surcharge = max(0, CALL * call_cost(world) - SMALL_CALL)
         work_before = self._continuations.work
         calls_before = self._continuations.calls
         is_hasty = self._debt > 0 and not is_sample
         try:
-            outcome = self._outcome(world, is_hasty)
+            outcome = self._outcome(world, HASTY if is_hasty else effort)
         except AccessorError as error:
             # If the search collects errors, a run to this state is the counterexample.
             if self.prop.judge(world) is None:
@@ -66,12 +93,12 @@ class ConvergenceCheck:
         outcomes = (self._continuations.outcome(world, EXACT) for world in self._held)
         return all(outcome.answer is Answer.AGREES for outcome in outcomes)
 
-    def _outcome(self, world: World, is_hasty: bool) -> Outcome:
+    def _outcome(self, world: World, effort: Effort) -> Outcome:
         continuations = self._continuations
-        outcome = continuations.outcome(world, HASTY if is_hasty else USUAL)
+        outcome = continuations.outcome(world, effort)
         if not outcome.answer.needs_more_rounds:
             return outcome
-        if is_hasty:
+        if effort is HASTY:
             return self._last_undecided or outcome  # So few rounds cannot name the cause.
         # Longer runs are tried until a state stays undecided, because there is no proof then.
         if self._last_undecided is None:

@@ -107,19 +107,22 @@ class GuidedChecker:
     def check_state(self, state: State) -> tuple[int, int]:
         """Check the properties in `state`, and return the checker's flags and a number.
 
-        That numbers the result of the user's `novelty` function, and is 0 if there is no function.
+        That numbers the result of the user's `novelty` function, or else the repair that
+        `converges` needs. It is 0 if there is neither.
         """
         bits = self._retried(self._check_world, state) | self._note_reads()
         if self.recorder is not None and self.recorder.rivals and not bits & OUTSIDE:
             world = self.property_checker.world_of(self._without_messages(state))
             if self.recorder.finds_rival(world, self.property_checker.findings):
                 bits |= FOUND
+        novelty = 0
         if self.property_checker.converging and not bits & OUTSIDE:
             self._last_state = state
             if self.convergence.wants_new_state():
                 bits |= self.property_checker.add_findings(0, self.last_divergences())
+                novelty = self.convergence.novelty
         if self._novelty is None:
-            return bits, 0
+            return bits, novelty
         found: list[int] = []
         bits |= self._retried(lambda numbers: self._evaluate_novelty(numbers, found), state)
         return bits, found[0]

@@ -27,18 +27,30 @@ _GROWTH_SLACK = 2000
 
 
 class Effort(NamedTuple):
-    """The most `rounds` of a run, whether it then `tries_other_orders`, and if `HELD` will do."""
+    """The most `rounds` of a run, whether it then `tries_other_orders`, and if `HELD` will do.
+
+    If it `ends_when_equal`, a run does not wait to see whether equal values stay.
+    """
 
     rounds: int
     tries_other_orders: bool = False
     needs_proof: bool = False
+    ends_when_equal: bool = False
 
 
-# This one defines which states fail. A state that fails with `HASTY` fails with it too.
+# This one defines which states fail. A state that fails with another fails with it too.
 USUAL = Effort(32, tries_other_orders=True)
 HASTY = Effort(4)
+BRIEF = USUAL._replace(ends_when_equal=True)
 PATIENT = Effort(256)
 EXACT = Effort(256, needs_proof=True)
+
+
+class Repair(NamedTuple):
+    """The `turns` until the values were first equal, and the `changes` of a value on the way."""
+
+    turns: int = 0
+    changes: int = 0
 
 
 class Outcome(NamedTuple):
@@ -49,6 +61,7 @@ class Outcome(NamedTuple):
         is_proved: Whether `end` is dead on any network, and not only on a prompt one.
         ruled_out: The steps that the assumption has kept from happening on the way there.
         why: For an undecided state, a reason that says more than that of its `answer`.
+        repair: With `WERE_EQUAL`, how much that took.
     """
 
     answer: Answer
@@ -58,6 +71,7 @@ class Outcome(NamedTuple):
     is_proved: bool = True
     ruled_out: tuple[Choice, ...] = ()
     why: str = ""
+    repair: Repair = Repair()
 
     def counted_for(self, name: str) -> Counted:
         """Return the key under which this is counted for the property `name`."""
@@ -176,6 +190,8 @@ class Rounds:
             mark = _Mark(run.point, *counts)
             self._marks.append(mark)
             are_equal = self.agreement.replicas.are_equal(run.values)
+            if are_equal and self._effort.ends_when_equal:
+                return Outcome(Answer.WERE_EQUAL, repair=Repair(len(run.turns), run.changes))
             if answer := self._pass_at(mark, are_equal):
                 self.cache_pass(answer)
                 return Outcome(answer)
@@ -192,8 +208,11 @@ class Rounds:
 
     def take_round(self, is_shuffled: bool) -> Answer | None:
         """Take a round. A subclass may end it early, and return a pass."""
-        for slot, event in self.run.next_round(is_shuffled):
-            self.run.take_turn(slot, event)
+        run = self.run
+        for slot, event in run.next_round(is_shuffled):
+            run.take_turn(slot, event)
+            if self._effort.ends_when_equal and self.agreement.replicas.are_equal(run.values):
+                break
         return None
 
     def accepts_steady_values(self) -> bool:
@@ -224,7 +243,8 @@ class Rounds:
 
     def _pass_at(self, mark: _Mark, are_equal: bool) -> Answer | None:
         # A shuffled run would go another way, and its result must not depend on the cache.
-        if not self._is_shuffled(are_equal):
+        # Nor must the `Repair` of a run that ends when the values are equal.
+        if not (self._is_shuffled(are_equal) or self._effort.ends_when_equal):
             known = self.agreement.passed.get(mark.point)
             if known is Answer.AGREES or (known and not self._effort.needs_proof):
                 return known

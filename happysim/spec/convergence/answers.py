@@ -15,6 +15,7 @@ class Answer(enum.Enum):
 
     AGREES = "the replicas agree, and the run stops or repeats"
     HELD = "the replicas were equal for many rounds, but may not stay so"
+    WERE_EQUAL = "the replicas were equal at one moment"
     FAILS = "the run reaches a dead state"
     SKIPPED = "a fault or a client's call remained"
     READS_CLOCK = (
@@ -38,7 +39,7 @@ class Answer(enum.Enum):
     @property
     def passes(self) -> bool:
         """True if the replicas were seen to agree."""
-        return self in (Answer.AGREES, Answer.HELD)
+        return self in (Answer.AGREES, Answer.HELD, Answer.WERE_EQUAL)
 
     @property
     def needs_more_rounds(self) -> bool:

@@ -131,7 +131,7 @@ class PromptRun:
                 raise GivenUp(Answer.UNCLEAR)
             arriving = self.flight
             self.flight = []
-            held = []
+            held: list[int] = []
             for index, message in enumerate(arriving, 1):
                 slot = tables.envelopes.values[message].target
                 state = self.states[slot]
