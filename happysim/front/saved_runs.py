@@ -71,7 +71,7 @@ class SavedRuns:
         text = f"{proof.text}; this bound does not cover the saved run in {outside[0]}"
         if outside[1:]:
             text += f" (nor {count_of(len(outside) - 1, 'other saved run')})"
-        line = proof._replace(text=text).note
+        line = proof.changed(text=text).note
         notes = [line if note.detail is proof else note for note in verdict.notes]
         for run in outside:
             notes.append(no_proof(f"as within=, that bound would exclude the run in {run}", ""))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import Note, NoteKind
@@ -43,20 +43,34 @@ class Limit(NamedTuple):
         return f"{self.field} reaches {size:,}"
 
 
-class BoundedProof(NamedTuple):
+class _Fields(NamedTuple):
+    text: str
+    condition: str
+    beyond: tuple[str, ...] = ()
+
+
+class BoundedProof(_Fields):
     """The `Note.detail` that says which runs were all explored: those within some limits.
 
     Attributes:
         text: The limits in words, such as "every `term` is at most 4".
         condition: The same as a Python expression of `world`, for `within=`.
         beyond: The names of the scenario's properties that need a run beyond the limits.
-        limits: The limits as data, for each node whose class does not change.
+        limits: The limits as data, for each node whose class does not change. It is not an item
+            of the tuple, which users may unpack into three names.
     """
 
-    text: str
-    condition: str
-    beyond: tuple[str, ...] = ()
     limits: tuple[Limit, ...] = ()
+
+    def with_limits(self, limits: tuple[Limit, ...]) -> BoundedProof:
+        """For the engine: return the same proof with `limits`."""
+        proof = BoundedProof(*self)
+        proof.limits = limits
+        return proof
+
+    def changed(self, **fields: Any) -> BoundedProof:
+        """For the engine: like `_replace`, but keep the `limits`."""
+        return self._replace(**fields).with_limits(self.limits)
 
     @property
     def note(self) -> Note:

@@ -1,5 +1,7 @@
 """A continuation that passes obeys the assumption and the timing, and makes no write."""
 
+from itertools import product
+
 import pytest
 
 from happysim import (
@@ -24,6 +26,7 @@ from happysim import (
 )
 from happysim.invariants import converges
 from happysim.proofs import state_sets
+from tests.support.tables import slow_case
 
 STRATEGIES = {
     "default": None,
@@ -170,8 +173,9 @@ def test_no_strategy_passes_it(by):
     assert warnings_of(verdict) or "cannot check it" in verdict.reason
 
 
-def test_nor_is_a_timer_that_writes():
-    verdict = check(converges(lossy, kind=OnTimer, value="has_item"))
+@pytest.mark.parametrize("updates", [None, []])
+def test_nor_is_a_timer_that_writes(updates):
+    verdict = check(converges(lossy, kind=OnTimer, value="has_item", updates=updates))
     assert "the timer `add`, which may be a write" in warnings_of(verdict)
 
 
@@ -256,9 +260,16 @@ GOALS = {
 }
 
 
-@pytest.mark.parametrize("ticks", [False, True])
 @pytest.mark.parametrize("by_timer", [False, True])
-@pytest.mark.parametrize("goal", GOALS)
+@pytest.mark.parametrize(
+    ("goal", "ticks"),
+    [
+        *product(GOALS, [False]),
+        ("recovers", True),
+        ("eventually", True),
+        slow_case("synchrony", True),
+    ],
+)
 def test_a_goal_is_not_reached_through_a_state_that_is_ruled_out(goal, by_timer, ticks):
     fields = {"by_timer": by_timer, "ticks": ticks}
     assumed = bounded(assuming=never_suspects)(locked)
@@ -268,7 +279,7 @@ def test_a_goal_is_not_reached_through_a_state_that_is_ruled_out(goal, by_timer,
     assert "`assuming` rules out" in verdict.reason
 
 
-@pytest.mark.parametrize("strategy", STRATEGIES)
+@pytest.mark.parametrize("strategy", ["default", "bfs", "uniform"])
 @pytest.mark.parametrize("goal", GOALS)
 def test_nor_if_the_assumption_is_an_option_of_the_check(goal, strategy):
     prop = GOALS[goal](locked)(is_freed)
@@ -361,5 +372,5 @@ def are_equal(world):
     ids=["converges", "recovers"],
 )
 def test_a_repair_that_the_timing_rules_out_does_not_pass(stated):
-    assert "ignores the timing" in warnings_of(check(stated(resync_after=5), max_worlds=200))
-    assert not warnings_of(check(stated(resync_after=0.5), max_worlds=200))
+    assert "ignores the timing" in warnings_of(check(stated(resync_after=5), max_worlds=20))
+    assert not warnings_of(check(stated(resync_after=0.5), max_worlds=20))

@@ -93,6 +93,12 @@ ROWS = [
         partial(patch, f"{_GUIDED}.guided_search._CAPS", ()),
     ),
     Row(
+        "repairs as novelty",
+        "shipped_inventory",
+        default_on("benchmarks.planted.shipped_inventory", "inventories_converge"),
+        returning("happysim.search.convergence.sample.ConvergenceSample.novelty_of", 0),
+    ),
+    Row(
         "skipped ticks",
         "polled_election",
         default_on("benchmarks.planted.polled_election", "one_leader"),

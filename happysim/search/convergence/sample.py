@@ -66,9 +66,13 @@ class ConvergenceSample:
             if wrong is not None:
                 failures[check.prop] = wrong
             repairs.append(repair)
-        self.novelty = self._numbers.setdefault(tuple(repairs), len(self._numbers))
+        self.novelty = self.novelty_of(tuple(repairs))
         self._credit -= surcharges.total - work_before
         return failures
+
+    def novelty_of(self, repairs: tuple[Repair, ...]) -> int:
+        """Return a number for `repairs`, which has one for each property."""
+        return self._numbers.setdefault(repairs, len(self._numbers))
 
     def new_answers(self) -> Answers | None:
         """Return the answers since the last call, if there are any."""

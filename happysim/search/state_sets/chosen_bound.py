@@ -20,11 +20,12 @@ def bounded_proof(scenario: Scenario, growth: Growth, cuts: Iterable[Quantity]) 
     """Describe a proof within `growth`, in which only the quantities `cuts` were cut."""
     ordered = sorted(cuts, key=Quantity.sort_key)
     *others, last = [_in_words(scenario, growth, each) for each in ordered]
-    return BoundedProof(
+    proof = BoundedProof(
         text=f"{', '.join(others)} and {last}" if others else last,
         condition=" and ".join(_as_code(scenario, growth, each) for each in ordered),
-        limits=tuple(limit for each in ordered for limit in _as_data(scenario, growth, each)),
     )
+    limits = (limit for quantity in ordered for limit in _as_data(scenario, growth, quantity))
+    return proof.with_limits(tuple(limits))
 
 
 def notes_on_bound(
@@ -36,7 +37,7 @@ def notes_on_bound(
     """
     if finite:
         reached = " and ".join(_reached_text(scenario, *item) for item in finite.items())
-        proof = proof._replace(text=f"{proof.text}, but runs take {reached}")
+        proof = proof.changed(text=f"{proof.text}, but runs take {reached}")
         why = "as within=, that bound would cut a field that seems to stop growing by itself"
         return proof.note, no_proof(why, "")
     if not lacks:
@@ -45,7 +46,7 @@ def notes_on_bound(
     if any(map(is_essential, lacks)):
         start = f"proved only for a bound that is too small ({proof.text}), in which "
         return (no_proof(start + missing, start + lacks[0].text),)
-    proof = proof._replace(text=f"{proof.text}, but {missing} within that bound")
+    proof = proof.changed(text=f"{proof.text}, but {missing} within that bound")
     return proof.note, no_proof("as within=, that bound would leave a handler untested", "")
 
 

@@ -401,7 +401,7 @@ class Prover(CheckedSearch):
         names = [goal.name for goal in self._goals_beyond(prop) if not is_companion(goal)]
         lacks = self._evidence.lacks(prop, limits)
         finite = {} if lacks else self._evidence.finite_sizes_above(limits)
-        notes = notes_on_bound(self.scenario, proof._replace(beyond=(*names,)), lacks, finite)
+        notes = notes_on_bound(self.scenario, proof.changed(beyond=(*names,)), lacks, finite)
         return (*notes, *self._reached.notes)
 
     def cut_off_warnings(self, verdicts: Mapping[Property, Verdict]) -> list[Note]:

@@ -5,6 +5,7 @@ it. So a state passes only by a run without the steps that may write:
 
 - Every step of a client.
 - An action that changes its own replica's value, or that was seen to write (`observed_writers`).
+- A timer that does both. Either alone may be a repair, such as gossip or the replay of a buffer.
 - Without `updates=`, every action, and a timer that does either or that belongs to no replica.
 
 Such a step may also be a repair, so a difference that only it ends is undecided, and not a failure.
@@ -57,9 +58,13 @@ def writer_of(tables: Tables, slot: int, event: Event) -> Writer | None:
 
 def without_writes(replicas: Replicas) -> Replicas:
     """Return `replicas` without the steps that may write. It is the same object if none is left."""
-    if replicas.updates is not None and not replicas.updates.leaves_out_steps(replicas.tables):
-        return replicas
-    return replicas.with_steps(_StepsWithoutWrites(replicas, observed_writers(replicas)))
+    observed = observed_writers(replicas)
+    updates = replicas.updates
+    if updates is not None and not updates.leaves_out_steps(replicas.tables):
+        timers = {writer.name for writer in observed if writer.kind == "timer"}
+        if timers.issubset(updates.names):
+            return replicas
+    return replicas.with_steps(_StepsWithoutWrites(replicas, observed))
 
 
 class _StepsWithoutWrites(StepsWithoutUpdates):
@@ -78,14 +83,13 @@ class _StepsWithoutWrites(StepsWithoutUpdates):
             return False
         if writer.kind == "client" or super()._is_update(slot, state, event):
             return True
-        if self._replicas.updates is not None:
-            return writer.kind == "action" and self._is_seen_to_write(writer, slot, state, event)
-        if writer.kind == "action" or self._replicas.value(slot, state) == ABSENT:
-            return True
-        return self._is_seen_to_write(writer, slot, state, event)
-
-    def _is_seen_to_write(self, writer: Writer, slot: int, state: int, event: Event) -> bool:
-        return writer in self._observed or _changes_own_value(self._replicas, slot, state, event)
+        replicas = self._replicas
+        if replicas.updates is None:
+            if writer.kind == "action" or replicas.value(slot, state) == ABSENT:
+                return True
+        elif writer.kind == "timer":
+            return writer in self._observed and _changes_own_value(replicas, slot, state, event)
+        return writer in self._observed or _changes_own_value(replicas, slot, state, event)
 
 
 def _changes_own_value(replicas: Replicas, slot: int, state: int, event: Event) -> bool:

@@ -127,13 +127,14 @@ def recovers(
     """Declare that from every state, some fault-free run makes `function(world)` true.
 
     In such a run, nodes restart and partitions heal as far as their budgets allow, and no new fault
-    occurs. The run may leave the bounds of the search. This is like `AG EF` in CTL and needs no
-    fairness: it finds a lost token or a missing retry, but accepts a split vote. It needs a search,
-    not a simulation.
+    occurs. The run may leave the bounds of the search, but obeys `assuming`. This is like `AG EF`
+    in CTL and needs no fairness: it finds a lost token or a missing retry, but accepts a split
+    vote. It needs a search, not a simulation.
 
     If there are too many such runs to try them all, a state is reported only if long runs in
     virtual time all fail too. If one of those cannot be completed, the verdict is `Unknown`. A
-    state is not reported either if an exception ends one of its runs.
+    state is not reported either if an exception ends one of its runs, or if it recovers only in a
+    run that ignores the `Timing`. A sample warns of such states.
 
     Args:
         scenario: The scenario, as for `always`.
