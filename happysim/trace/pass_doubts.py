@@ -10,6 +10,7 @@ from happysim.model.note import LIKELY_BUG, NoteKind
 from happysim.search.programs.horizon_verdicts import doubt_at_horizon
 from happysim.search.strategies.guided import guided
 from happysim.search.vacuity.witnesses import is_tested_along
+from happysim.spec.convergence.answers import Answer
 from happysim.spec.property import Sort
 from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearch, Effort
@@ -20,6 +21,8 @@ from happysim.trace.whole_scenario_search import explore_briefly, result_in
 
 # So many runs look for something to check, if the saved steps no longer lead to it.
 _RUNS_FOR_WITNESS = 300
+# With these answers, an edit may only have hidden that the replicas differ for good.
+_NO_REPAIR = (Answer.NEEDS_WRITE, Answer.KEEPS_CHANGING, Answer.OTHER_TIMING)
 
 
 def questioned_pass(
@@ -40,7 +43,9 @@ def questioned_pass(
             f"{result.stale}; no violation was found near the schedule either. If it was "
             "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
         )
-    if effort is Effort.FULL:
+    if not _is_accepted(result) and (undecided := _why_end_is_undecided(result)):
+        result = replace(result, untested=undecided)
+    elif effort is Effort.FULL:
         result = _with_evidence_checked(result)
     # A daemon's run is cut after so many timers. If the property was still false then, say so.
     return replace(result, cut_off=doubt_at_horizon(result.prop, result.run.worlds[-1]))
@@ -49,10 +54,8 @@ def questioned_pass(
 def _with_evidence_checked(replayed: Replayed) -> Replayed:
     """Return `replayed` with the warning of a check that says why it could not have failed."""
     prop = replayed.prop
-    accepted = replayed.trace.accepted
     steps = len(replayed.trace.steps)
-    is_accepted = accepted is not None and replayed.followed >= min(accepted, steps)
-    if is_accepted or prop.sort is Sort.REACHABLE:
+    if _is_accepted(replayed) or prop.sort is Sort.REACHABLE:
         return replayed
     searched = replayed.searched.scenario
     died = [note.text for note in searched.warnings if note.kind is NoteKind.UNHANDLED]
@@ -72,6 +75,22 @@ def _with_evidence_checked(replayed: Replayed) -> Replayed:
             return replayed.with_search(replayed.searched.with_larger(searched))
     lacks = [note.text for note in searched.warnings if note.kind is NoteKind.VACUOUS]
     return replace(replayed, untested=lacks[0]) if lacks else replayed
+
+
+def _is_accepted(replayed: Replayed) -> bool:
+    accepted = replayed.trace.accepted
+    return accepted is not None and replayed.followed >= min(accepted, len(replayed.trace.steps))
+
+
+def _why_end_is_undecided(replayed: Replayed) -> str:
+    """Return why the replicas of `converges` have no repair at the end of the run, or ""."""
+    divergence = replayed.prop.divergence
+    world = replayed.run.worlds[-1]
+    continuations = divergence and divergence.continuations(world)
+    if not continuations:
+        return ""
+    counted = continuations.outcome(world).counted_for(replayed.prop.name)
+    return f"after its last step, {counted.why}" if counted.answer in _NO_REPAIR else ""
 
 
 def _size_if_too_small(replayed: Replayed) -> SearchSize | None:

@@ -343,9 +343,10 @@ def test_sets_of_states_find_a_tie_and_prove_endless_writes_only_within_a_bound(
 
 
 def test_a_write_that_updates_leaves_out_is_named_as_a_cause():
-    prop = converges(lambda: World.of(Timed("a"), Replica("b")), value="entry", updates="write")
+    nodes = Timed("a", breaks_ties=False), Replica("b", breaks_ties=False)
+    prop = converges(lambda: World.of(*nodes), value="entry", updates="write")
     [note] = vacuity(check(prop, max_worlds=200))
-    assert "name each action, timer or client that writes" in note
+    assert 'updates=["write", "edit"]' in note
 
 
 @pytest.mark.parametrize("strategy", ["default", "uniform", "simulated"])

@@ -1,6 +1,7 @@
 """A continuation that passes obeys the assumption and the timing, and makes no write."""
 
 from itertools import product
+from pathlib import Path
 
 import pytest
 
@@ -26,6 +27,8 @@ from happysim import (
 )
 from happysim.invariants import converges
 from happysim.proofs import state_sets
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
 from tests.support.tables import slow_case
 
 STRATEGIES = {
@@ -187,6 +190,21 @@ def test_nor_is_a_client_that_repeats_its_write():
 def test_the_warning_adds_the_write_that_updates_leaves_out():
     verdict = check(converges(lossy, kind=Clearing, value="has_item", updates="add"))
     assert 'updates=["add", "clear"]' in warnings_of(verdict)
+
+
+def carts():
+    return lossy(Local)
+
+
+carts_agree = converges(carts, value="has_item", updates="add")
+
+
+def test_a_trace_is_doubtful_if_a_new_write_hides_its_bug(monkeypatch):
+    trace = trace_of(check(carts_agree))
+    monkeypatch.setitem(globals(), "Local", Clearing)
+    replayed = replay(trace, Path(__file__).parents[2])
+    assert replayed.is_doubtful
+    assert "the action `clear`" in replayed.untested
 
 
 def test_an_action_that_only_gossips_repairs_once_the_writes_are_named():
@@ -366,11 +384,11 @@ def are_equal(world):
 @pytest.mark.parametrize(
     "stated",
     [
-        lambda **given: converges(timed, value="has_item", updates="add", **given),
+        slow_case(lambda **given: converges(timed, value="has_item", updates="add", **given)),
         lambda **given: recovers(timed, **given)(are_equal),
     ],
     ids=["converges", "recovers"],
 )
 def test_a_repair_that_the_timing_rules_out_does_not_pass(stated):
-    assert "ignores the timing" in warnings_of(check(stated(resync_after=5), max_worlds=20))
-    assert not warnings_of(check(stated(resync_after=0.5), max_worlds=20))
+    assert "ignores the timing" in warnings_of(check(stated(resync_after=5), max_worlds=80))
+    assert not warnings_of(check(stated(resync_after=0.5), max_worlds=80))
