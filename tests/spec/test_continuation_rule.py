@@ -127,6 +127,16 @@ class Clearing(Local):
         self.has_item = False
 
 
+class Expiring(Local):
+    def on_start(self, host):
+        host.set_timer("clear")
+
+    @on.timer("clear")
+    def clear(self, host):
+        self.has_item = False
+        host.set_timer("clear")
+
+
 class Syncing(Local):
     """Correct, if the user's `sync` counts as gossip."""
 
@@ -187,8 +197,9 @@ def test_nor_is_a_client_that_repeats_its_write():
     assert 'updates="user"' in warnings_of(verdict)
 
 
-def test_the_warning_adds_the_write_that_updates_leaves_out():
-    verdict = check(converges(lossy, kind=Clearing, value="has_item", updates="add"))
+@pytest.mark.parametrize("kind", [Clearing, Expiring])
+def test_the_warning_adds_the_write_that_updates_leaves_out(kind):
+    verdict = check(converges(lossy, kind=kind, value="has_item", updates="add"))
     assert 'updates=["add", "clear"]' in warnings_of(verdict)
 
 

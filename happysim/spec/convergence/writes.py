@@ -130,41 +130,56 @@ class _Trials:
             return
         while timer := self._first_changing_timer(_drained(self._replicas, first)):
             self.writers.add(timer)
-        for agreed in self._try_users_steps(run.point)[:_STARTS_MAX]:
-            self._try_users_steps(agreed)
+        for agreed in self._try_writes(run.point)[:_STARTS_MAX]:
+            self._try_writes(agreed)
 
-    def _try_users_steps(self, start: Point) -> list[Point]:
-        """Try each action and request at `start`. Return the agreements that follow the writes."""
+    def _try_writes(self, start: Point) -> list[Point]:
+        """Try each step at `start` that may write. Return the agreements that follow the writes."""
         replicas = self._replicas
         if self._first_changing_timer(_drained(replicas, start)):
             return []
         agreed = []
         for slot, event, writer in _turns(replicas, start):
-            if writer.kind == "timer":
+            if writer.kind == "timer" and writer not in self.writers:
                 continue
             with _until_given_up():
                 run = _drained(replicas, start)
                 run.take_turn(slot, event)
-                for _ in self._timer_turns(run):
-                    pass
+                self._spread(run)
                 if run.changes:
                     self.writers.add(writer)
                 if run.changes and replicas.are_equal(run.values):
                     agreed.append(run.point)
         return agreed
 
+    def _spread(self, run: PromptRun) -> None:
+        """Fire timers until the write of `run` has spread, and note those that write after that."""
+        replicas = self._replicas
+        for number in range(2 * _ROUNDS):
+            for slot, event, timer in self._other_timers(run):
+                if run.changes and _changes_own_value(replicas, slot, run.states[slot], event):
+                    if replicas.are_equal(run.values):
+                        self.writers.add(timer)
+                        continue
+                    if number < _ROUNDS:  # It may undo the write, so gossip goes first.
+                        continue
+                run.take_turn(slot, event)
+
     def _first_changing_timer(self, run: PromptRun) -> Writer | None:
         with _until_given_up():
-            return next((timer for timer in self._timer_turns(run) if run.changes), None)
+            for _ in range(_ROUNDS):
+                for slot, event, timer in self._other_timers(run):
+                    run.take_turn(slot, event)
+                    if run.changes:
+                        return timer
         return None
 
-    def _timer_turns(self, run: PromptRun) -> Iterator[Writer]:
-        """Fire the timers of `run` that are not known to write, and yield each after its turn."""
-        for _ in range(_ROUNDS):
-            for slot, event, writer in _turns(self._replicas, run.point):
-                if writer.kind == "timer" and writer not in self.writers:
-                    run.take_turn(slot, event)
-                    yield writer
+    def _other_timers(self, run: PromptRun) -> Iterator[tuple[int, Event, Writer]]:
+        """Yield one round of the timers of `run` that are not known to write."""
+        for slot, event, writer in _turns(self._replicas, run.point):
+            is_pending = event in self._replicas.events(slot, run.states[slot])
+            if is_pending and writer.kind == "timer" and writer not in self.writers:
+                yield slot, event, writer
 
 
 def _turns(replicas: Replicas, point: Point) -> Iterator[tuple[int, Event, Writer]]:
