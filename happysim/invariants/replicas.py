@@ -103,6 +103,7 @@ def _explanation(difference: str, failure: Outcome, agreement: Agreement) -> str
     """Return the message for `failure`, whose last state has this `difference`."""
     replicas = agreement.replicas
     states = list(enumerate(failure.end.states))
+    kinds = {event.kind for slot, state in states for event in replicas.events(slot, state)}
     fate = "no later step changes a value"
     if not failure.is_proved:
         fate = "they stay different"
@@ -112,8 +113,10 @@ def _explanation(difference: str, failure: Outcome, agreement: Agreement) -> str
         text = "the values keep changing, and never stay equal"
     elif replicas.updates is not None:
         text = f"{difference}; if the updates stop here, {fate}"
-    elif any(replicas.events(slot, state) for slot, state in states):
+    elif "fire" in kinds:
         text = f"{difference}; the timers go on, but {fate}"
+    elif kinds:
+        text = f"{difference}; {fate}"
     else:
         text = difference
     if not failure.is_proved:

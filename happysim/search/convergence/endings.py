@@ -36,7 +36,8 @@ def with_continuations(report: Report) -> Report:
     warnings = [
         note
         for note in report.warnings
-        if not isinstance(note, Note) or note.detail is not Answer or note.subject in undecided
+        if not (isinstance(note, Note) and isinstance(note.detail, Answer))
+        or note.subject in undecided
     ]
     return replace(report, verdicts=verdicts, warnings=tuple(warnings))
 

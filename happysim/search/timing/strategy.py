@@ -29,7 +29,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import ProtocolError, ScheduleError, reads_clock
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
-from happysim.model.note import origin
+from happysim.model.note import Note, origin
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.engines import TIMED_RUNS
 from happysim.search.liveness.stalls import Violation, shortest
@@ -50,6 +50,7 @@ from happysim.search.timing.untimed import Untimed, UntimedInTurns
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.search.turn_loop import TurnLoop, Turns
 from happysim.spec.budget import Decision, Outlook
+from happysim.spec.convergence.answers import Answer, notes_on
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
@@ -180,8 +181,16 @@ class TimedCheck(TurnLoop):
             for prop in self.search.properties:
                 if prop.is_of_liveness and not verdicts[prop].broken:
                     warnings += self._unwaited(prop)
+        warnings += self._missing_repairs()
         report = self.search.report(explored, verdicts, warnings)
         return replace(report, runs=self.runs, handlers=handlers)
+
+    def _missing_repairs(self) -> list[Note]:
+        """Return the untimed search's warnings that replicas had no repair, if runs gave none."""
+        noted = {note.subject for note in notes_on(self.search.checker.answers)}
+        causes = Answer.NEEDS_WRITE, Answer.OTHER_TIMING
+        notes = [note for note in self.untimed.vacuity if note.detail in causes]
+        return [note for note in notes if note.subject not in noted]
 
     def _unwaited(self, prop: Property) -> list[str]:
         """Return the warnings that the liveness property `prop` has had nothing to wait for."""

@@ -29,7 +29,10 @@ class Answer(enum.Enum):
     NEEDS_WRITE = "they stay different without a step that may be a write"
     RULED_OUT = "`assuming` rules out a delivery or the end of a fault on the way"
     READS_HISTORY = "`assuming` reads the history, which the run to an agreement does not keep"
-    OTHER_TIMING = "they agreed only in a run that ignores the timing"
+    OTHER_TIMING = (
+        "they agreed only in a run that ignores the timing; "
+        "eventually_always can show a timed run in which they never do"
+    )
     NOT_YET = "they diverge in a run that ignores all delays, which virtual time may rule out"
     UNCLEAR = (
         "they still differed after many rounds, but may yet agree; "
@@ -70,25 +73,32 @@ def why_undecided(name: str, answers: Answers) -> str:
     undecided = [counted for counted in own if counted.answer.is_undecided]
     if undecided:
         states = count_of(sum(answers[counted] for counted in undecided), "state")
-        # Ties go by the text, because the order of the counts depends on the workers.
-        commonest = min(undecided, key=lambda counted: (-answers[counted], counted.why))
-        return f"no lasting agreement was seen from at least {states}: {commonest.why}"
+        why = _commonest(undecided, answers).why
+        return f"no lasting agreement was seen from at least {states}: {why}"
     if {counted.answer for counted in own} == {Answer.SKIPPED}:
         return f"no state could be checked, because {Answer.SKIPPED.value} in each"
     return ""
 
 
+def _commonest(among: list[Counted], answers: Answers) -> Counted:
+    # Ties go by the text, because the order of the counts depends on the workers.
+    return min(among, key=lambda counted: (-answers[counted], counted.why))
+
+
 def notes_on(answers: Answers) -> list[Note]:
-    """Return a note for each property with undecided `answers`. Its `detail` is `Answer`."""
+    """Return a note for each property with undecided `answers`. Its `detail` is their cause."""
     notes = []
     for name in sorted({counted.name for counted in answers}):
         why = why_undecided(name, answers)
         if not why:
             continue
-        seen = {counted.answer for counted in +answers if counted.name == name}
+        own = [counted for counted in +answers if counted.name == name]
+        seen = {counted.answer for counted in own}
+        undecided = [counted for counted in own if counted.answer.is_undecided]
+        cause = _commonest(undecided or own, answers)
         # A run in virtual time takes the steps that read a clock, and is checked after them.
-        causes = {answer for answer in seen if answer.is_undecided}
+        causes = {counted.answer for counted in undecided}
         is_checked_later = causes == {Answer.READS_CLOCK} and any(it.passes for it in seen)
         make_note = assumption if is_checked_later else vacuous
-        notes.append(make_note(f"{name}: {why}", "some states are undecided", name, Answer))
+        notes.append(make_note(f"{name}: {why}", "some states are undecided", name, cause.answer))
     return notes

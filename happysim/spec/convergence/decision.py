@@ -65,7 +65,10 @@ class Decision:
         drained = self.agreement.drained(point)
         if replicas.are_equal(replicas.values(drained.states)):
             return True
-        return self._agrees_under_timing(drained)
+        is_timely = self._agrees_under_timing(drained)
+        # One such state suffices for the warning, and each costs several long runs.
+        self._checks_timing = is_timely
+        return is_timely
 
     def _advice_at(self, point: Point) -> str:
         """Name a step that may be a write at `point`, and show the argument that would say so."""
