@@ -15,15 +15,13 @@ from typing import Any
 from happysim.errors import SearchRestart
 from happysim.kernel.contract import DONE, FOUND, LOCAL, OUTSIDE, Numbers
 from happysim.model.program_node import RunPhase
-from happysim.sandbox.panics import exception_or_panic
-from happysim.sandbox.rejecting_sandbox import without_randomness
-from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.search.constrained_crashes import check_exclusion
 from happysim.search.convergence.check import ConvergenceCheck
 from happysim.search.evaluation_journal import JournaledProperty
 from happysim.search.outside_bound import is_checked
 from happysim.spec.constraint import parts_of
-from happysim.spec.convergence.answers import Answer, Answers
+from happysim.spec.continuation_rule import checked_predicate
+from happysim.spec.convergence.answers import Answers
 from happysim.spec.exception_rule import ends_at_exception, is_ignored_exception
 from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 from happysim.spec.memoization.symmetric_property import SymmetricProperty
@@ -112,8 +110,7 @@ class PropertyChecker:
         self._step_checks = self._checks_of(properties, Sort.STEP_ALWAYS)
         # A checkpoint does not save the undecided states, so it allows only the quiescent ones.
         continued = [] if journaled else diverging_in(properties, tables)
-        assuming = None if within is None else parts_of(within)[1]
-        self.converging = {prop: ConvergenceCheck(prop, tables, assuming) for prop in continued}
+        self.converging = {prop: ConvergenceCheck(prop, tables) for prop in continued}
         # Runs turn this off, and call `divergences` for some of their states.
         self.continues_each_state = bool(continued)
         self.answers: Answers = Counter()
@@ -262,16 +259,13 @@ class PropertyChecker:
 
     def divergences(self, world: World, answers: Answers, is_sample: bool) -> dict[Property, str]:
         """Return the message of each open `converges` that `world` violates. Add to `answers`."""
-        failures = {}
-        for prop, check in self.converging.items():
-            if prop in self.findings:
-                continue
-            answer = check.answer(world, is_sample)
-            may_fail = answer is Answer.FAILS and prop.applies_to(world)
-            if may_fail and (wrong := prop.judge(world)) is not None:
-                failures[prop] = wrong
-            answers[prop.name, answer] += 1
-        return failures
+        checks = self.open_convergence_checks()
+        found = {check.prop: check.judge(world, answers, is_sample).wrong for check in checks}
+        return {prop: wrong for prop, wrong in found.items() if wrong is not None}
+
+    def open_convergence_checks(self) -> list[ConvergenceCheck]:
+        """Return the check of each `converges` that has no finding yet."""
+        return [check for prop, check in self.converging.items() if prop not in self.findings]
 
     def add_findings(self, index: int, failures: Mapping[Property, str]) -> int:
         """Record the result of `divergences` for the state `index`, and return the flags."""
@@ -536,24 +530,5 @@ def bound(constraint: Callable[[World], bool]) -> Callable[[World], str | None]:
             return None
         check_exclusion(constraint, world)
         return reason
-
-    return check
-
-
-def checked_predicate(option: str, function: Callable[[World], bool]) -> Callable[[World], bool]:
-    """Wrap the `function` of `option` so that it returns a bool or raises `PropertyError`."""
-    redirect_type_calls([function])
-    is_inside = without_randomness(function)
-
-    def check(world: World) -> bool:
-        try:
-            inside = is_inside(world)
-        except (exception_or_panic(), SystemExit) as error:
-            raise PropertyError(f"{option} raised {type(error).__name__}: {error}") from error
-        if not isinstance(inside, bool):
-            raise PropertyError(
-                f"{option} returned {inside!r:.60}; return True to explore a state, or False"
-            )
-        return inside
 
     return check

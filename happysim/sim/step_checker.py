@@ -2,7 +2,8 @@
 
 A property is a function of the values that it reads. Its reads are logged, and it is evaluated
 again only if one of them changes. At the end of a run, every property is evaluated once more.
-An invariant or a goal that reads the time is also evaluated just before each event.
+An invariant or a goal that reads the time is also evaluated just before each event. One that
+reads the time or the network is also evaluated after each fault step, such as a cut.
 """
 
 from __future__ import annotations
@@ -189,6 +190,12 @@ class StepChecker:
         if self._step_properties and (changed or history_changed or kind in self._always_steps):
             self._check_step_properties(process.slot, changed, history_changed)
 
+    def after_fault(self) -> None:
+        """Evaluate the invariants and goals that a fault step outside the nodes may affect."""
+        for checked in self._every_step:
+            if checked.wide:
+                self._evaluate(checked)
+
     def after_wait(self) -> None:
         """Evaluate the invariants and goals that have read the time, which alone has changed."""
         for checked in self._every_step:
@@ -312,8 +319,9 @@ class StepChecker:
             return
         if prop.divergence and (continuations := prop.divergence.continuations(self.world)):
             with suppress(AccessorError):  # The property raises it again, with its own name.
-                answer = continuations.outcome(self.world).answer
-                self.answers[prop.name, answer] += 1
+                outcome = continuations.outcome(self.world)
+                self.answers[outcome.counted_for(prop.name)] += 1
+                answer = outcome.answer
                 if answer.needs_more_rounds:
                     self._next_stop += _STOP_STEPS * self._steps
                 elif answer is Answer.HELD:

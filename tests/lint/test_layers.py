@@ -148,7 +148,7 @@ ORDERS = {
         "equal_search explanation saved_failure saved_steps weaker_scenario",
         "bug_search minimize same_run",
         "replayed",
-        "legacy_replays minimality pass_doubts",
+        "legacy_replays minimality moved_items needed_faults pass_doubts",
         "replay",
         "update",
     ],
@@ -156,7 +156,7 @@ ORDERS = {
     "front": [
         "options reporting",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
-        "findings long_checks reproduction verification",
+        "findings long_checks reproduction saved_runs verification",
         "commands",
         "cli plugin",
         "pytest_plugin",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from happysim.content.plain_text import count_of
@@ -14,15 +14,13 @@ from happysim.search.state_sets.sizes import (
     COLLECTION,
     ENUM,
     INTEGER,
-    ITEMS,
     MAPPING,
     OPEN_CALLS,
     RUNS,
-    VALUES,
     Quantity,
 )
 from happysim.search.vacuity.facts import Lack
-from happysim.spec.bounded_proof import BoundedProof, no_proof
+from happysim.spec.bounded_proof import ITEMS, VALUES, BoundedProof, Limit, no_proof
 from happysim.spec.scenario import Scenario
 
 
@@ -30,40 +28,88 @@ def bounded_proof(scenario: Scenario, growth: Growth, cuts: Iterable[Quantity]) 
     """Describe a proof within `growth`, in which only the quantities `cuts` were cut."""
     ordered = sorted(cuts, key=Quantity.sort_key)
     *others, last = [_in_words(scenario, growth, each) for each in ordered]
-    return BoundedProof(
+    proof = BoundedProof(
         text=f"{', '.join(others)} and {last}" if others else last,
         condition=" and ".join(_as_code(scenario, growth, each) for each in ordered),
     )
+    limits = (limit for quantity in ordered for limit in _as_data(scenario, growth, quantity))
+    return proof.with_limits(tuple(limits))
 
 
-def notes_on_bound(proof: BoundedProof, lacks: Sequence[Lack]) -> tuple[Note, ...]:
-    """Return the notes on `proof`. If it `lacks` evidence, they say so and rule out the hint."""
+def notes_on_bound(
+    scenario: Scenario, proof: BoundedProof, lacks: Sequence[Lack], finite: Mapping[Quantity, int]
+) -> tuple[Note, ...]:
+    """Return the notes on `proof`.
+
+    They rule out the hint if it `lacks` evidence, or stops short of the sizes of `finite` fields.
+    """
+    if finite:
+        reached = " and ".join(_reached_text(scenario, *item) for item in finite.items())
+        proof = proof.changed(text=f"{proof.text}, but runs take {reached}")
+        why = "as within=, that bound would cut a field that seems to stop growing by itself"
+        return proof.note, no_proof(why, "")
     if not lacks:
         return (proof.note,)
     missing = " and ".join(lack.text for lack in lacks)
     if any(map(is_essential, lacks)):
         start = f"proved only for a bound that is too small ({proof.text}), in which "
         return (no_proof(start + missing, start + lacks[0].text),)
-    proof = proof._replace(text=f"{proof.text}, but {missing} within that bound")
+    proof = proof.changed(text=f"{proof.text}, but {missing} within that bound")
     return proof.note, no_proof("as within=, that bound would leave a handler untested", "")
 
 
-def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
+def _reached_text(scenario: Scenario, quantity: Quantity, size: int) -> str:
+    reached = count_of(size, "item") if quantity.is_length else f"{size:,}"
+    return f"{_name_of(scenario, quantity)} to {reached}"
+
+
+def _name_of(scenario: Scenario, quantity: Quantity) -> str:
     root, *steps = quantity.path
     method, _, field = root.rpartition(".")
     name = field + "".join("[...]" if each in (ITEMS, VALUES) else f".{each}" for each in steps)
-    subject, limit = f"every `{name}`", growth.limit(quantity)
-    owner = quantity.kind.__name__
     plain = "a plain " if _has_subclass(scenario, quantity.kind) else ""
-    node = f"every plain {owner}" if plain else f"every {owner}"
+    owner = f"{plain}{quantity.kind.__name__}"
+    if field == RUNS:
+        return f"the waiting runs of {owner}.{method}"
+    if _is_of_open_calls(quantity):
+        return f"the open calls of {owner}"
+    if method:
+        return f"local `{name}` of {owner}.{method}"
+    return f"`{name}`" if _kinds_in(scenario) == {quantity.kind} else f"`{name}` of {owner}"
+
+
+def _is_of_open_calls(quantity: Quantity) -> bool:
+    return quantity.path[0] == OPEN_CALLS and OPEN_CALLS not in own_fields(quantity.kind)
+
+
+def _as_data(scenario: Scenario, growth: Growth, quantity: Quantity) -> Iterator[Limit]:
+    """Yield the limit of `quantity` for each node that has its class for good."""
+    kind, path, is_length = quantity
+    forms = (form for depth in range(len(path)) for form in growth.sizes.forms[kind, path[:depth]])
+    named_tuples = {(form.__name__, form._fields) for form in forms if hasattr(form, "_fields")}
+    for node in scenario.tables.nodes:
+        if all(version.kind is kind for version in (node, *node.upgrades)):
+            yield Limit(
+                str(node.name),
+                path,
+                _name_of(scenario, quantity),
+                growth.limit(quantity),
+                is_length,
+                is_signed=quantity in growth.sizes.negative,
+                named_tuples=tuple(sorted(named_tuples)),
+            )
+
+
+def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
+    subject = f"every {_name_of(scenario, quantity)}"
+    limit = growth.limit(quantity)
+    method, _, field = quantity.path[0].rpartition(".")
+    plain = "plain " if _has_subclass(scenario, quantity.kind) else ""
+    node = f"every {plain}{quantity.kind.__name__}"
     if field == RUNS:
         return f"{node} has at most {count_of(limit, 'waiting run')} of `{method}`"
-    if root == OPEN_CALLS and root not in own_fields(quantity.kind):
+    if _is_of_open_calls(quantity):
         return f"{node} has at most {count_of(limit, 'open call')}"
-    if method:
-        subject = f"every local `{name}` of {plain}{owner}.{method}"
-    elif _kinds_in(scenario) != {quantity.kind}:
-        subject += f" of {plain}{owner}"
     if quantity.is_length:
         return f"{subject} has at most {count_of(limit, 'item')}"
     if quantity in growth.sizes.negative:

@@ -7,12 +7,14 @@ from functools import cache, partial
 from typing import NamedTuple
 
 from happysim.errors import HappysimError, InternalError, NoClock
-from happysim.spec.convergence.answers import Answer
+from happysim.model.choice import Choice
+from happysim.spec.convergence.answers import Answer, Counted
 from happysim.spec.convergence.closure import possible_after
 from happysim.spec.convergence.prompt_run import GivenUp, PromptRun, Turn
 from happysim.spec.convergence.prompt_states import prompt_states
 from happysim.spec.convergence.replicas import AccessorError, Point, Replicas
 from happysim.spec.convergence.timed_evidence import timed_answer
+from happysim.worlds.world_parts import HistoryNotKept
 
 # If no state repeats, values count as steady once they have not changed for this many rounds.
 _STEADY_ROUNDS = 8
@@ -25,18 +27,30 @@ _GROWTH_SLACK = 2000
 
 
 class Effort(NamedTuple):
-    """The most `rounds` of a run, whether it then `tries_other_orders`, and if `HELD` will do."""
+    """The most `rounds` of a run, whether it then `tries_other_orders`, and if `HELD` will do.
+
+    If it `ends_when_equal`, a run does not wait to see whether equal values stay.
+    """
 
     rounds: int
     tries_other_orders: bool = False
     needs_proof: bool = False
+    ends_when_equal: bool = False
 
 
-# This one defines which states fail. A state that fails with `HASTY` fails with it too.
+# This one defines which states fail. A state that fails with another fails with it too.
 USUAL = Effort(32, tries_other_orders=True)
 HASTY = Effort(4)
+BRIEF = USUAL._replace(ends_when_equal=True)
 PATIENT = Effort(256)
 EXACT = Effort(256, needs_proof=True)
+
+
+class Repair(NamedTuple):
+    """The `turns` until the values were first equal, and the `changes` of a value on the way."""
+
+    turns: int = 0
+    changes: int = 0
 
 
 class Outcome(NamedTuple):
@@ -45,6 +59,9 @@ class Outcome(NamedTuple):
     Attributes:
         is_steady: Whether the values stay as they are at `end`, in the run that was made.
         is_proved: Whether `end` is dead on any network, and not only on a prompt one.
+        ruled_out: The steps that the assumption has kept from happening on the way there.
+        why: For an undecided state, a reason that says more than that of its `answer`.
+        repair: With `WERE_EQUAL`, how much that took.
     """
 
     answer: Answer
@@ -52,6 +69,13 @@ class Outcome(NamedTuple):
     turns: tuple[Turn, ...] = ()
     is_steady: bool = True
     is_proved: bool = True
+    ruled_out: tuple[Choice, ...] = ()
+    why: str = ""
+    repair: Repair = Repair()
+
+    def counted_for(self, name: str) -> Counted:
+        """Return the key under which this is counted for the property `name`."""
+        return Counted(name, self.answer, self.why or self.answer.value)
 
 
 class _Mark(NamedTuple):
@@ -83,11 +107,16 @@ class Agreement:
         """Deliver what is in flight at `point`, and continue from there. Raises `AccessorError`."""
         return unless_given_up(partial(self._outcome, point, effort))
 
+    def drained(self, point: Point) -> Point:
+        """Return `point` once its messages have arrived. Raises `GivenUp`."""
+        if not point.flight:
+            return point
+        run = PromptRun(self.replicas, point)
+        run.drain()
+        return run.point
+
     def _outcome(self, point: Point, effort: Effort) -> Outcome:
-        if point.flight:
-            run = PromptRun(self.replicas, point)
-            run.drain()
-            point = run.point
+        point = self.drained(point)
         known = self._outcomes.get((point, effort))
         if known is None:
             rounds = Rounds(self, PromptRun(self.replicas, point), effort)
@@ -129,6 +158,8 @@ def unless_given_up(decide: Callable[[], Outcome]) -> Outcome:
         return Outcome(given_up.answer)
     except NoClock:
         return Outcome(Answer.READS_CLOCK)
+    except HistoryNotKept:  # Only the assumption can have read it.
+        return Outcome(Answer.READS_HISTORY)
     except (AccessorError, InternalError):
         raise
     except HappysimError:  # A search reports it, if it gets there within its bounds.
@@ -159,6 +190,8 @@ class Rounds:
             mark = _Mark(run.point, *counts)
             self._marks.append(mark)
             are_equal = self.agreement.replicas.are_equal(run.values)
+            if are_equal and self._effort.ends_when_equal:
+                return Outcome(Answer.WERE_EQUAL, repair=Repair(len(run.turns), run.changes))
             if answer := self._pass_at(mark, are_equal):
                 self.cache_pass(answer)
                 return Outcome(answer)
@@ -175,8 +208,11 @@ class Rounds:
 
     def take_round(self, is_shuffled: bool) -> Answer | None:
         """Take a round. A subclass may end it early, and return a pass."""
-        for slot, event in self.run.next_round(is_shuffled):
-            self.run.take_turn(slot, event)
+        run = self.run
+        for slot, event in run.next_round(is_shuffled):
+            run.take_turn(slot, event)
+            if self._effort.ends_when_equal and self.agreement.replicas.are_equal(run.values):
+                break
         return None
 
     def accepts_steady_values(self) -> bool:
@@ -207,7 +243,8 @@ class Rounds:
 
     def _pass_at(self, mark: _Mark, are_equal: bool) -> Answer | None:
         # A shuffled run would go another way, and its result must not depend on the cache.
-        if not self._is_shuffled(are_equal):
+        # Nor must the `Repair` of a run that ends when the values are equal.
+        if not (self._is_shuffled(are_equal) or self._effort.ends_when_equal):
             known = self.agreement.passed.get(mark.point)
             if known is Answer.AGREES or (known and not self._effort.needs_proof):
                 return known
@@ -264,14 +301,16 @@ class Rounds:
         *earlier, last = self._marks
         if earlier[-_STEADY_ROUNDS:][0].writes != self.run.writes:
             return True
-        if replicas.has_declared_updates:
+        if replicas.updates is not None:
             return False
         values = replicas.values(last.point.states)
         return all(replicas.values(mark.point.states) != values for mark in earlier)
 
     def _failure(self, end: _Mark, is_steady: bool, is_proved: bool) -> Outcome:
         turns = tuple(self.run.turns[: end.turns])
-        return Outcome(Answer.FAILS, end.point, turns, is_steady, is_proved)
+        return Outcome(
+            Answer.FAILS, end.point, turns, is_steady, is_proved, tuple(self.run.ruled_out)
+        )
 
     def _check_growth(self) -> None:
         if len(self._marks) <= 2:
