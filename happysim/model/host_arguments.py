@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import is_dataclass
 from inspect import Parameter, Signature
 from math import inf
 from typing import Any
@@ -94,10 +95,10 @@ def check_immutable(value: object, what: str) -> None:
     try:
         hash(value)
     except TypeError:
-        raise ProtocolError(
-            f"{what} is a mutable {type(value).__name__}; "
-            "use a tuple for a list, a frozenset for a set, a tuple of pairs for a dict"
-        ) from None
+        advice = "use a tuple for a list, a frozenset for a set, a tuple of pairs for a dict"
+        if type(value).__hash__ is None and is_dataclass(value):
+            advice = "declare its class with @message or @dataclass(frozen=True)"
+        raise ProtocolError(f"{what} is a mutable {type(value).__name__}; {advice}") from None
 
 
 def process_of(operation: Operation) -> str:

@@ -165,7 +165,8 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
     file, name = frame.f_code.co_filename, frame.f_code.co_name
     if frame.f_globals.get("__package__") == "happysim.model.waiting" and handler is not None:
         handler = inspect.unwrap(handler)  # That package has wrapped it.
-    code, advice = getattr(handler, "__code__", None), ""
+    code = getattr(handler, "__code__", None)
+    advice = getattr(error, "happysim_advice", "")
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name

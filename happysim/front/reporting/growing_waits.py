@@ -9,6 +9,7 @@ from types import SimpleNamespace
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.errors import FreezeError
 from happysim.model.node import Node
 from happysim.model.waiting.measures import open_calls, runs_by_method, view_members
 from happysim.model.waiting.waiters import Waiter, waiters_of
@@ -92,7 +93,10 @@ def _runs_and_locals(
             text = f"each copy that arrives starts another run of {title}, and {{}} wait at once"
             yield Growing(text, condition, is_of_copies=True), len(runs)
         for name, value in (local for run in runs for local in vars(run).items()):
-            size, is_length = measure(freeze(value, name))
+            try:
+                size, is_length = measure(freeze(value, name))
+            except FreezeError:  # Unlike a field, a local may hold exceptions.
+                continue
             what = "has reached length" if is_length else "has grown to"
             text = f"the local `{name}` of {title} {what} {{}}, and each value is a new state"
             # The local may be unset at another await, or hold another type.

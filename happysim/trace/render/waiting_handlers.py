@@ -6,12 +6,13 @@ import linecache
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.content.snapshots.snapshot import displayed
 from happysim.content.styled_text import clip
+from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import DataTimer
 from happysim.model.waiting.measures import runs_a_method, variables_of
@@ -158,8 +159,29 @@ def _shown(waiters: Sequence[Waiter]) -> Iterator[_Shown]:
 def _locals(waiter: Waiter) -> Iterator[tuple[str, str, str]]:
     for place in waiter.places:
         for name, value in variables_of(place).items():
-            frozen = freeze(value, name)
-            yield place.method, name, with_plain_sets(displayed(describe(frozen), frozen))
+            yield place.method, name, _value_text(value)
+
+
+def _value_text(value: Any) -> str:
+    """Describe a local. Unlike a field, it may hold exceptions."""
+    try:
+        frozen = freeze(value)
+    except FreezeError:
+        return _text_by_parts(value)
+    return with_plain_sets(displayed(describe(frozen), frozen))
+
+
+def _text_by_parts(value: Any) -> str:
+    if isinstance(value, BaseException):
+        return f"{type(value).__name__}({', '.join(map(_value_text, value.args))})"
+    if isinstance(value, dict):
+        items = (f"{_value_text(key)}: {_value_text(item)}" for key, item in value.items())
+        return f"{{{', '.join(items)}}}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(_value_text, value))}]"
+    if isinstance(value, tuple):
+        return f"({', '.join(map(_value_text, value))}{',' if len(value) == 1 else ''})"
+    return f"{type(value).__name__}(...)"
 
 
 def _place_text(place: Place) -> str:

@@ -5,7 +5,7 @@ import inspect
 
 import pytest
 
-from happysim import Node, ProtocolError, Timing, World, action, on, remote, simulate
+from happysim import Node, ProtocolError, Timing, World, action, always, check, on, remote, simulate
 from happysim.faults import byzantine
 from tests.support.waiting import Store, final, verdict
 
@@ -302,3 +302,28 @@ def test_an_empty_choice_after_a_wait_does_not_disable_the_action_that_woke_it()
 
     with pytest.raises(ProtocolError, match="before its first wait"):
         verdict(lambda world: True, Chooser("n"))
+
+
+class Expired(Exception):
+    pass
+
+
+class Undeclared(Node):
+    @remote
+    def at_once(self, host):
+        raise Expired
+
+    @remote
+    async def later(self, host):
+        await host.sleep(1)
+        raise Expired
+
+
+@pytest.mark.parametrize("method", ["at_once", "later"])
+def test_an_undeclared_exception_of_a_remote_method_names_raises(method):
+    class Asking(Node):
+        async def on_start(self, host):
+            await host.call("s", getattr(Undeclared, method)())
+
+    found = check(always(World.of(Undeclared("s"), Asking("c")))(lambda world: True))
+    assert "write @remote(raises=Expired)" in found.reason

@@ -235,3 +235,21 @@ def test_a_diagram_leaves_out_that_a_simulation_has_duplicated_a_call():
     steps = ["deliver a -> s add(key='k') as call 1"]
     steps += ["deliver s -> a add.returns(None) to call 1 reading copied"]
     assert rows_of(follow(adding(), steps))[2].endswith("add('k') keys: set() → {'k'}")
+
+
+class Retrying(Node):
+    has_failed: bool = False
+
+    async def on_start(self, host):
+        try:
+            await host.call("s", Store.read(), timeout=1)
+        except TimeoutError as error:
+            errors = {"read": [error]}
+            self.has_failed = True
+            await host.sleep(1)
+            assert errors
+
+
+def test_a_local_may_hold_exceptions():
+    prop = always(World.of(Retrying("r"), Store("s")))(lambda world: not world["r"].has_failed)
+    assert "errors = {'read': [TimeoutError()]}" in show(check(prop), width=200)
