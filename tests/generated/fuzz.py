@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.generated import commands
+from tests.generated.draw import draw
 from tests.generated.profiles import PROFILES, Profile
 from tests.generated.trial import Breach, Trial
 

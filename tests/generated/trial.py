@@ -122,7 +122,8 @@ class Trial:
         text = done.err if "--json" in words or "--format" in words else done.out + done.err
         with (self.folder / "log.txt").open("a", encoding="utf-8") as log:
             log.write(f"$ [{place}, {kernel}] {shlex.join(words)} -> {done.code}\n{text}\n")
-        if self.model.has("waits") and (name := _INTERNAL_NAME.search(done.out + done.err)):
+        has_waits = isinstance(self.model, Model) and self.model.has("waits")
+        if has_waits and (name := _INTERNAL_NAME.search(done.out + done.err)):
             self.breach("own-names", name[0])
         if done.is_cut_short:
             if has_limit:

@@ -121,6 +121,14 @@ class OnTimer(Cart):
         host.set_timer("add")
 
 
+class RemoteOnTimer(OnTimer):
+    def add(self, host):
+        if not self.has_item:
+            host.send(host.peers[0], Add())
+            host.send(self.name, Add())
+        host.set_timer("add")
+
+
 class Clearing(Local):
     @action(when=lambda self: self.has_item)
     def clear(self, host):
@@ -187,12 +195,41 @@ def test_no_strategy_passes_it(by):
 
 
 @pytest.mark.parametrize("updates", [None, []])
-def test_nor_is_a_timer_that_writes(updates):
-    verdict = check(converges(lossy, kind=OnTimer, value="has_item", updates=updates))
+@pytest.mark.parametrize("kind", [OnTimer, RemoteOnTimer])
+def test_nor_is_a_timer_that_writes(kind, updates):
+    prop = converges(lossy, kind=kind, value="has_item", updates=updates)
+    verdict = check(prop, by=bfs(), max_depth=5)
     assert "the timer `add`, which may be a write" in warnings_of(verdict)
 
 
-def test_nor_is_a_client_that_repeats_its_write():
+@message
+class Counted:
+    names: frozenset
+
+
+class Counting(Node):
+    names: frozenset = frozenset()
+
+    def on_start(self, host):
+        self.names = frozenset([self.name])
+        host.set_timer("gossip")
+
+    @on.timer("gossip")
+    def gossip(self, host):
+        host.broadcast(Counted(self.names))
+        host.set_timer("gossip")
+
+    @on(Counted)
+    def merge(self, host, sender, counted):
+        self.names |= counted.names
+
+
+def test_gossip_between_equal_counters_is_not_a_write():
+    prop = converges(lossy, kind=Counting, value=lambda node: len(node.names), updates=[])
+    assert check(prop, by=state_sets()).holds
+
+
+def test_a_client_that_repeats_its_write_is_no_repair():
     verdict = check(converges(with_client, value="has_item"))
     assert 'updates="user"' in warnings_of(verdict)
 

@@ -5,7 +5,7 @@ it. So a state passes only by a run without the steps that may write:
 
 - Every step of a client.
 - An action that changes its own replica's value, or that was seen to write (`observed_writers`).
-- A timer that does both. Either alone may be a repair, such as gossip or the replay of a buffer.
+- A timer that was seen to write. If it changes its own value otherwise, it may replay a buffer.
 - Without `updates=`, every action, and a timer that does either or that belongs to no replica.
 
 Such a step may also be a repair, so a difference that only it ends is undecided, and not a failure.
@@ -88,7 +88,7 @@ class _StepsWithoutWrites(StepsWithoutUpdates):
             if writer.kind == "action" or replicas.value(slot, state) == ABSENT:
                 return True
         elif writer.kind == "timer":
-            return writer in self._observed and _changes_own_value(replicas, slot, state, event)
+            return writer in self._observed
         return writer in self._observed or _changes_own_value(replicas, slot, state, event)
 
 
@@ -110,26 +110,43 @@ def observed_writers(replicas: Replicas) -> frozenset[Writer]:
     tables = with_faults(replicas.tables, replicas.tables.faults)
     tables.assumption = None
     trials = _Trials(Replicas(ContinuationRule.of(tables), replicas.read, None))
+    is_cautious = replicas.updates is None
     with tables.using_up(True), _until_given_up():
         world = started_world(World, tables)
         states = tuple(map(world.state_number, range(len(world.cells))))
         trials.try_all(Point(states, tuple(tables.in_flight(world.cells))))
-    return frozenset(trials.writers)
+    return frozenset(trials.writers if is_cautious else trials.writers - trials.may_be_gossip)
+
+
+class _Change(NamedTuple):
+    """A `timer` that has changed a value. If it `only_sends`, a replica's messages did that."""
+
+    timer: Writer
+    only_sends: bool
 
 
 class _Trials:
-    """Short runs of `replicas` that collect their `writers`."""
+    """Short runs of `replicas` that collect their `writers`.
+
+    Attributes:
+        may_be_gossip: The timers among them that only send, while the replicas differ in other
+            fields. Two counters that have each counted once are equal, but gossip changes both.
+    """
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
         self.writers: set[Writer] = set()
+        self.may_be_gossip: set[Writer] = set()
 
     def try_all(self, first: Point) -> None:
         run = _drained(self._replicas, first)
         if not self._replicas.are_equal(run.values):
             return
-        while timer := self._first_changing_timer(_drained(self._replicas, first)):
-            self.writers.add(timer)
+        are_alike = _have_equal_fields(self._replicas, run.point)
+        while change := self._first_changing_timer(_drained(self._replicas, first)):
+            self.writers.add(change.timer)
+            if change.only_sends and not are_alike:
+                self.may_be_gossip.add(change.timer)
         for agreed in self._try_writes(run.point)[:_STARTS_MAX]:
             self._try_writes(agreed)
 
@@ -165,13 +182,15 @@ class _Trials:
                         continue
                 run.take_turn(slot, event)
 
-    def _first_changing_timer(self, run: PromptRun) -> Writer | None:
+    def _first_changing_timer(self, run: PromptRun) -> _Change | None:
+        replicas = self._replicas
         with _until_given_up():
             for _ in range(_ROUNDS):
                 for slot, event, timer in self._other_timers(run):
+                    is_own = _changes_own_value(replicas, slot, run.states[slot], event)
                     run.take_turn(slot, event)
                     if run.changes:
-                        return timer
+                        return _Change(timer, only_sends=run.values[slot] != ABSENT and not is_own)
         return None
 
     def _other_timers(self, run: PromptRun) -> Iterator[tuple[int, Event, Writer]]:
@@ -180,6 +199,15 @@ class _Trials:
             is_pending = event in self._replicas.events(slot, run.states[slot])
             if is_pending and writer.kind == "timer" and writer not in self.writers:
                 yield slot, event, writer
+
+
+def _have_equal_fields(replicas: Replicas, point: Point) -> bool:
+    """Return whether the replicas at `point` differ only in their names."""
+    fields = set()
+    for slot, state in enumerate(point.states):
+        if replicas.value(slot, state) != ABSENT:
+            fields.add(replicas.tables.states[slot].values[state].fields)
+    return len(fields) <= 1
 
 
 def _turns(replicas: Replicas, point: Point) -> Iterator[tuple[int, Event, Writer]]:

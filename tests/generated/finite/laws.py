@@ -5,7 +5,8 @@ failures-are-right     Nothing is broken that the oracle confirms. A counterexam
                        assumption, and that of `converges` or `recovers` ends in a dead state.
 unnamed-writes         Leaving out `updates=`, or a part of it, never turns `Broken` into `Holds`.
 excluded-states        A pass under `assuming=` stands if the excluded step is removed instead.
-harmless-clock         A read of the clock that has no effect hides no violation.
+harmless-clock         A property's read of the clock hides no violation, and a handler's proves
+                       nothing false.
 
 It runs as a command in the folder of a `design.json`, and prints JSON.
 """
@@ -155,8 +156,6 @@ def _clock(checks: Checks, latency: str) -> None:
     graph = checks.graph
     if graph is None:
         return
-    # If a handler reads the clock, runs are only sampled. An assumption may reject nearly all.
-    readers = ["property"] if checks.design.assumption else ["property", "handler"]
     targets = {}
     for world, depth in zip(graph.worlds, graph.depths, strict=True):
         if 0 < depth <= _TIMED_STEPS_MAX:
@@ -166,11 +165,13 @@ def _clock(checks: Checks, latency: str) -> None:
         verdict = checks.variant("timed", **timed).check("always", _TIMED_STATES_MAX)
         if not isinstance(verdict, Broken) or len(verdict.schedule) > _TIMED_STEPS_MAX:
             continue
-        for reader in readers:
-            file = checks.variant(f"{reader}_reads_clock", clock_reader=reader, **timed)
-            if not file.check("always").broken:
-                checks.breach("harmless-clock", f"a read by a {reader} hides the values {target}")
-                return
+        if not checks.variant("property", clock_reader="property", **timed).check("always").broken:
+            checks.breach("harmless-clock", f"a read by a property hides the values {target}")
+            return
+        # If a handler reads the clock, runs are only sampled, and may miss a rare order.
+        if checks.variant("handler", clock_reader="handler", **timed).check("always").holds:
+            checks.breach("harmless-clock", f"a read by a handler proves that {target} never occur")
+            return
 
 
 STAGES: dict[str, Callable[..., None]] = {

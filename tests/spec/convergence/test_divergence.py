@@ -59,7 +59,7 @@ def value_of(node):
 
 
 def answer_for(world, updates=None):
-    divergence = Divergence(value_of, None if updates is None else Updates.of(updates))
+    divergence = Divergence(value_of, updates and Updates.of(updates))
     return divergence.continuations(world).outcome(world).answer
 
 
@@ -142,15 +142,14 @@ class Concatenating(Replica):
 
 
 def test_a_timer_that_writes_through_a_peer_is_not_accused():
-    world = World.of(Requesting("a"), Requesting("b"))
-    assert answer_for(world) is Answer.AGREES
-    assert answer_for(world, updates=[]) is Answer.KEEPS_CHANGING
+    assert answer_for(World.of(Requesting("a"), Requesting("b"))) is Answer.AGREES
+    assert answer_for(World.of(Requesting("a", 1), Requesting("b"))) is Answer.KEEPS_CHANGING
 
 
 @pytest.mark.parametrize("value", ["x", (1,)])
 def test_values_that_grow_exponentially_end_the_run(value):
-    world = World.of(Concatenating("a", value), Concatenating("b", value))
-    assert answer_for(world, updates=[]) is Answer.KEEPS_CHANGING
+    world = World.of(Concatenating("a", value), Concatenating("b", 2 * value))
+    assert answer_for(world) is Answer.KEEPS_CHANGING
 
 
 class Writing(Replica):
