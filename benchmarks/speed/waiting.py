@@ -126,7 +126,7 @@ def measured(name: str, measure: str, turns: int) -> list[float]:
     """Return the `measure` of the design `name`, by hand and then with waits, if it has that."""
     design = DESIGNS[name]
     if measure == "step":
-        return fastest(design, step_timer, turns)
+        return fastest(design, step_timer, 10 * turns)  # A turn takes only milliseconds.
     if measure == "simulation":
         return fastest(design, simulation_timer, turns)
     if measure == "states":
@@ -155,7 +155,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("measures", nargs="*", metavar="measure")
     parser.add_argument("--design", choices=DESIGNS, action="append")
-    parser.add_argument("--turns", type=int, default=15)
+    parser.add_argument("--turns", type=int, default=10)
     options = parse(parser, small="step simulation --turns 1")
     if not FORMATS.keys() >= set(options.measures):
         parser.error(f"the measures are {', '.join(FORMATS)}")

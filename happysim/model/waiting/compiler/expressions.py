@@ -103,7 +103,11 @@ class Expressions:
         if isinstance(node, ast.FormattedValue):
             text = self.kept(ast.copy_location(ast.JoinedStr([node]), node), out)
             return ast.copy_location(ast.FormattedValue(text, -1, None), node)
-        return node if self._is_stable(node, rebound) else self.kept(node, out)
+        if not self._is_stable(node, rebound):
+            return self.kept(node, out)
+        if isinstance(node, ast.Name):  # If it is unbound, that raises before the await.
+            out += template("NAME", node, NAME=node.id)
+        return node
 
     def kept(self, node: ast.expr, out: Block) -> Any:
         """Evaluate `node` now, and return the temporary that holds its value."""
