@@ -16,9 +16,8 @@ from __future__ import annotations
 
 import argparse
 import multiprocessing
-import statistics
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 from unittest import mock
 
@@ -113,13 +112,16 @@ def states_of(model: Any, arguments: dict[str, int]) -> int:
     return report.worlds
 
 
-def seconds_of_check(name: str, is_by_hand: bool, seed: int | None) -> float:
-    """Return the time in which the default strategy finds a bug with `seed`, or else the proof."""
+def mean_seconds(name: str, is_by_hand: bool, seeds: Sequence[int | None]) -> float:
+    """Return the mean time of the default strategy: for the bug with a seed, or else the proof."""
     model = DESIGNS[name].by_hand if is_by_hand else DESIGNS[name].waiting
     began = time.process_time()
-    verdict = check(model.fixed if seed is None else model.bug, seed=seed, workers=1)
-    assert verdict.holds if seed is None else verdict.broken, verdict
-    return time.process_time() - began
+    for seed in seeds:
+        prop = model.fixed if seed is None else model.bug
+        verdict = check(prop, seed=seed, workers=1)
+        assert verdict.holds if seed is None else verdict.broken, verdict
+        prop.scenario.renew()  # The next search must not find its steps cached.
+    return (time.process_time() - began) / len(seeds)
 
 
 def measured(name: str, measure: str, turns: int) -> list[float]:
@@ -135,10 +137,7 @@ def measured(name: str, measure: str, turns: int) -> list[float]:
         return [states_of(model, design.small) for model in (design.by_hand, design.waiting)]
     seeds = range(1, BUG_SEEDS + 1) if measure == "bug" else [None]
     with multiprocessing.get_context("spawn").Pool(1, maxtasksperchild=1) as pool:
-        return [
-            statistics.mean(pool.apply(seconds_of_check, (name, twin, seed)) for seed in seeds)
-            for twin in (True, False)
-        ]
+        return [pool.apply(mean_seconds, (name, twin, seeds)) for twin in (True, False)]
 
 
 FORMATS = {
