@@ -16,6 +16,7 @@ from happysim.content.overriding import overriding
 from happysim.errors import ScenarioError
 from happysim.step.process import NodeProcess
 from happysim.worlds.state_texts import state_texts
+from happysim.worlds.symmetry.symmetry import advice_on_calls
 from happysim.worlds.tables.rows import Effect
 
 if TYPE_CHECKING:
@@ -143,7 +144,8 @@ class SymmetryCheck:
             f"  there is the step `{wrong.choice}`;\n"
             f"  with {one} and {other} swapped {self._difference(to, before, wanted, nearest)}\n"
             "  A step may compare names for equality only. Anything that depends on their order (a "
-            "list of names, the largest, the first peer) breaks symmetry."
+            "list of names, the largest, the first peer) breaks symmetry"
+            f"{advice_on_calls(tables)}."
         )
 
     def _difference(self, slot: int, before: int, wanted: _Content, found: _Content | None) -> str:

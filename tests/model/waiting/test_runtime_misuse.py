@@ -5,7 +5,19 @@ import inspect
 
 import pytest
 
-from happysim import Node, ProtocolError, Timing, World, action, always, check, on, remote, simulate
+from happysim import (
+    Node,
+    ProtocolError,
+    ScenarioError,
+    Timing,
+    World,
+    action,
+    always,
+    check,
+    on,
+    remote,
+    simulate,
+)
 from happysim.faults import byzantine
 from tests.support.waiting import Store, final, verdict
 
@@ -327,3 +339,24 @@ def test_an_undeclared_exception_of_a_remote_method_names_raises(method):
 
     found = check(always(World.of(Undeclared("s"), Asking("c")))(lambda world: True))
     assert "write @remote(raises=Expired)" in found.reason
+
+
+def test_an_error_quotes_only_the_users_code():
+    with pytest.raises(ProtocolError, match=r"cannot use `async with self.connection\(host\)`"):
+
+        class Pooled(Node):
+            async def on_start(self, host):
+                async with self.connection(host):
+                    pass
+
+            async def connection(self, host):
+                await host.sleep(1)
+
+
+def test_separate_calls_to_symmetric_nodes_name_call_all():
+    class Asking(Node):
+        async def on_start(self, host):
+            await host.gather(*(host.call(name, Undeclared.at_once()) for name in "ab"))
+
+    with pytest.raises(ScenarioError, match=r"with one host\.call_all"):
+        World.of(Undeclared("a"), Undeclared("b"), Asking("c"), symmetric=("a", "b"))

@@ -27,6 +27,7 @@ from happysim.model.waiting.compiler.syntax import (
     method_called,
     replace_nodes,
     template,
+    users_text,
     waits,
 )
 
@@ -244,7 +245,7 @@ class Statements:
         lock = item.context_expr
         if method_called(lock, self._source.host_name) != "lock":
             advice = advice_for_async_with(self._source, lock)
-            text = f"a node cannot use `async with {ast.unparse(lock)}`; {advice}"
+            text = f"a node cannot use `async with {users_text(lock)}`; {advice}"
             raise self._source.error(node, text)
         source = """
             LOCK = VALUE
