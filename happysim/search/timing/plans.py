@@ -181,7 +181,7 @@ class Follower:
                 if after is None:
                     break
                 is_wait = is_taken and step.choice.kind is Kind.WAIT
-                if late := self._waited(point, after.now if is_wait else just_before(after.now)):
+                if late := self.waited(point, after.now if is_wait else just_before(after.now)):
                     yield late
                     return
                 if is_wait:
@@ -192,7 +192,7 @@ class Follower:
                 yield point
                 target = after.now if is_taken else target
 
-    def _waited(self, point: Point, at: int) -> Point | None:
+    def waited(self, point: Point, at: int) -> Point | None:
         """Return the state at the time `at` after `point`, if the property is violated by then."""
         is_of_states = self.prop.sort in (Sort.ALWAYS, Sort.REACHABLE)
         if not (self.reads_time and is_of_states and at > point.moment.now):
@@ -213,7 +213,7 @@ class Follower:
         """Take `step` near the time `target`, or one that must precede it, and say if it was it."""
         steps, choice = self.steps, step.choice
         slot = steps.tables.slot_of.get(choice.node, -1)
-        found = self._match(moment, slot, step, target, manner)
+        found = self.match(moment, slot, step, target, manner)
         if found is None:
             return None, False
         cause, first, last = found
@@ -262,7 +262,7 @@ class Follower:
         effect = effects[0] if len(effects) == 1 else min(effects, key=unlike, default=None)
         return effect and self.steps.take(moment, slot, cause, effect, at, reading)
 
-    def _match(
+    def match(
         self, moment: Moment, slot: int, step: Step, target: int, manner: Manner
     ) -> tuple[Any, int, float] | None:
         """Return what is pending and most like `step`, with its first and last time, or None."""
