@@ -30,30 +30,38 @@ class Fault(NamedTuple):
     is_deviation: bool = False  # that of a Byzantine node
 
 
-class Delay(NamedTuple):
-    """A `message` has not arrived `before` a step. If that is its own delivery, it was slow.
+class Order(NamedTuple):
+    """Step `first` comes before step `second`. If they are the same, that message is slow.
 
     Attributes:
-        ahead: The messages that precede it on an ordered link, and have not arrived either.
-        of_reply: Whether that step is a timer of its sender, which a reply could have preceded.
+        second: None for the arrival of a message that the run never delivers.
+        message: The message of the second step, if that is a delivery.
+        is_overtaken: Whether a quick network would have delivered `message` before `first`.
+        of_reply: Whether `first` is a timer of its sender, which a reply could have preceded.
     """
 
-    message: Message
-    before: int
-    ahead: tuple[Message, ...] = ()
+    first: int
+    second: int | None
+    message: Message | None = None
+    is_overtaken: bool = False
     of_reply: bool = False
 
     @property
+    def late_message(self) -> Message | None:
+        """Its message, if that is in flight during the first step."""
+        return self.message if self.message and self.message.sent < self.first else None
+
+    @property
     def steps(self) -> tuple[int, ...]:
-        """The steps that show the delay."""
-        numbers = {self.message.sent, self.before, self.message.arrives}
-        return tuple(sorted(filter(None, numbers)))
+        """The steps that its line names. A message that never arrives is known by its sending."""
+        other = self.second or (self.message.sent if self.message else 0)
+        return tuple(sorted({self.first, other} - {0}))
 
 
 class Need(NamedTuple):
     """The `cause` of a failure, with its evidence: the `passing_run` that lacks it."""
 
-    cause: Fault | Delay
+    cause: Fault | Order
     passing_run: Schedule
 
 
@@ -62,7 +70,7 @@ class Explanation:
     """What one counterexample needs.
 
     Attributes:
-        needs: Its needed faults, and then its needed delays.
+        needs: Its needed faults, and then its needed orders.
         other_faults: The faults that no replay has shown to be needed.
         is_replayed: False if the run is too costly to replay with changes, or if it then passes
             even without any.
@@ -85,11 +93,11 @@ class Explanation:
         return self.is_replayed and not self.is_cut_short
 
     @property
-    def delays(self) -> list[Delay]:
-        """The needed delays."""
-        return [need.cause for need in self.needs if isinstance(need.cause, Delay)]
+    def orders(self) -> list[Order]:
+        """The needed orders."""
+        return [need.cause for need in self.needs if isinstance(need.cause, Order)]
 
     @property
-    def steps(self) -> set[int]:
-        """The steps of all needs."""
-        return {number for need in self.needs for number in need.cause.steps}
+    def late_messages(self) -> list[Message]:
+        """The messages whose delay is needed."""
+        return [order.late_message for order in self.orders if order.late_message]

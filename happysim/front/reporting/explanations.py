@@ -8,7 +8,7 @@ from typing import Any
 from happysim.sandbox.intercept import patched
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Broken, Verdict
-from happysim.trace.needs import Delay, Explanation, Fault, Need
+from happysim.trace.needs import Explanation, Fault, Need, Order
 from happysim.trace.render.explanation_text import cause_text, explanation_lines
 
 
@@ -39,18 +39,27 @@ def explanation_fields(verdict: Broken, run: Run) -> dict[str, Any]:
     }
 
 
-def _cause_fields(cause: Fault | Delay, run: Run) -> dict[str, Any]:
+def _cause_fields(cause: Fault | Order, run: Run) -> dict[str, Any]:
     return {"text": cause_text(cause, run), "steps": list(cause.steps)}
 
 
 def _need_fields(need: Need, run: Run) -> dict[str, Any]:
     cause = need.cause
     fields = {"kind": "fault", **_cause_fields(cause, run)}
-    if isinstance(cause, Delay):
-        fields["kind"] = "late reply" if cause.of_reply else "late message"
-        fields["delivery"] = str(cause.message.delivery)
-        fields["sent"] = cause.message.sent
-        fields["arrives"] = cause.message.arrives
-        fields["before"] = cause.before
+    if isinstance(cause, Order):
+        fields |= _order_fields(cause)
     fields["passing_run"] = [{"choice": str(step), "time_ns": step.at} for step in need.passing_run]
+    return fields
+
+
+def _order_fields(order: Order) -> dict[str, Any]:
+    fields: dict[str, Any] = {"kind": "order"}
+    if order.late_message is not None:
+        fields["kind"] = "late reply" if order.of_reply else "late message"
+    if order.message is not None:
+        fields["delivery"] = str(order.message.delivery)
+        fields["sent"] = order.message.sent
+        fields["arrives"] = order.message.arrives
+    fields["before"] = order.first
+    fields["after"] = order.second
     return fields

@@ -28,7 +28,7 @@ from happysim.trace.changes import fields_of, is_adopted, raised
 from happysim.trace.render.captions import Look, captions, drawn_in, states_of
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.diagram import diagram
-from happysim.trace.render.explanation_text import explanation_lines
+from happysim.trace.render.explanation_text import explanation_lines, named_steps
 from happysim.trace.render.field_edits import field_edits, texts_of
 from happysim.trace.render.folding import summary_of
 from happysim.trace.render.outline import outline_of
@@ -94,7 +94,7 @@ def reported(verdict: Verdict) -> tuple[Run, dict[str, Any]]:
         "fields": sorted(outline_of(run, verdict.of, look["dead"]).fields),
         "at": look["dead"],
         "explanation": [*map(plain, explanation_lines(look["explanation"], run))],
-        "needed": sorted(look["explanation"].steps),
+        "needed": sorted(named_steps(look["explanation"], run)),
     }
 
 

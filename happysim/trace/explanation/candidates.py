@@ -1,21 +1,50 @@
-"""Lists what a run might need: its faults, and the delays of its messages."""
+"""Lists what a run might need: its faults, and the orders of its steps."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import replace
+from enum import IntEnum
+from operator import attrgetter
+from typing import NamedTuple
 
 from happysim.model.choice import FAULT_KINDS, Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.fault_steps import Caption
 from happysim.search.schedule import Run
-from happysim.trace.message_origins import sendings
-from happysim.trace.needs import Delay, Fault, Message
+from happysim.trace.explanation.original import Original, Step
+from happysim.trace.needs import Fault, Order
 from happysim.trace.render.draws import deviates
 from happysim.trace.render.polls import is_fault
 from happysim.trace.render.program_steps import steps_of
-from happysim.trace.render.timed_facts import facts_of, senders_of
 from happysim.trace.timed.fault_episodes import episodes_of
+
+# A step is moved before at most this many others, or a long run would have too many pairs.
+_RIVALS_MAX = 8
+_NUMBER = attrgetter("number")
+
+
+class Rank(IntEnum):
+    """How likely it is that an order is the cause for which a reader looks."""
+
+    # A message arrives, but a later message or a timer has overtaken it, or it is slow.
+    LATE = 0
+    # Such a message never arrives.
+    MISSING = 1
+    # It is missed by another process: by its sender, or by the property in the last step.
+    ELSEWHERE = 2
+    # Any other race. Most of these only decide which process plays which part.
+    EARLY = 3
+
+
+class Race(NamedTuple):
+    """Step `first` comes before step `second`. If they are the same, that message is slow."""
+
+    rank: Rank
+    first: Step
+    second: Step
 
 
 def faults_of(run: Run) -> list[Fault]:
@@ -48,97 +77,94 @@ def deviations_of(run: Run) -> Iterator[Fault]:
             yield Fault((number,), is_deviation=True)
 
 
-def repeats_of(run: Run) -> Iterator[Fault]:
-    """Yield the steps of `run` in which a duplicating network delivers a message again."""
-    if run.world.tables.network.kind != "duplicating":
-        return
-    seen = set()
-    for number, (choice, sent) in enumerate(zip(run.schedule, senders_of(run), strict=True), 1):
-        if choice.kind is Kind.DELIVER:
-            if (delivery_of(choice), sent) in seen:
-                yield Fault((number,))
-            seen.add((delivery_of(choice), sent))
+def races_of(original: Original) -> list[Race]:
+    """Return the pairs of steps of `original` that may have raced, the likeliest cause first."""
+    at_process: dict[str, list[Step]] = defaultdict(list)
+    for step in original.steps:
+        if step.choice.kind not in (Kind.DROP, Kind.DUPLICATE, Kind.WAIT):
+            at_process[step.choice.node].append(step)
+    keyed = []
+    for second in [*(step for steps in at_process.values() for step in steps), *original.missing]:
+        rivals = _rivals(second, at_process[second.choice.node])
+        if second.is_missing:
+            rivals += _rivals_elsewhere(second, at_process[second.choice.source], original)
+        elif original.is_slow(second):
+            rivals.append(second)
+        for distance, first in enumerate(rivals):
+            race = Race(_rank(first, second), first, second)
+            if race.rank is not Rank.EARLY or not (first.is_fault or second.is_fault):
+                keyed.append((_priority(race, distance), race))
+    return [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
 
 
-def delivery_of(choice: Choice) -> Choice:
-    """Return the plain delivery of the message that `choice` delivers, drops or duplicates."""
-    return Choice(Kind.DELIVER, choice.node, choice.source, choice.what)
+def _rivals(second: Step, steps: list[Step]) -> list[Step]:
+    """Return those `steps` of its process that `second` might have preceded, the last first."""
+    end = bisect_left(steps, second.number, key=_NUMBER)
+    rivals = steps[max(0, end - _RIVALS_MAX) : end][::-1]
+    if second.sent is not None:
+        # The first step that it would have preceded on a quick network.
+        quick = bisect_right(steps, second.sent, key=_NUMBER)
+        if quick < end - _RIVALS_MAX:
+            rivals.append(steps[quick])
+    found = []
+    for first in rivals:
+        if first.identity == second.identity:
+            if second.sent is None:  # To move it further is to move this step.
+                break
+        elif not (second.is_missing and _precedes_sending(first, second)):
+            found.append(first)
+    return found
 
 
-def messages_of(run: Run) -> list[Message]:
-    """Return the messages of `run` that no fault drops, in the order in which they are sent."""
-    facts = facts_of(run)
-    sent_messages = facts.sendings() if facts else sendings(run)
-    fates: dict[tuple[Choice, int | None], list[int]] = {}
-    for number, (choice, sent) in enumerate(zip(run.schedule, senders_of(run), strict=True), 1):
-        if choice.kind in (Kind.DELIVER, Kind.DROP):
-            fates.setdefault((delivery_of(choice), sent), []).append(number)
-    messages = []
-    for delivery, sent in sent_messages:
-        numbers = fates.get((delivery, sent))
-        arrives = numbers.pop(0) if numbers else None
-        if arrives is None or run.schedule[arrives - 1].kind is Kind.DELIVER:
-            messages.append(Message(delivery, sent, arrives))
-    return messages
+def _precedes_sending(first: Step, second: Step) -> bool:
+    """Return whether `first` precedes the sending of `second`, and is not a timeout of it."""
+    return first.number <= (second.sent or 0) and first.choice.kind is not Kind.FIRE
 
 
-class Delays:
-    """Lists the delays of the `messages` of `run`. Each list starts with the smallest change."""
+def _rivals_elsewhere(missing: Step, senders_steps: list[Step], original: Original) -> list[Step]:
+    """Return the steps of other processes that the message `missing` might have changed."""
+    sent = missing.sent or 0
+    start = bisect_right(senders_steps, sent, key=_NUMBER)
+    later = senders_steps[start : start + _RIVALS_MAX]
+    rivals = [step for step in reversed(later) if step.choice.kind is Kind.FIRE]
+    last = original.steps[-1]
+    if last.number > sent and last not in rivals and last.choice.kind is not Kind.DROP:
+        rivals.append(last)
+    return [step for step in rivals if step.choice.node != missing.choice.node]
 
-    def __init__(self, run: Run, messages: Sequence[Message]) -> None:
-        self._run = run
-        self._messages = messages
-        self._senders = senders_of(run)
 
-    def overtaken(self, message: Message) -> Iterator[Delay]:
-        """Yield the delays of `message` that would not occur if the network were quick."""
-        for number in self._rivals(message):
-            if not self._is_in_order(message, number):
-                yield self._delay(message, number)
-        if self._run.kind.has_times and message.arrives:
-            yield self._delay(message, message.arrives)
-
-    def unanswered(self, message: Message) -> Iterator[Delay]:
-        """Yield a delay for the first timer that fires at the sender of `message` meanwhile."""
-        for number in self._in_flight(message):
-            choice = self._run.schedule[number - 1]
-            if choice.kind is Kind.FIRE and choice.node == message.delivery.source:
-                yield self._delay(message, number)._replace(of_reply=True)
-                return
-
-    def outrun(self, message: Message) -> Iterator[Delay]:
-        """Yield the races that `message` loses to messages that were sent no later."""
-        for number in self._rivals(message):
-            if self._is_in_order(message, number):
-                yield self._delay(message, number)
-
-    def _in_flight(self, message: Message) -> range:
-        return range(message.sent + 1, message.arrives or len(self._run.schedule) + 1)
-
-    def _rivals(self, message: Message) -> Iterator[int]:
-        """Yield the steps that the receiver of `message` takes without it, and the run's last."""
-        schedule = self._run.schedule
-        for number in reversed(self._in_flight(message)):
-            choice = schedule[number - 1]
-            is_stray = choice.kind in (Kind.DROP, Kind.DUPLICATE, Kind.CLOCK)
-            is_own = choice.node == message.delivery.node and not is_stray
-            if (is_own or number == len(schedule)) and delivery_of(choice) != message.delivery:
-                yield number
-
-    def _is_in_order(self, message: Message, number: int) -> bool:
-        """Return whether step `number` delivers a message that was sent before `message`."""
-        choice = self._run.schedule[number - 1]
-        sent = self._senders[number - 1]
-        if choice.kind is not Kind.DELIVER or sent is None:
-            return False
+def _rank(first: Step, second: Step) -> Rank:
+    if first.choice.node != second.choice.node:
+        return Rank.ELSEWHERE
+    if second.sent is None or second.sent >= first.number:
+        return Rank.EARLY
+    if first is not second and first.sent is not None:
         # A state does not show in which order one handler has sent two messages on a link.
-        is_same_link = (choice.source, choice.node) == message.link
-        return sent < message.sent or (sent == message.sent and not is_same_link)
+        is_same_link = first.choice.source == second.choice.source
+        if first.sent < second.sent or (first.sent == second.sent and not is_same_link):
+            return Rank.EARLY
+    return Rank.MISSING if second.is_missing else Rank.LATE
 
-    def _delay(self, message: Message, before: int) -> Delay:
-        if not self._run.world.tables.declared.is_ordered:
-            return Delay(message, before)
-        earlier = self._messages[: self._messages.index(message)]
-        on_link = (other for other in earlier if other.link == message.link)
-        ahead = tuple(other for other in on_link if before <= (other.arrives or before))
-        return Delay(message, before, ahead)
+
+def _priority(race: Race, distance: int) -> tuple[int, ...]:
+    """Return the key that sorts `race`. `distance` counts the nearer rivals of its second step."""
+    rank, first, second = race
+    # The newest missing message is usually a heartbeat that has had no time to arrive.
+    place = second.number if second.is_missing else -second.number
+    if rank is Rank.EARLY:
+        is_local = first.sent is None and second.sent is None
+        return rank, is_local, distance, place
+    return rank, place, distance
+
+
+def order_of(race: Race, original: Original) -> Order:
+    """Return `race` in the terms of an explanation."""
+    rank, first, second = race
+    is_senders_timer = first.choice.kind is Kind.FIRE and first.choice.node == second.choice.source
+    return Order(
+        first.number,
+        None if second.is_missing else second.number,
+        original.message_of(second),
+        is_overtaken=rank in (Rank.LATE, Rank.MISSING),
+        of_reply=rank is Rank.ELSEWHERE and is_senders_timer,
+    )

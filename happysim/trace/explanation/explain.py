@@ -2,59 +2,73 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Protocol
 
 from happysim.errors import HappysimError, InternalError
-from happysim.model.choice import Choice
+from happysim.model.choice import Kind
 from happysim.search.liveness.lassos import in_space
 from happysim.search.schedule import Run, initial_world
+from happysim.search.validation import forbidden_step
 from happysim.spec.property import Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
 from happysim.step.call_limit import CallTooLong, can_limit_calls, limited
 from happysim.trace.explanation.candidates import (
-    Delays,
+    Race,
+    Rank,
     deviations_of,
     faults_of,
-    messages_of,
-    repeats_of,
+    order_of,
+    races_of,
 )
-from happysim.trace.explanation.endings import LivenessEnding, SafetyEnding
-from happysim.trace.explanation.replays import SearchedReplays
-from happysim.trace.needs import Delay, Explanation, Fault, Message, Need, Schedule
+from happysim.trace.explanation.changes import Change, without_fault, without_race
+from happysim.trace.explanation.endings import Evidence
+from happysim.trace.explanation.original import Original, UnknownMessage, identity_of
+from happysim.trace.explanation.searched import SearchedRuns
+from happysim.trace.explanation.states import Refuted
+from happysim.trace.needs import Explanation, Fault, Need, Schedule
+from happysim.worlds.world_parts import HistoryNotKept
 
 # In cached steps. That is about a second of CPU time.
-WORK_MAX = 30_000
-# The limit would allow only a few replays of a longer run.
+WORK_MAX = 40_000
+# The limit would allow only a few changes to a longer run.
 _STEPS_MAX = 1_000
 # A changed run may reach a handler that never returns. It is ended after this CPU time.
 _HANG_SECONDS = 10.0
+# The most orders that are listed.
+_ORDERS_MAX = 3
+# Races without an overtaken message are only listed to reach this many needs.
+_NEEDS_MIN = 2
+# Validating a step of a passing run, in cached steps.
+_VALIDATION_COST = 3
 
 
-class Replays(Protocol):
-    """Replays one counterexample with changes."""
+class NearestRuns(Protocol):
+    """Makes the nearest runs of one counterexample, the `original`."""
+
+    original: Original
 
     @property
-    def work(self) -> float:
+    def work(self) -> int:
         """The work so far, in cached steps. It does not depend on earlier searches."""
 
     def fails_unchanged(self) -> bool:
-        """Return whether a replay without a change fails. If not, a pass would show nothing."""
+        """Return whether the run without a change fails. If not, a pass would show nothing."""
 
-    def passing_run(self, cause: Fault | Delay) -> Schedule | None:
-        """Return the run without `cause`, if the scenario allows it and it passes."""
+    def passing_runs(self, changes: Sequence[Change]) -> list[Evidence]:
+        """Return the continued nearest runs for `changes`. Raises `Refuted` unless all pass."""
 
 
 def explain(verdict: Broken, run: Run) -> Explanation:
     """Return what `run`, the counterexample of `verdict`, needs."""
     tables = run.world.tables
     may_hang = tables.call_seconds is not None
-    is_long = len(run.schedule) > _STEPS_MAX
-    is_costly = tables.has_programs or tables.externals or may_hang or is_long
-    has_candidates = not is_costly and run.schedule and (faults_of(run) or messages_of(run))
-    found = _replayed(verdict, run) if has_candidates else None
+    is_costly = tables.has_programs or tables.externals or may_hang
+    is_replayable = not is_costly and 0 < len(run.schedule) <= _STEPS_MAX
+    found = _replayed(verdict, run) if is_replayable else None
     found = found or Explanation(other_faults=tuple(faults_of(run)))
     other_faults = sorted([*found.other_faults, *deviations_of(run)])
     return replace(found, other_faults=tuple(other_faults))
@@ -65,109 +79,129 @@ def _replayed(verdict: Broken, run: Run) -> Explanation | None:
     if verdict.rules.kind is RunKind.SIMULATED:
         from happysim.trace.explanation import simulated  # noqa: PLC0415 - seldom needed
 
-        return _Trials(run, simulated.SimulatedReplays(verdict, run, world)).explanation()
-
-    def explained(ending: SafetyEnding | LivenessEnding) -> Explanation | None:
-        return _Trials(run, SearchedReplays(run, world, ending)).explanation()
-
+        return _explained(verdict, partial(simulated.SimulatedRuns, verdict, run, world))
+    searched = partial(SearchedRuns, verdict, run, world)
     if verdict.cycle is not None:
+        rules = verdict.rules.beyond_bound()
         return in_space(
-            verdict.of,
-            world,
-            verdict.rules.beyond_bound(),
-            lambda space: explained(LivenessEnding(verdict, world, space)),
+            verdict.of, world, rules, lambda space: _explained(verdict, partial(searched, space))
         )
     if verdict.of.sort is Sort.EVENTUALLY:  # Without its times, a simulated run has no deadline.
         return None
     with world.tables.using_up(True):
-        return explained(SafetyEnding(verdict, world))
+        return _explained(verdict, searched)
+
+
+def _explained(verdict: Broken, make_runs: Callable[[], NearestRuns]) -> Explanation | None:
+    """Return the explanation by the runs of `make_runs`, or None if they cannot give one."""
+    try:
+        runs = make_runs()
+        if not runs.fails_unchanged():
+            return None
+    except (InternalError, HistoryNotKept):
+        raise
+    except (Refuted, UnknownMessage, HappysimError):
+        return None  # The failure is an error in the model, which ends any replay.
+    return _Trials(verdict, runs).explanation()
 
 
 class _Trials:
-    """Collects the needs of `run` that its `replays` confirm."""
+    """Collects the needs of the counterexample of `verdict` that its nearest `runs` confirm."""
 
-    def __init__(self, run: Run, replays: Replays) -> None:
-        self._run = run
-        self._replays = replays
-        self._passing_run = replays.passing_run
+    def __init__(self, verdict: Broken, runs: NearestRuns) -> None:
+        self._verdict = verdict
+        self._runs = runs
+        self._original = runs.original
+        run = runs.original.run
+        self._passing_runs = runs.passing_runs
         if can_limit_calls():
-            self._passing_run = limited(replays.passing_run, _HANG_SECONDS)
-        self._messages = messages_of(run)
+            self._passing_runs = limited(runs.passing_runs, _HANG_SECONDS)
         self._lies = [run.schedule[fault.steps[0] - 1] for fault in deviations_of(run)]
         self._fixed_picks = self._lies
         if run.kind is RunKind.SIMULATED:  # A step that has moved in time picks at random.
             self._fixed_picks = [step for step in run.schedule if step.choosing]
-        self._faults: list[Need] = []
-        self._delays: dict[Message, Need] = {}
+        self._validation_work = 0
         self._is_cut_short = False
 
-    def explanation(self) -> Explanation | None:
-        try:
-            if not self._replays.fails_unchanged():
-                return None
-        except InternalError:
-            raise
-        except HappysimError:  # The failure is an error in the model, which ends any replay.
-            return None
-        other_faults = [fault for fault in faults_of(self._run) if not self._try_fault(fault)]
-        for repeat in repeats_of(self._run):
-            self._try_fault(repeat)
-        delays = Delays(self._run, self._messages)
-        self._try_delays(delays.overtaken)
-        self._try_delays(delays.unanswered)
-        # Most races only decide who plays which part. They are the cause if nothing else is.
-        if not (self._faults or self._delays or self._lies):
-            self._try_delays(delays.outrun)
-        in_order = sorted(self._delays.values(), key=lambda need: need.cause.steps[::-1])
-        needs = (*self._faults, *in_order)
-        return Explanation(needs, tuple(other_faults), True, self._is_cut_short)
+    def explanation(self) -> Explanation:
+        original = self._original
+        faults = faults_of(original.run)
+        needs = []
+        for fault in sorted({*faults, *original.repeats}):
+            passing_run = self._passing_run([without_fault(fault, original)])
+            if passing_run is not None:
+                needs.append(Need(fault, passing_run))
+        needed = {need.cause for need in needs}
+        others = tuple(fault for fault in faults if fault not in needed)
+        races = self._needed_races(len(needs) + len(self._lies))
+        for race in sorted(races, key=_place_in_list):
+            needs.append(Need(order_of(race, original), races[race]))
+        return Explanation(tuple(needs), others, True, self._is_cut_short)
 
-    def _try_fault(self, fault: Fault) -> bool:
-        need = self._first_need([fault])
-        if need is not None:
-            self._faults.append(need)
-        return need is not None
-
-    def _try_delays(self, delays_of: Callable[[Message], Iterable[Delay]]) -> None:
-        for message in self._messages:
-            if message not in self._delays and not self._is_cut_short:
-                delays = (delay for delay in delays_of(message) if self._is_new(delay))
-                need = self._first_need(delays)
-                if need is not None:
-                    self._delays[message] = need
-
-    def _is_new(self, delay: Delay) -> bool:
-        """Return False if a known need explains `delay`, or the timer that it is about."""
-        if delay.of_reply and any(delay.before in e.cause.steps[1:] for e in self._delays.values()):
-            return False
-        return not any(message in self._delays for message in delay.ahead)
-
-    def _first_need(self, causes: Iterable[Fault | Delay]) -> Need | None:
-        for cause in causes:
-            if self._is_cut_short or self._replays.work >= WORK_MAX:
-                self._is_cut_short = True
-                return None
-            try:
-                passing_run = self._passing_run(cause)
-            except CallTooLong:
-                self._is_cut_short = True
-                return None
-            except InternalError:
-                raise
-            except HappysimError:  # The changed run is impossible, or has another bug.
+    def _needed_races(self, faults: int) -> dict[Race, Schedule]:
+        """Return the races to list after so many `faults`, each with its passing run."""
+        needed: dict[Race, Schedule] = {}
+        for race in races_of(self._original):
+            is_overtaken = race.rank <= Rank.MISSING
+            room = _ORDERS_MAX if is_overtaken else _NEEDS_MIN - faults
+            if self._is_cut_short or len(needed) >= room:
+                break
+            if any(_repeats(race, known) for known in needed):
                 continue
-            if passing_run is not None and not self._changes_a_pick(passing_run):
-                return Need(cause, passing_run)
+            passing_run = self._passing_run(without_race(race, self._original))
+            if passing_run is not None:
+                needed[race] = passing_run
+        return needed
+
+    def _passing_run(self, changes: Sequence[Change]) -> Schedule | None:
+        """Return one of the nearest runs for `changes`, if there is any and all of them pass."""
+        if not changes:
+            return None
+        self._is_cut_short |= self._runs.work + self._validation_work >= WORK_MAX
+        if self._is_cut_short:
+            return None
+        try:
+            schedules = (evidence() for evidence in self._passing_runs(changes))
+            return next(filter(self._is_valid, schedules), None)
+        except CallTooLong:
+            self._is_cut_short = True
+        except (InternalError, HistoryNotKept):
+            raise
+        except (Refuted, HappysimError):  # A changed run may also have another bug.
+            pass
         return None
 
+    def _is_valid(self, schedule: Schedule) -> bool:
+        """Return whether the scenario allows `schedule`, and it makes no second change."""
+        self._validation_work += _VALIDATION_COST * len(schedule)
+        if self._changes_a_pick(schedule):
+            return False
+        return forbidden_step(replace(self._verdict, schedule=schedule)) is None
+
     def _changes_a_pick(self, changed: Schedule) -> bool:
-        """Return whether a lie or another pick differs in `changed`: that is a second change."""
-        for fixed in self._fixed_picks:
-            picks = {step.choosing for step in changed if _event_of(step) == _event_of(fixed)}
-            if picks and fixed.choosing not in picks:
-                return True
-        return False
+        """Return whether a lie or another fixed pick differs in `changed`."""
+        picks: dict[object, set[str]] = {}
+        for step in changed if self._fixed_picks else ():
+            picks.setdefault(identity_of(step), set()).add(step.choosing)
+        return any(
+            fixed.choosing not in picks.get(identity_of(fixed), {fixed.choosing})
+            for fixed in self._fixed_picks
+        )
 
 
-def _event_of(step: Choice) -> Choice:
-    return Choice(step.kind, step.node, step.source, step.what)
+def _repeats(race: Race, known: Race) -> bool:
+    """Return whether `race` would add little to `known`. Two messages may be late for one step."""
+    if race.rank is Rank.MISSING and known.rank is Rank.MISSING:
+        is_same_link = race.second.identity[1:3] == known.second.identity[1:3]
+        return is_same_link or race.first is known.first
+    return race.second is known.second or (race.first is known.first and race.rank is not Rank.LATE)
+
+
+def _place_in_list(race: Race) -> tuple[int, int]:
+    """Sort a race by the message with which its line begins: the last delivered one is first."""
+    rank, first, second = race
+    if second.is_missing and (second.sent or 0) < first.number:
+        return 1, second.number
+    if rank is Rank.LATE:
+        return 0, -second.number
+    return (0 if first.choice.kind is Kind.DELIVER else 2), -first.number

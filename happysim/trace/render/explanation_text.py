@@ -4,22 +4,25 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
+from typing import TypeVar
 
 from happysim.content.styled_text import clip
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.message_class import message_class, unwrapped
 from happysim.search.schedule import Run
-from happysim.trace.needs import Delay, Explanation, Fault, Message
+from happysim.trace.needs import Explanation, Fault, Order
 from happysim.trace.render.program_captions import program_caption
 from happysim.trace.render.timed_facts import seconds
 
-# The most lines of faults and of delays, and the most others that a line adds to its first.
+# The most lines of faults, and the most like faults whose steps one line names.
 _LINES_MAX = 5
-_LIKEWISE_MAX = 2
+_LIKE_FAULTS_MAX = 4
 # The most characters of the name of a message or a timer, and of the text of a fault.
 _NAME_MAX = 30
 _FAULT_MAX = 70
+
+_T = TypeVar("_T")
 
 
 def explanation_lines(explanation: Explanation, run: Run) -> list[str]:
@@ -29,97 +32,72 @@ def explanation_lines(explanation: Explanation, run: Run) -> list[str]:
     if explanation.needs:
         lines.append("this run needs:")
         lines += _fault_lines(faults, run)
-        lines += _delay_lines(explanation.delays, run)
+        lines += [f"  {_order_text(order, run)}" for order in explanation.orders]
     if explanation.other_faults:
         lines.append("its other faults:" if faults else "the faults of this run:")
         lines += _fault_lines(explanation.other_faults, run)
     if explanation.is_cut_short:
         lines.append("the search for what this run needs was cut short")
-    elif explanation.is_replayed and not lines:
-        lines.append("this run has no fault, and no single late message explains it")
+    elif explanation.is_replayed and not lines and _has_messages(run):
+        lines.append("this run has no fault, and no single order of two steps explains it")
     return lines
 
 
+def _has_messages(run: Run) -> bool:
+    """Return whether `run` sends a message. If not, nobody expects a race."""
+    return any(world.tables.in_flight(world.cells) for world in run.worlds)
+
+
 def named_steps(explanation: Explanation, run: Run) -> set[int]:
-    """Return the steps of the needs that the lines name. Further needs are only counted."""
-    named: list[Fault | Delay] = []
-    for faults in _fault_groups(explanation.needed_faults, run)[:_LINES_MAX]:
-        named += faults[: 1 + _LIKEWISE_MAX]
-    for delays in _by_link(explanation.delays)[:_LINES_MAX]:
-        named += delays[: 1 + _LIKEWISE_MAX]
-    return {number for cause in named for number in cause.steps}
+    """Return the steps that the lines of the needs name, which the diagram and the page mark."""
+    named = {number for order in explanation.orders for number in order.steps}
+    for faults in _first_and_last(_fault_groups(explanation.needed_faults, run), _LINES_MAX):
+        for fault in _first_and_last(faults, _LIKE_FAULTS_MAX):
+            named |= {fault.steps[0], fault.steps[-1]}
+    return named
 
 
-def cause_text(cause: Fault | Delay, run: Run) -> str:
+def cause_text(cause: Fault | Order, run: Run) -> str:
     """Return the words for `cause` that follow "this run needs"."""
-    return _fault_text(cause, run) if isinstance(cause, Fault) else _delay_text(cause, run)
+    return _fault_text([cause], run) if isinstance(cause, Fault) else _order_text(cause, run)
+
+
+def _first_and_last(items: Sequence[_T], count: int) -> list[_T]:
+    """Return at most `count` of `items`. The last is among them, because it is often fatal."""
+    return [*items[: count - 1], items[-1]] if len(items) > count else list(items)
 
 
 def _fault_groups(faults: Sequence[Fault], run: Run) -> list[list[Fault]]:
-    """Group the `faults` of one link's messages. If there are many, group similar others too."""
+    """Group the `faults` that have the same words."""
     groups: dict[Hashable, list[Fault]] = {}
     for fault in faults:
-        first = run.schedule[fault.steps[0] - 1]
-        key: Hashable = fault
-        if fault.is_deviation:
-            key = first.node
-        elif first.source and not first.crashing:
-            key = first.kind, first.source, first.node
-        elif len(faults) > _LINES_MAX:
-            key = first.kind, first.node, first.at
+        key = _beginning(fault, run) if len(fault.steps) == 1 else fault
         groups.setdefault(key, []).append(fault)
     return list(groups.values())
 
 
 def _fault_lines(faults: Sequence[Fault], run: Run) -> list[str]:
-    lines = []
-    for fault, *others in _fault_groups(faults, run):
-        numbers = [f"({other.steps[0]})" for other in others]
-        lines.append(_fault_text(fault, run) + _likewise(numbers))
-    return _items(lines)
-
-
-def _by_link(delays: Sequence[Delay]) -> list[list[Delay]]:
-    links: dict[Hashable, list[Delay]] = {}
-    for delay in delays:
-        links.setdefault(delay.message.link, []).append(delay)
-    return list(links.values())
-
-
-def _delay_lines(delays: Sequence[Delay], run: Run) -> list[str]:
-    lines = []
-    for delay, *others in _by_link(delays):
-        names = [_further_name(other.message, delay.message) for other in others]
-        lines.append(_delay_text(delay, run) + _likewise(names, "also late:"))
-    return _items(lines)
-
-
-def _further_name(message: Message, first: Message) -> str:
-    """Name `message` after `first`, which has the same link."""
-    step = f"({message.arrives})" if message.arrives else f"(sent at {message.sent})"
-    name = _name(message.delivery)
-    return f"another {step}" if name == _name(first.delivery) else f"{name} {step}"
-
-
-def _likewise(names: Sequence[str], words: str = "likewise") -> str:
-    if not names:
-        return ""
-    more = f" and {len(names) - _LIKEWISE_MAX} more" if len(names) > _LIKEWISE_MAX else ""
-    return f"; {words} {', '.join(names[:_LIKEWISE_MAX])}{more}"
-
-
-def _items(lines: list[str]) -> list[str]:
-    if len(lines) > _LINES_MAX:
-        lines = [*lines[:_LINES_MAX], "and more, which --json lists"]
+    groups = _fault_groups(faults, run)
+    lines = [_fault_text(group, run) for group in _first_and_last(groups, _LINES_MAX)]
+    if len(groups) > _LINES_MAX:
+        lines.insert(-1, f"{len(groups) - _LINES_MAX} more, which --json lists")
     return [f"  {line}" for line in lines]
 
 
-def _fault_text(fault: Fault, run: Run) -> str:
-    first, *later = fault.steps
-    if fault.is_deviation:
-        return f"{run.schedule[first - 1].node} deviates from its protocol ({first})"
-    text = f"{_fault_name(first, run)} ({first})"
+def _fault_text(faults: Sequence[Fault], run: Run) -> str:
+    """Return the line for `faults`, which have the same words."""
+    numbers = [f"({fault.steps[0]})" for fault in _first_and_last(faults, _LIKE_FAULTS_MAX)]
+    if len(faults) > _LIKE_FAULTS_MAX:
+        numbers.insert(-1, "...")
+    text = f"{_beginning(faults[0], run)} {', '.join(numbers)}"
+    _, *later = faults[0].steps
     return f"{text}, then {_fault_name(later[-1], run)} ({later[-1]})" if later else text
+
+
+def _beginning(fault: Fault, run: Run) -> str:
+    if fault.is_deviation:
+        return f"{run.schedule[fault.steps[0] - 1].node} deviates from its protocol"
+    return _fault_name(fault.steps[0], run)
 
 
 def _fault_name(number: int, run: Run) -> str:
@@ -141,29 +119,41 @@ def _fault_name(number: int, run: Run) -> str:
     return clip(str(replace(choice, choosing="", reading="", drawing="")), _FAULT_MAX, "...")
 
 
-def _delay_text(delay: Delay, run: Run) -> str:
-    message = delay.message
-    name = _message_name(message)
-    receiver = message.delivery.node
-    choice = run.schedule[delay.before - 1]
-    if delay.before == message.arrives:
-        sent_at = run.schedule[message.sent - 1].at if message.sent else 0
-        return f"{name} to take {seconds((choice.at or 0) - (sent_at or 0))} to reach {receiver}"
-    rival = f"{_name(choice)} ({delay.before})"
-    if delay.of_reply:
-        return f"{rival} to fire before {choice.node} has a reply to {name}"
-    if choice.node != receiver:
-        rival = f"step {delay.before}"
-    if message.arrives:
-        return f"{name} to reach {receiver} after {rival}"
-    return f"{name} not to reach {receiver} before {rival}"
+def _order_text(order: Order, run: Run) -> str:
+    choice = run.schedule[order.first - 1]
+    first = _step_name(order.first, run)
+    second, process = _second_name(order, run)
+    if order.first == order.second:
+        assert order.message is not None
+        sent_at = run.schedule[order.message.sent - 1].at if order.message.sent else 0
+        return f"{first} to take {seconds((choice.at or 0) - (sent_at or 0))} to reach {process}"
+    if order.of_reply:
+        return f"{first} to fire before {choice.node} has a reply from {process} to {second}"
+    if order.second is None and order.late_message:
+        place = f" at {choice.node}" if choice.node not in ("", process) else ""
+        return f"{second} not to reach {process} before {first}{place}"
+    if order.is_overtaken:
+        return f"{second} to reach {process} after {first}"
+    if choice.kind is Kind.DELIVER:
+        return f"{first} to reach {process} before {second}"
+    if order.message is not None:
+        return f"{first} to come before {second} reaches {process}"
+    return f"{first} to come before {second} at {process}"
 
 
-def _message_name(message: Message) -> str:
-    name = _name(message.delivery)
-    if message.arrives:
-        return f"{name} ({message.arrives})"
-    return f"{name} (sent by {message.delivery.source} at {message.sent})"
+def _second_name(order: Order, run: Run) -> tuple[str, str]:
+    """Return the words for the second step of `order`, and its process."""
+    if order.second is not None:
+        return _step_name(order.second, run), run.schedule[order.second - 1].node
+    assert order.message is not None
+    delivery, sent, _ = order.message
+    return f"{_name(delivery)} (sent by {delivery.source} at {sent})", delivery.node
+
+
+def _step_name(number: int, run: Run) -> str:
+    choice = run.schedule[number - 1]
+    sender = f" from {choice.source}" if choice.source else ""
+    return f"{_name(choice)}{sender} ({number})"
 
 
 def _name(choice: Choice) -> str:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
-from happysim.trace.needs import Delay, Explanation
+from happysim.trace.needs import Explanation, Order
 from happysim.trace.render.explanation_text import named_steps
 from happysim.trace.render.field_edits import timers_of
 from happysim.trace.render.polls import is_fault
@@ -22,13 +22,16 @@ _EFFECTS_MAX = 8
 def kept_steps(run: Run, explanation: Explanation, is_stuck: bool) -> list[int]:
     """Return the last step of `run`, those that its `explanation` names, and its faults.
 
-    If it `is_stuck`, add the steps that leave a node without a timer.
+    A late message is also kept where it is sent. If the run `is_stuck`, add the steps that leave a
+    node without a timer.
     """
     steps = enumerate(steps_of(run), 1)
     faults = [number for number, step in steps if is_fault(run, number, step)]
     if len(faults) > _FAULT_STEPS_MAX:  # One cut link may lose any number of messages.
         faults = [number for number in faults if run.schedule[number - 1].kind is not Kind.DROP]
-    kept = [len(run.schedule), *sorted(named_steps(explanation, run)), *faults[:_FAULT_STEPS_MAX]]
+    named = named_steps(explanation, run)
+    named |= {message.sent for message in explanation.late_messages if message.sent}
+    kept = [len(run.schedule), *sorted(named), *faults[:_FAULT_STEPS_MAX]]
     if is_stuck:
         kept += _last_timers(run)
     return list(dict.fromkeys(kept))
@@ -55,7 +58,7 @@ def effects_of(run: Run, explanation: Explanation) -> list[int]:
     found = []
     for need in explanation.needs:
         cause = need.cause
-        starts = [cause.before, cause.message.arrives] if isinstance(cause, Delay) else cause.steps
+        starts = [cause.first, cause.second] if isinstance(cause, Order) else cause.steps
         hops: dict[int | None, int] = dict.fromkeys(filter(None, starts), 0)
         for number, sent in enumerate(senders, 1):
             if sent in hops and number not in hops:

@@ -1,0 +1,153 @@
+"""The steps and the messages of a counterexample, in the form that its changed runs follow."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from dataclasses import dataclass, field
+from functools import lru_cache
+
+from happysim.model.choice import FAULT_KINDS, Choice, Kind
+from happysim.model.clock import is_clock_start
+from happysim.model.message_class import message_class
+from happysim.search.schedule import Run
+from happysim.trace.needs import Fault, Message
+from happysim.trace.render.timed_facts import senders_of
+
+# The kind of a step, its sender, its process, and a text or a class.
+Key = tuple[Kind, str, str, str]
+
+
+def identity_of(choice: Choice) -> Key:
+    """Return what `choice` has in common with the same step after other picks or at other times."""
+    # A client has one next request, and a node one way to start.
+    what = "" if choice.kind in (Kind.INVOKE, Kind.START) else choice.what
+    return choice.kind, choice.source, choice.node, what
+
+
+@lru_cache(4096)
+def role_of(identity: Key) -> Key:
+    """Return `identity` without the values in its message, its timer or its action."""
+    kind, source, node, what = identity
+    return kind, source, node, message_class(what)
+
+
+def delivery_of(choice: Choice) -> Choice:
+    """Return the plain delivery of the message that `choice` delivers, drops or duplicates."""
+    return Choice(Kind.DELIVER, choice.node, choice.source, choice.what)
+
+
+@dataclass(eq=False)
+class Step:
+    """A step of the run, or the arrival of a message that `is_missing` from it.
+
+    Attributes:
+        number: Its number in the run. Those of missing messages follow the run's last.
+        place: Its position in a changed run.
+        time: If the run has times: the latency of its message, or else its own time.
+        message: The index of its message in `Original.messages`.
+        sent: The number of the step that has sent that.
+    """
+
+    number: int
+    choice: Choice
+    place: float
+    time: int = 0
+    message: int | None = None
+    sent: int | None = None
+    is_missing: bool = False
+    identity: Key = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.identity = identity_of(self.choice)
+
+    @property
+    def is_fault(self) -> bool:
+        """True if it begins or ends a fault, and runs no ordinary handler."""
+        return self.choice.kind in FAULT_KINDS or self.choice.kind in (Kind.DROP, Kind.DUPLICATE)
+
+
+class UnknownMessage(Exception):
+    """A step of a run takes a message that none of its steps is known to have sent."""
+
+
+class Original:
+    """The `steps` and the `messages` of `run`. Add each in turn, and then call `finish`.
+
+    Attributes:
+        missing: A step for each message that the run neither delivers nor drops.
+        repeats: The deliveries of messages that a duplicating network has delivered before.
+        quickest: The greatest latency of each link at which a message is not slow.
+    """
+
+    def __init__(self, run: Run) -> None:
+        self.run = run
+        self.end = run.schedule[-1].at or 0
+        self.steps: list[Step] = []
+        self.messages: list[Step] = []
+        self.missing: list[Step] = []
+        self.repeats: list[Fault] = []
+        self.quickest: dict[tuple[str, str], float] = {}
+        self.by_sender: dict[int, list[Step]] = defaultdict(list)
+        self.by_number: dict[int, Step] = {}
+        self._senders = senders_of(run)
+        self._equal: dict[Key, list[Step]] = defaultdict(list)
+        # By message: how often it has arrived or been dropped, less its copies.
+        self._uses = Counter[int | None]()
+
+    def time_of(self, number: int) -> int:
+        """Return the time of step `number`. That of a missing message is the end of the run."""
+        if number > len(self.run.schedule):
+            return self.end
+        return (self.run.schedule[number - 1].at or 0) if number else 0
+
+    def add_message(self, delivery: Choice, sent: int) -> None:
+        """Add the message of `delivery`, which step `sent` has sent."""
+        index = len(self.messages)
+        number = len(self.run.schedule) + 1 + index
+        latency = self.end - self.time_of(sent)
+        message = Step(number, delivery, number, latency, index, sent, is_missing=True)
+        self.messages.append(message)
+        self.by_sender[sent].append(message)
+        self._equal[message.identity].append(message)
+
+    def add_step(self, number: int) -> Step | None:
+        """Add and return step `number`, unless it only sets up a clock. Raises `UnknownMessage`."""
+        choice = self.run.schedule[number - 1]
+        if is_clock_start(choice):
+            return None
+        step = Step(number, choice, number, choice.at or 0)
+        if choice.source:
+            message = self._message_taken_by(number)
+            step.message = message.message
+            step.sent = message.sent
+            step.time -= self.time_of(message.sent or 0)
+            if choice.kind is Kind.DELIVER and self._uses[step.message] > 0:
+                self.repeats.append(Fault((number,)))
+            self._uses[step.message] += -1 if choice.kind is Kind.DUPLICATE else 1
+        self.steps.append(step)
+        self.by_number[number] = step
+        return step
+
+    def _message_taken_by(self, number: int) -> Step:
+        equal = self._equal[identity_of(delivery_of(self.run.schedule[number - 1]))]
+        if not equal:
+            raise UnknownMessage
+        sent = self._senders[number - 1]
+        return min(equal, key=lambda one: (self._uses[one.message] > 0, one.sent != sent))
+
+    def finish(self) -> None:
+        """Find the missing messages."""
+        taken = {step.message for step in self.steps if step.choice.kind is not Kind.DUPLICATE}
+        self.missing = [message for message in self.messages if message.message not in taken]
+
+    def is_slow(self, step: Step) -> bool:
+        """Return whether `step` delivers a message that might have been much quicker."""
+        quickest = self.quickest.get((step.choice.source, step.choice.node))
+        return step.choice.kind is Kind.DELIVER and quickest is not None and step.time > quickest
+
+    def message_of(self, step: Step) -> Message | None:
+        """Return the message that `step` delivers, if any."""
+        if step.sent is None:
+            return None
+        arrives = None if step.is_missing else step.number
+        return Message(delivery_of(step.choice), step.sent, arrives)
