@@ -77,8 +77,12 @@ def deviations_of(run: Run) -> Iterator[Fault]:
             yield Fault((number,), is_deviation=True)
 
 
-def races_of(original: Original) -> list[Race]:
-    """Return the pairs of steps of `original` that may have raced, the likeliest cause first."""
+def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
+    """Return the pairs of steps of `original` that may have raced, the likeliest cause first.
+
+    If it `ends_at_failure`, the property reads all processes in its last step. Otherwise that step
+    is like any other, because the failure is in what follows.
+    """
     at_process: dict[str, list[Step]] = defaultdict(list)
     for step in original.steps:
         if step.choice.kind not in (Kind.DROP, Kind.DUPLICATE, Kind.WAIT):
@@ -87,7 +91,8 @@ def races_of(original: Original) -> list[Race]:
     for second in [*(step for steps in at_process.values() for step in steps), *original.missing]:
         rivals = _rivals(second, at_process[second.choice.node])
         if second.is_missing:
-            rivals += _rivals_elsewhere(second, at_process[second.choice.source], original)
+            last = original.steps[-1] if ends_at_failure else None
+            rivals += _rivals_elsewhere(second, at_process[second.choice.source], last)
         elif original.is_slow(second):
             rivals.append(second)
         for distance, first in enumerate(rivals):
@@ -121,14 +126,13 @@ def _precedes_sending(first: Step, second: Step) -> bool:
     return first.number <= (second.sent or 0) and first.choice.kind is not Kind.FIRE
 
 
-def _rivals_elsewhere(missing: Step, senders_steps: list[Step], original: Original) -> list[Step]:
+def _rivals_elsewhere(missing: Step, senders_steps: list[Step], last: Step | None) -> list[Step]:
     """Return the steps of other processes that the message `missing` might have changed."""
     sent = missing.sent or 0
     start = bisect_right(senders_steps, sent, key=_NUMBER)
     later = senders_steps[start : start + _RIVALS_MAX]
     rivals = [step for step in reversed(later) if step.choice.kind is Kind.FIRE]
-    last = original.steps[-1]
-    if last.number > sent and last not in rivals and last.choice.kind is not Kind.DROP:
+    if last and last.number > sent and last not in rivals and last.choice.kind is not Kind.DROP:
         rivals.append(last)
     return [step for step in rivals if step.choice.node != missing.choice.node]
 

@@ -12,6 +12,7 @@ from happysim.model.choice import Kind
 from happysim.search.liveness.lassos import in_space
 from happysim.search.schedule import Run, initial_world
 from happysim.search.validation import forbidden_step
+from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
@@ -33,7 +34,7 @@ from happysim.trace.needs import Explanation, Fault, Need, Schedule
 from happysim.worlds.world_parts import HistoryNotKept
 
 # In cached steps. That is about a second of CPU time.
-WORK_MAX = 40_000
+WORK_MAX = 25_000
 # The limit would allow only a few changes to a longer run.
 _STEPS_MAX = 1_000
 # A changed run may reach a handler that never returns. It is ended after this CPU time.
@@ -141,7 +142,10 @@ class _Trials:
     def _needed_races(self, faults: int) -> dict[Race, Schedule]:
         """Return the races to list after so many `faults`, each with its passing run."""
         needed: dict[Race, Schedule] = {}
-        for race in races_of(self._original):
+        prop = self._verdict.of
+        looks_ahead = self._verdict.cycle is not None or prop.sort in (Sort.QUIESCENT, Sort.EVENTUALLY)
+        looks_ahead |= bool(recoveries_in(prop))
+        for race in races_of(self._original, ends_at_failure=not looks_ahead):
             is_overtaken = race.rank <= Rank.MISSING
             room = _ORDERS_MAX if is_overtaken else _NEEDS_MIN - faults
             if self._is_cut_short or len(needed) >= room:

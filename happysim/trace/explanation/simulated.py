@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import partial
+from operator import attrgetter
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
 from happysim.sim.replay.fault_events import is_end
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.spec.property import Sort
-from happysim.spec.verdict import Broken, Course
+from happysim.spec.verdict import Broken
 from happysim.trace.explanation.changes import Change, no_change
 from happysim.trace.explanation.endings import Evidence
 from happysim.trace.explanation.original import Key, Original, Step, identity_of, role_of
@@ -30,46 +33,55 @@ from happysim.worlds.world import World
 # A run that takes more steps up to its deadline decides nothing.
 _STEPS_MAX = 4_000
 # A simulated step, which calls its handler, in cached steps.
-_STEP_WORK = 3
+_STEP_WORK = 4
 # Setting up a simulation, in its steps.
 _SETUP_STEPS = 20
 # A run is continued until it is this many times as long as the original.
 _CONTINUED_STRETCH = 2
+# A failure before the run is this many times as long is the old one, which has only moved.
+_PLAN_STRETCH = 1.25
+_SENT = attrgetter("sent")
 
 
-@dataclass
 class _Guide(Guide):
-    """A `Guide` that counts the `losses` of the original which a run has not repeated, by role.
+    """A `Guide` in which a message that is sent at a new time keeps its loss and its copies.
 
-    If it `moves_losses`, a message that is sent at a new time is lost in place of one of those.
+    It stands for the recorded message that is nearest in time, among the equal ones or else among
+    those of its class, unless another message already does.
     """
-
-    moves_losses: bool = False
-    losses: dict[Key, list[Trip]] = field(default_factory=lambda: defaultdict(list))
-    has_moved_message: bool = False
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        for trip in self.trips:
-            if trip.came is None:
-                self.losses[_role(trip.source, trip.target, trip.text)].append(trip)
+        self._like: dict[Key, list[Trip]] = defaultdict(list)
+        self._used = set[tuple[str, str, str, int]]()
+        self._stands_for: dict[tuple[str, str, str, int], Trip] = {}
+        for trip in sorted(self.trips, key=_SENT):
+            identity = Kind.DELIVER, trip.source, trip.target, trip.text
+            for key in {identity, role_of(identity)}:
+                self._like[key].append(trip)
 
     def trip(self, source: str, target: str, text: str, now: int) -> tuple[bool, int | None]:
         was_sent, latency = super().trip(source, target, text, now)
-        lost = self.losses[_role(source, target, text)]
-        own = Trip(source, target, text, now, None)
-        if was_sent and own in lost:
-            lost.remove(own)
-        elif lost and not was_sent:
-            self.has_moved_message = True
-            if self.moves_losses:
-                lost.remove(min(lost, key=lambda trip: abs(trip.sent - now)))
-                return True, None
-        return was_sent, latency
+        if was_sent:
+            self._used.add((source, target, text, now))
+            return was_sent, latency
+        old = self._nearest((Kind.DELIVER, source, target, text), now)
+        if old is None or (source, target, old.text, old.sent) in self._used:
+            return was_sent, latency
+        self._used.add((source, target, old.text, old.sent))
+        self._stands_for[source, target, text, now] = old
+        return (True, None) if old.came is None else (False, old.came - old.sent)
 
+    def copies(self, source: str, target: str, text: str, now: int) -> int:
+        if old := self._stands_for.get((source, target, text, now)):
+            return super().copies(source, target, old.text, old.sent)
+        return super().copies(source, target, text, now)
 
-def _role(source: str, target: str, text: str) -> Key:
-    return role_of((Kind.DELIVER, source, target, text))
+    def _nearest(self, identity: Key, now: int) -> Trip | None:
+        trips = self._like.get(identity) or self._like.get(role_of(identity), [])
+        at = bisect_left(trips, now, key=_SENT)
+        neighbours = trips[max(0, at - 1) : at + 1]
+        return min(neighbours, key=lambda trip: abs(trip.sent - now), default=None)
 
 
 class SimulatedRuns:
@@ -82,56 +94,64 @@ class SimulatedRuns:
         self._world = world
         self._course = verdict.course or course_of(run.schedule)
         self._trips = with_arrivals(trips_of(run, self._course.ends), self._course)
-        latencies = (trip.came - trip.sent for trip in self._trips if trip.came is not None)
+        self._plan_end = _PLAN_STRETCH * self.original.end
+        latencies = sorted(trip.came - trip.sent for trip in self._trips if trip.came is not None)
         # The links may not allow a message to be quicker than any that was seen.
         self._quickest = min(latencies, default=0)
+        usual = latencies[(len(latencies) - 1) // 2] if latencies else 0
         for message in self.original.messages:
-            self.original.quickest[message.choice.source, message.choice.node] = 2 * self._quickest
+            self.original.quickest[message.choice.source, message.choice.node] = 2 * usual
         if self._prop.sort not in (Sort.EVENTUALLY, Sort.QUIESCENT):
             until = _CONTINUED_STRETCH * self.original.end + 2 * self._quickest
             self._course = replace(self._course, until=until)
 
     def fails_unchanged(self) -> bool:
         """See `NearestRuns`."""
-        made = self._simulate(self._guide(no_change(self.original)), self._course)
+        made = self._simulate(self._guide(no_change(self.original)))
         return made.wrong is not None or made.has_raised
 
     def passing_runs(self, changes: Sequence[Change]) -> list[Evidence]:
         """See `NearestRuns`."""
-        passed: list[Evidence] = []
-        for change in changes:
-            guide = self._guide(change)
-            schedule = self._passing_run(change, guide)
-            if schedule is None:
-                continue
-            # A loss that is only missed because its message has moved would be a second change.
-            if guide.has_moved_message and any(guide.losses.values()):
-                self._passing_run(change, self._guide(change, moves_losses=True))
-            passed.append(partial_schedule(schedule))
-        return passed
+        made = (self._passing_run(change) for change in changes if self._is_possible(change))
+        return [partial(tuple, schedule) for schedule in made if schedule is not None]
 
-    def _passing_run(self, change: Change, guide: _Guide) -> Schedule | None:
-        """Return the run of `guide`, or None if `change` has had no effect. Raises `Refuted`."""
-        made = self._simulate(guide, self._course)
+    def _is_possible(self, change: Change) -> bool:
+        """Return False if the steps of `change` surely cannot swap places, to save a simulation."""
+        if change.swapped is None:
+            return True
+        first, second = change.swapped
+        if first in change.edits:
+            # Most timers have a fixed delay.
+            return self.original.by_number[first].choice.kind is not Kind.FIRE
+        moved = change.edits[second]
+        assert moved is not None
+        if moved.sent is None or moved.sent in change.edits:
+            return True
+        return self._time_of(moved) < self.original.time_of(first)
+
+    def _passing_run(self, change: Change) -> Schedule | None:
+        """Return the run for `change`, or None if that has had no effect. Raises `Refuted`."""
+        guide = self._guide(change)
+        made = self._simulate(guide)
         if not self._has_effect(change, made.schedule):
             return None
-        if not _passes(made) and made.now > self.original.end and not guide.is_open_ended:
-            # Its continuation may have met the bug again, so the second one has other delays.
-            other = self._guide(change, guide.moves_losses)
-            other.is_open_ended = True
-            made = self._simulate(other, self._course)
+        if not _passes(made) and made.now > self._plan_end and not guide.is_open_ended:
+            # The continuation may have met the bug again, so the second one has other delays.
+            guide = self._guide(change)
+            guide.is_open_ended = True
+            made = self._simulate(guide)
         if not _passes(made):
             raise Refuted
         return made.schedule
 
-    def _simulate(self, guide: Guide, course: Course) -> GuidedReplay:
+    def _simulate(self, guide: Guide) -> GuidedReplay:
         made = guided_replay(
-            self._world, self._prop, guide, course, steps_max=_STEPS_MAX, decides=False
+            self._world, self._prop, guide, self._course, steps_max=_STEPS_MAX, decides=False
         )
         self.work += _STEP_WORK * (_SETUP_STEPS + len(made.schedule))
         return made
 
-    def _guide(self, change: Change, moves_losses: bool = False) -> _Guide:
+    def _guide(self, change: Change) -> _Guide:
         original = self.original
         schedule = dict(enumerate(original.run.schedule, 1))
         trips = list(self._trips)
@@ -148,7 +168,7 @@ class SimulatedRuns:
             if old is not None:
                 schedule[number] = replace(step.choice, at=at)
         in_order = sorted(schedule.values(), key=lambda choice: choice.at or 0)
-        return _Guide(in_order, trips, ends, moves_losses=moves_losses)
+        return _Guide(in_order, trips, ends)
 
     def _time_of(self, step: Step) -> int:
         """Return the time of the edited `step`. One that has moved is a nanosecond off its rival."""
@@ -184,10 +204,6 @@ class SimulatedRuns:
         earlier = sum(one.identity == step.identity for one in steps if one.number < number)
         equal = [at for at, choice in enumerate(schedule) if identity_of(choice) == step.identity]
         return equal[earlier] if earlier < len(equal) else None
-
-
-def partial_schedule(schedule: Schedule) -> Evidence:
-    return lambda: schedule
 
 
 def _passes(made: GuidedReplay) -> bool:

@@ -148,12 +148,12 @@ class UntimedSteps(Stepper):
         return self._places[key]
 
     def _is_wrong(self, world: World) -> bool:
-        if self.is_of_the_end:
+        if self.is_of_the_end or self.prop.sort in (Sort.STEP_ALWAYS, Sort.NO_RAISE):
             return False
         self.work += self.check_cost
         if self._invariant is not None:
             return self._invariant(world).wrong is not None
-        return self.prop.sort is Sort.QUIESCENT and self._checker.first(world) is not None
+        return self._checker.first(world) is not None
 
     def _state(self, place: Place, choice: Choice | None, sent: list[int]) -> State[Place]:
         world = place.world
