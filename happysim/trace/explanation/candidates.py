@@ -89,7 +89,7 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
             at_process[step.choice.node].append(step)
     keyed = []
     for second in [*(step for steps in at_process.values() for step in steps), *original.missing]:
-        rivals = _rivals(second, at_process[second.choice.node])
+        rivals = _rivals(second, at_process[second.choice.node], original)
         if second.is_missing:
             last = original.steps[-1] if ends_at_failure else None
             rivals += _rivals_elsewhere(second, at_process[second.choice.source], last)
@@ -102,9 +102,13 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
     return [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
 
 
-def _rivals(second: Step, steps: list[Step]) -> list[Step]:
+def _rivals(second: Step, steps: list[Step], original: Original) -> list[Step]:
     """Return those `steps` of its process that `second` might have preceded, the last first."""
     end = bisect_left(steps, second.number, key=_NUMBER)
+    if second.is_missing:
+        # It would have come before all steps after its deadline, so the first stands for them.
+        deadline = original.deadline_of(second)
+        end = min(end, 1 + bisect_right(steps, deadline, key=lambda step: step.choice.at or 0))
     rivals = steps[max(0, end - _RIVALS_MAX) : end][::-1]
     if second.sent is not None:
         # The first step that it would have preceded on a quick network.
@@ -155,6 +159,8 @@ def _priority(race: Race, distance: int) -> tuple[int, ...]:
     rank, first, second = race
     # The newest missing message is usually a heartbeat that has had no time to arrive.
     place = second.number if second.is_missing else -second.number
+    if rank is Rank.MISSING:
+        return rank, -first.number, place
     if rank is Rank.EARLY:
         is_local = first.sent is None and second.sent is None
         return rank, is_local, distance, place

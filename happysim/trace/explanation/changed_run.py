@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
+from enum import Enum, auto
+from itertools import chain
 from typing import Generic, NamedTuple, TypeVar
 
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import Choice
 from happysim.trace.explanation.changes import Change
 from happysim.trace.explanation.original import Key, Original, identity_of, role_of
 from happysim.trace.explanation.pending import Flight, Pending, Wish
-from happysim.trace.explanation.states import Refuted, State, Stepper
+from happysim.trace.explanation.states import OutOfWork, Refuted, State, Stepper
 from happysim.trace.needs import Schedule
 from happysim.worlds.world import World
 
@@ -77,6 +79,16 @@ class Manner(NamedTuple):
     seed: int = 0
 
 
+class Sequel(Enum):
+    """The order in which a continuation delivers the messages that are left."""
+
+    OLDEST_FIRST = auto()
+    # This one also takes the timers and actions in the other order, and each timer early.
+    NEWEST_FIRST = auto()
+    # The oldest first, but all that follows from it arrives before the next.
+    ONE_BY_ONE = auto()
+
+
 class ChangedRun(Generic[_T]):
     """Follows the `change` to `baseline`. A step that is impossible waits until it is possible.
 
@@ -100,8 +112,7 @@ class ChangedRun(Generic[_T]):
         self._swapped = change.swapped
         self._last_edit = max(change.edits, default=0)
         self._furthest = change.start
-        self._is_continued = False
-        self._is_reversed = False
+        self._sequel: Sequel | None = None
         self._turns_max: int | None = None
         self._turns = Counter[Key]()
         self._burst = 0
@@ -112,9 +123,8 @@ class ChangedRun(Generic[_T]):
         """The last state."""
         raise NotImplementedError
 
-    @property
     def schedule(self) -> Schedule:
-        """All steps so far."""
+        """Return all steps so far."""
         raise NotImplementedError
 
     def _step(self) -> bool:
@@ -130,29 +140,29 @@ class ChangedRun(Generic[_T]):
         self._go_on(self._pending.count + len(self._baseline.states) + _ADDED_STEPS)
         return self._swapped is None
 
-    def go_on(self, is_reversed: bool, turns_max: int | None = None) -> None:
+    def go_on(self, sequel: Sequel, turns_max: int | None = None) -> None:
         """Continue the run: deliver what is left, end the faults, and take the timers and actions.
 
-        If it `is_reversed`, the newest message and the last timer come first. Each timer and action
-        gets `turns_max` turns, by default as many as in the original.
+        Each timer and action gets `turns_max` turns, by default as many as in the original.
         """
-        self._is_continued = True
-        self._is_reversed = is_reversed
+        self._sequel = sequel
         self._turns_max = turns_max
         self._turns.clear()
-        self._pending.release()
+        self._pending.is_continued = True
         self._go_on(len(self._baseline.states) + _ADDED_STEPS)
 
     def _go_on(self, steps_max: int) -> None:
         for _ in range(steps_max):
             self._stepper.work += 1
+            if self._stepper.work > self._stepper.work_max:
+                raise OutOfWork
             if not self._step():
                 return
 
     def _unplanned_offers(self) -> list[Wish]:
         """Return the timers, actions and repairs that may come although they are not planned."""
         offers = self.state.offers
-        if not self._is_continued:
+        if self._sequel is None:
             known = self._baseline.offered
             new = [key for key in offers if role_of(key) not in known]
             self.has_new_offers |= bool(new)
@@ -160,7 +170,7 @@ class ChangedRun(Generic[_T]):
                 return []
             return [Wish(key) for key in new if self._turns[role_of(key)] < _TURNS_MIN]
         keys = [*map(identity_of, self._repairs()), *offers]
-        if self._is_reversed:
+        if self._sequel is Sequel.NEWEST_FIRST:
             keys.reverse()
         left = [key for key in keys if self._has_turns(role_of(key))]
         return [Wish(key) for key in sorted(left, key=lambda key: self._turns[role_of(key)])]
@@ -171,8 +181,13 @@ class ChangedRun(Generic[_T]):
         return self._turns[role] < max(_TURNS_MIN, self._baseline.turns[role])
 
     def _new_messages(self) -> Iterator[Wish]:
-        new = self._pending.new
-        return reversed(new) if self._is_reversed else iter(new)
+        """Return the messages that are not planned and may arrive, the preferred one first."""
+        new, held = self._pending.new, self._pending.held
+        if self._sequel is None:
+            return iter(new)
+        if self._sequel is Sequel.NEWEST_FIRST:
+            return chain(reversed(new), reversed(held))
+        return chain(held, new) if self._sequel is Sequel.OLDEST_FIRST else chain(new, held)
 
     @property
     def _is_in_long_burst(self) -> bool:
@@ -213,8 +228,3 @@ class ChangedRun(Generic[_T]):
             return False
         has_same_steps = self._pending.count == len(states) - 1 - self._furthest
         return has_same_steps and self.state.key == states[self._furthest].key
-
-
-def is_delivery(wish: Wish) -> bool:
-    """Return whether `wish` delivers a message."""
-    return wish.identity[0] is Kind.DELIVER

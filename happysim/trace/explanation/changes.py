@@ -113,8 +113,7 @@ def _is_ahead(step: Step, other: Step) -> bool:
     """Return whether the message of `step` was sent before that of `other`, on the same link."""
     if step.message is None or other.message is None:
         return False
-    is_same_link = (step.choice.source, step.choice.node) == (other.choice.source, other.choice.node)
-    return is_same_link and step.message < other.message
+    return step.link == other.link and step.message < other.message
 
 
 def _missing_ahead(step: Step, original: Original) -> list[Step]:

@@ -17,7 +17,7 @@ from happysim.spec.liveness.dead_states import ROUNDS, Trial
 from happysim.spec.property import Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
-from happysim.trace.explanation.changed_run import ChangedRun
+from happysim.trace.explanation.changed_run import ChangedRun, Sequel
 from happysim.trace.explanation.states import Refuted, Stepper
 from happysim.trace.explanation.timed_run import TimedRun
 from happysim.trace.needs import Schedule
@@ -66,17 +66,18 @@ class SafetyEnding:
     ) -> Evidence | None:
         """Return `run` with a continuation that passes, or None. `again` repeats `run`.
 
-        A continuation may meet the same bug by a race of its own, so a second order is tried.
+        A continuation may meet the same bug by a race of its own, so other orders are tried too.
         """
-        if not self._passes(run, is_reversed=False):
-            run = again()
-            if not self._passes(run, is_reversed=True):
-                return None
-        return lambda: run.schedule
+        for sequel in Sequel:
+            if sequel is not Sequel.OLDEST_FIRST:
+                run = again()
+            if self._passes(run, sequel):
+                return run.schedule
+        return None
 
-    def _passes(self, run: ChangedRun[Any], is_reversed: bool) -> bool:
+    def _passes(self, run: ChangedRun[Any], sequel: Sequel) -> bool:
         try:
-            run.go_on(is_reversed, self._turns_max)
+            run.go_on(sequel, self._turns_max)
         except Refuted:
             return False
         world = run.world

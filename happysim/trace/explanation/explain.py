@@ -29,12 +29,14 @@ from happysim.trace.explanation.changes import Change, without_fault, without_ra
 from happysim.trace.explanation.endings import Evidence
 from happysim.trace.explanation.original import Original, UnknownMessage, identity_of
 from happysim.trace.explanation.searched import SearchedRuns
-from happysim.trace.explanation.states import Refuted
+from happysim.trace.explanation.states import OutOfWork, Refuted
 from happysim.trace.needs import Explanation, Fault, Need, Schedule
 from happysim.worlds.world_parts import HistoryNotKept
 
 # In cached steps. That is about a second of CPU time.
-WORK_MAX = 25_000
+WORK_MAX = 22_000
+# A change that has been begun may go on up to this many times that.
+_OVERRUN = 1.25
 # The limit would allow only a few changes to a longer run.
 _STEPS_MAX = 1_000
 # A changed run may reach a handler that never returns. It is ended after this CPU time.
@@ -80,20 +82,22 @@ def _replayed(verdict: Broken, run: Run) -> Explanation | None:
     if verdict.rules.kind is RunKind.SIMULATED:
         from happysim.trace.explanation import simulated  # noqa: PLC0415 - seldom needed
 
-        return _explained(verdict, partial(simulated.SimulatedRuns, verdict, run, world))
-    searched = partial(SearchedRuns, verdict, run, world)
+        return _explained(verdict, run, partial(simulated.SimulatedRuns, verdict, run, world))
+    searched = partial(SearchedRuns, verdict, run, world, _OVERRUN * WORK_MAX)
     if verdict.cycle is not None:
         rules = verdict.rules.beyond_bound()
         return in_space(
-            verdict.of, world, rules, lambda space: _explained(verdict, partial(searched, space))
+            verdict.of, world, rules, lambda space: _explained(verdict, run, partial(searched, space))
         )
     if verdict.of.sort is Sort.EVENTUALLY:  # Without its times, a simulated run has no deadline.
         return None
     with world.tables.using_up(True):
-        return _explained(verdict, searched)
+        return _explained(verdict, run, searched)
 
 
-def _explained(verdict: Broken, make_runs: Callable[[], NearestRuns]) -> Explanation | None:
+def _explained(
+    verdict: Broken, run: Run, make_runs: Callable[[], NearestRuns]
+) -> Explanation | None:
     """Return the explanation by the runs of `make_runs`, or None if they cannot give one."""
     try:
         runs = make_runs()
@@ -101,6 +105,8 @@ def _explained(verdict: Broken, make_runs: Callable[[], NearestRuns]) -> Explana
             return None
     except (InternalError, HistoryNotKept):
         raise
+    except OutOfWork:
+        return Explanation(other_faults=tuple(faults_of(run)), is_cut_short=True)
     except (Refuted, UnknownMessage, HappysimError):
         return None  # The failure is an error in the model, which ends any replay.
     return _Trials(verdict, runs).explanation()
@@ -167,7 +173,7 @@ class _Trials:
         try:
             schedules = (evidence() for evidence in self._passing_runs(changes))
             return next(filter(self._is_valid, schedules), None)
-        except CallTooLong:
+        except (CallTooLong, OutOfWork):
             self._is_cut_short = True
         except (InternalError, HistoryNotKept):
             raise
@@ -196,8 +202,7 @@ class _Trials:
 def _repeats(race: Race, known: Race) -> bool:
     """Return whether `race` would add little to `known`. Two messages may be late for one step."""
     if race.rank is Rank.MISSING and known.rank is Rank.MISSING:
-        is_same_link = race.second.identity[1:3] == known.second.identity[1:3]
-        return is_same_link or race.first is known.first
+        return race.second.link == known.second.link or race.first is known.first
     return race.second is known.second or (race.first is known.first and race.rank is not Rank.LATE)
 
 

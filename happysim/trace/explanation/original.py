@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 from functools import lru_cache
+from math import inf
 
 from happysim.model.choice import FAULT_KINDS, Choice, Kind
 from happysim.model.clock import is_clock_start
@@ -61,6 +62,11 @@ class Step:
         self.identity = identity_of(self.choice)
 
     @property
+    def link(self) -> tuple[str, str]:
+        """The sender and the receiver of its message."""
+        return self.choice.source, self.choice.node
+
+    @property
     def is_fault(self) -> bool:
         """True if it begins or ends a fault, and runs no ordinary handler."""
         return self.choice.kind in FAULT_KINDS or self.choice.kind in (Kind.DROP, Kind.DUPLICATE)
@@ -77,6 +83,7 @@ class Original:
         missing: A step for each message that the run neither delivers nor drops.
         repeats: The deliveries of messages that a duplicating network has delivered before.
         quickest: The greatest latency of each link at which a message is not slow.
+        slowest: The latency after which the timing lets no message arrive, by link.
     """
 
     def __init__(self, run: Run) -> None:
@@ -87,6 +94,7 @@ class Original:
         self.missing: list[Step] = []
         self.repeats: list[Fault] = []
         self.quickest: dict[tuple[str, str], float] = {}
+        self.slowest: dict[tuple[str, str], float] = {}
         self.by_sender: dict[int, list[Step]] = defaultdict(list)
         self.by_number: dict[int, Step] = {}
         self._senders = senders_of(run)
@@ -142,8 +150,12 @@ class Original:
 
     def is_slow(self, step: Step) -> bool:
         """Return whether `step` delivers a message that might have been much quicker."""
-        quickest = self.quickest.get((step.choice.source, step.choice.node))
+        quickest = self.quickest.get(step.link)
         return step.choice.kind is Kind.DELIVER and quickest is not None and step.time > quickest
+
+    def deadline_of(self, message: Step) -> float:
+        """Return the last time at which `message` can arrive."""
+        return self.time_of(message.sent or 0) + self.slowest.get(message.link, inf)
 
     def message_of(self, step: Step) -> Message | None:
         """Return the message that `step` delivers, if any."""

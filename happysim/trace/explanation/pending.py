@@ -41,6 +41,11 @@ class Wish(NamedTuple):
         """Its position in the plan. A step that is not planned comes at once."""
         return self.step.place if self.step else 0
 
+    @property
+    def is_delivery(self) -> bool:
+        """True if it delivers a message."""
+        return self.identity[0] is Kind.DELIVER
+
 
 class Pending:
     """The planned `steps` of a changed run, which has repeated `original` up to step `start`.
@@ -51,6 +56,8 @@ class Pending:
     Attributes:
         planned: The planned steps whose messages have been sent, in their order.
         new: The messages that should arrive at once.
+        held: The messages that stand for missing ones. Only a continuation delivers them.
+        is_continued: Whether that has begun. Any further such message is then new.
         count: The number of planned steps that are left.
     """
 
@@ -64,10 +71,11 @@ class Pending:
     ) -> None:
         self.planned: list[Wish] = []
         self.new: list[Wish] = []
+        self.held: list[Wish] = []
+        self.is_continued = False
         self.count = len(steps)
         self._original = original
         self._is_loose = is_loose
-        self._held: list[Wish] | None = []
         self._of_message: dict[int | None, list[Step]] = defaultdict(list)
         self._offered: dict[Key, deque[Step]] = defaultdict(deque)
         self._others: dict[Key, deque[Step]] = defaultdict(deque)
@@ -109,17 +117,11 @@ class Pending:
 
     def wish_for(self, envelope: int, sent: int) -> Wish | None:
         """Return the delivery of the message `envelope` that was `sent` at that time."""
-        for wish in [*self.planned, *self.new, *(self._held or ())]:
+        for wish in [*self.planned, *self.new, *self.held]:
             flight = wish.flight
-            assert flight is not None
-            if (flight.envelope, flight.sent) == (envelope, sent) and wish.identity[0] is Kind.DELIVER:
+            if flight and wish.is_delivery and (flight.envelope, flight.sent) == (envelope, sent):
                 return wish
         return None
-
-    def release(self) -> None:
-        """From now on, let the messages that stand for missing ones arrive."""
-        self.new[:0] = self._held or ()
-        self._held = None
 
     # -- what has happened -------------------------------------------------------------------------
 
@@ -132,8 +134,7 @@ class Pending:
             else:
                 self.planned.remove(wish)
         elif wish.flight is not None:
-            waiting = self.new if wish in self.new else self._held
-            assert waiting is not None
+            waiting = self.new if wish in self.new else self.held
             waiting.remove(wish)
 
     def add_crash(self, step: Step) -> None:
@@ -189,7 +190,7 @@ class Pending:
             identity = step.choice.kind, *flight.identity[1:]
             insort(self.planned, Wish(identity, step, flight), key=lambda wish: wish.place)
         if all(step.choice.kind is Kind.DUPLICATE for step in steps):
-            waiting = self.new if self._held is None else self._held
+            waiting = self.new if self.is_continued else self.held
             waiting.append(Wish(flight.identity, None, flight))
 
 

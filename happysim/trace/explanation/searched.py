@@ -31,11 +31,12 @@ _INTERLEAVINGS_WORK = 2_000
 class SearchedRuns:
     """The `NearestRuns` of `run`, the counterexample of `verdict` from `world`.
 
-    A liveness property needs its `space`. Raises `Refuted` if `run` cannot be repeated.
+    A liveness property needs its `space`. Raises `Refuted` if `run` cannot be repeated. The methods
+    raise `OutOfWork` once the steps have cost `work_max`.
     """
 
     def __init__(
-        self, verdict: Broken, run: Run, world: World, space: ProductSpace | None = None
+        self, verdict: Broken, run: Run, world: World, work_max: float, space: ProductSpace | None = None
     ) -> None:
         self.original = Original(run)
         liveness = space and LivenessEnding(verdict, world, space)
@@ -51,6 +52,7 @@ class SearchedRuns:
             untimed = self._stepper = UntimedSteps(verdict, world, root)
             self._new_run = partial(UntimedRun, untimed, untimed_baseline(untimed, self.original))
         self.original.finish()
+        self._stepper.work_max = work_max
         self._ending = liveness or SafetyEnding(verdict, self._stepper)
         # Any action may be a write, which `converges` does not have to survive.
         self._takes_new_offers = not verdict.of.divergence

@@ -40,6 +40,8 @@ _SETUP_STEPS = 20
 _CONTINUED_STRETCH = 2
 # A failure before the run is this many times as long is the old one, which has only moved.
 _PLAN_STRETCH = 1.25
+# A message that is moved back takes at most this many times the longest latency of the run.
+_SLOWER_MAX = 4
 _SENT = attrgetter("sent")
 
 
@@ -98,9 +100,10 @@ class SimulatedRuns:
         latencies = sorted(trip.came - trip.sent for trip in self._trips if trip.came is not None)
         # The links may not allow a message to be quicker than any that was seen.
         self._quickest = min(latencies, default=0)
+        self._slowest = max(latencies, default=0)
         usual = latencies[(len(latencies) - 1) // 2] if latencies else 0
         for message in self.original.messages:
-            self.original.quickest[message.choice.source, message.choice.node] = 2 * usual
+            self.original.quickest[message.link] = 2 * usual
         if self._prop.sort not in (Sort.EVENTUALLY, Sort.QUIESCENT):
             until = _CONTINUED_STRETCH * self.original.end + 2 * self._quickest
             self._course = replace(self._course, until=until)
@@ -116,18 +119,25 @@ class SimulatedRuns:
         return [partial(tuple, schedule) for schedule in made if schedule is not None]
 
     def _is_possible(self, change: Change) -> bool:
-        """Return False if the steps of `change` surely cannot swap places, to save a simulation."""
+        """Return whether the steps of `change` may swap places if no timer has to move.
+
+        A message does not become quicker than any other, or much slower.
+        """
         if change.swapped is None:
             return True
+        original = self.original
         first, second = change.swapped
-        if first in change.edits:
-            # Most timers have a fixed delay.
-            return self.original.by_number[first].choice.kind is not Kind.FIRE
-        moved = change.edits[second]
-        assert moved is not None
-        if moved.sent is None or moved.sent in change.edits:
+        moved = [step for step in change.edits.values() if step is not None]
+        if any(step.choice.kind is Kind.ACT for step in moved):
             return True
-        return self._time_of(moved) < self.original.time_of(first)
+        if first in change.edits:
+            return moved[-1].sent is not None and moved[-1].time <= _SLOWER_MAX * self._slowest
+        olds = (original.by_number.get(step.number, step) for step in moved if not step.is_missing)
+        gain = sum(old.time - self._quickest for old in olds if old.sent is not None)
+        last = moved[-1]
+        if last.is_missing:
+            return original.time_of(last.sent or 0) + self._quickest - gain < original.time_of(first)
+        return original.time_of(second) - gain < original.time_of(first)
 
     def _passing_run(self, change: Change) -> Schedule | None:
         """Return the run for `change`, or None if that has had no effect. Raises `Refuted`."""

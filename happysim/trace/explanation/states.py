@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from functools import cache
+from math import inf
 from typing import Generic, TypeVar
 
 from happysim.model.choice import Choice, Kind
@@ -21,6 +22,10 @@ _T = TypeVar("_T")
 
 class Refuted(Exception):
     """A nearest run fails, or cannot be shown to pass."""
+
+
+class OutOfWork(Exception):
+    """The limit on the work has ended a run."""
 
 
 @dataclass(eq=False)
@@ -55,6 +60,7 @@ class Stepper:
         self.is_of_the_end = bool(self.prop.divergence) or verdict.cycle is not None
         self.recoveries = len(recoveries_in(self.prop))
         self.work = 0
+        self.work_max = inf
         self.call_cost = call_cost(world)
         self.check_cost = 1 + RECOVERY_COST * self.recoveries
         self._own_offers = cache(self._offers_of)

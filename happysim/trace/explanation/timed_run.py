@@ -11,7 +11,7 @@ from happysim.search.timing.plans import Point
 from happysim.search.timing.steps import FAIL, RESUME, START, Moment
 from happysim.search.timing.steps import Flight as TimedFlight
 from happysim.spec.continuation_rule import repairs
-from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Manner, is_delivery
+from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Manner, Sequel
 from happysim.trace.explanation.changes import Change
 from happysim.trace.explanation.original import Original, identity_of
 from happysim.trace.explanation.pending import Wish
@@ -60,8 +60,11 @@ def timed_baseline(steps: TimedSteps, original: Original) -> Baseline[Point]:
         state = after
         baseline.add(state)
     margin = _QUICK_GAPS * steps.follower.short_gap
-    for link in {(step.choice.source, step.choice.node) for step in original.messages}:
-        original.quickest[link] = steps.steps.declared.latency_ns(*link)[0] + margin
+    for link in {message.link for message in original.messages}:
+        least, most = steps.steps.declared.latency_ns(*link)
+        original.quickest[link] = least + margin
+        if not steps.steps.is_ordered:  # An ordered link holds its messages during a fault.
+            original.slowest[link] = most
     return baseline
 
 
@@ -75,9 +78,9 @@ class TimedRun(ChangedRun[Point]):
         self._timed = steps
         self._end = baseline.original.end
         self._until = int(_PLAN_STRETCH * self._end)
-        schedule = baseline.original.run.schedule
-        if any(number not in baseline.original.by_number for number in change.edits if number <= len(schedule)):
-            kept = [step for number, step in enumerate(schedule, 1) if number not in change.edits]
+        if change.start == 0:  # The change may be to a clock.
+            schedule = enumerate(baseline.original.run.schedule, 1)
+            kept = [choice for number, choice in schedule if number not in change.edits]
             self.state = steps.first(kept)
 
     @property
@@ -90,13 +93,12 @@ class TimedRun(ChangedRun[Point]):
         """See `ChangedRun`."""
         return TimedWorld(self._timed.steps.world_of(self.moment), self.moment.now)
 
-    @property
     def schedule(self) -> Schedule:
         """See `ChangedRun`."""
         return self._timed.steps.schedule_of(self.moment)
 
-    def go_on(self, is_reversed: bool, turns_max: int | None = None) -> None:
-        """See `ChangedRun`. If it `is_reversed`, timers fire as early as they can."""
+    def go_on(self, sequel: Sequel, turns_max: int | None = None) -> None:
+        """See `ChangedRun`."""
         moment = self.moment
         timers = self._timed.steps.timers(moment)
         deadlines = [first if last == inf else int(last) for _, _, first, last in timers]
@@ -105,7 +107,7 @@ class TimedRun(ChangedRun[Point]):
         self._until = max(_CONTINUED_STRETCH * self._end, last + self._end // 2)
         if turns_max == 0:
             self._until = max([moment.now, *arrivals])
-        super().go_on(is_reversed, turns_max)
+        super().go_on(sequel, turns_max)
 
     def _repairs(self) -> Iterable[Choice]:
         moment, names = self.moment, self._stepper.tables.names
@@ -128,7 +130,7 @@ class TimedRun(ChangedRun[Point]):
             if self._take(self._awaited(option)):
                 return True
         # Time passes up to the end of the original, and beyond that if a step still waits.
-        goes_on = self._is_continued or bool(options)
+        goes_on = bool(self._sequel or options)
         until = max([self._until, *(one.at for one in options)]) if goes_on else self._end
         if limit > until or (limit == until and not goes_on):
             if self._timed.is_violated_by(self.state, until):
@@ -151,7 +153,7 @@ class TimedRun(ChangedRun[Point]):
     def _options(self) -> Iterator[_Option]:
         """Yield the steps that the run would take, each as near to its time as is allowed."""
         moment, pending = self.moment, self._pending
-        coming = self._timed.coming(moment) if pending.planned or pending.new else {}
+        coming = self._timed.coming(moment) if moment.flights else {}
         has_message = False
         for wish in [*self._new_messages(), *pending.planned, *pending.own_steps(self.state.offers)]:
             window = self._window(wish, coming)
@@ -168,13 +170,13 @@ class TimedRun(ChangedRun[Point]):
             window = self._window(wish, coming)
             if window is None:
                 continue
-            is_left_to_deadline = window.last < inf and not self._is_reversed
+            is_left_to_deadline = window.last < inf and self._sequel is not Sequel.NEWEST_FIRST
             at = window.nearest(0, moment.now)
             if not is_left_to_deadline and at <= self._until:
                 yield _Option(at, wish, window.cause)
 
     def _window(self, wish: Wish, coming: dict[tuple[int, int], TimedFlight]) -> Window | None:
-        if wish.flight is not None and is_delivery(wish):
+        if wish.flight is not None and wish.is_delivery:
             flight = coming.get((wish.flight.envelope, wish.flight.sent))
             return flight and Window(flight, flight.first, flight.last)
         return self._timed.window(self.moment, self._choice(wish), wish.flight)

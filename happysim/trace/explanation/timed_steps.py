@@ -21,7 +21,7 @@ from happysim.worlds.timed_world import just_before
 from happysim.worlds.world import World
 
 # A timed step whose handler call is cached, in cached steps without times.
-_STEP_COST = 2
+_STEP_COST = 3
 # To scan so many messages in flight costs one more.
 _MESSAGES_PER_STEP = 16
 

@@ -12,7 +12,7 @@ from happysim.content.prng import Random
 from happysim.model.choice import Choice
 from happysim.spec.continuation_rule import fault_free_steps, repairs
 from happysim.spec.property import Sort
-from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Manner, is_delivery
+from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Manner, Sequel
 from happysim.trace.explanation.changes import Change
 from happysim.trace.explanation.original import Original, Step, identity_of
 from happysim.trace.explanation.pending import Wish
@@ -68,7 +68,6 @@ class UntimedRun(ChangedRun[Place]):
         """See `ChangedRun`."""
         return self.state.at.world
 
-    @property
     def schedule(self) -> Schedule:
         """See `ChangedRun`."""
         return tuple(self._choices)
@@ -78,11 +77,11 @@ class UntimedRun(ChangedRun[Place]):
 
     def _step(self) -> bool:
         for wish in self._wishes():
-            if wish.flight and is_delivery(wish):
+            if wish.flight and wish.is_delivery:
                 if not self._untimed.can_arrive(self.state, wish.flight.envelope):
                     continue
             like = wish.step and wish.step.choice
-            variant = self._manner.seed + self._is_reversed
+            variant = self._manner.seed + (self._sequel is Sequel.NEWEST_FIRST)
             state = self._untimed.take(self.state, wish.identity, like, variant)
             if state is not None:
                 assert state.choice is not None
@@ -97,14 +96,14 @@ class UntimedRun(ChangedRun[Place]):
         """Yield the steps that may come next, the preferred one first."""
         if not self._is_in_long_burst:
             yield from self._shuffled(self._new_messages())
-        if self._is_continued:
+        if self._sequel:
             yield from self._planned()
             yield from self._unplanned_offers()
         elif self._pending.count:
             yield from self._of_plan()
         if self._is_in_long_burst:
             yield from self._new_messages()
-        if self._is_continued and self._stepper.prop.sort is Sort.QUIESCENT:
+        if self._sequel and self._stepper.prop.sort is Sort.QUIESCENT:
             yield from self._repeated_deliveries()
 
     def _of_plan(self) -> Iterator[Wish]:
@@ -155,7 +154,7 @@ class UntimedRun(ChangedRun[Place]):
 
     def _shuffled(self, wishes: Iterable[Wish]) -> Iterable[Wish]:
         random = self._random
-        if random is None or self._is_continued:
+        if random is None or self._sequel:
             return wishes
         return sorted(wishes, key=lambda wish: random.unit() / self._speed(self._mover(wish)))
 

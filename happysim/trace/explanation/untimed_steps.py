@@ -6,6 +6,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 from functools import cache
 
+from happysim.errors import NoClock
 from happysim.model.choice import OF_HANDLERS, Choice, Kind
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.liveness.prefix import Prefix
@@ -16,12 +17,14 @@ from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.explanation.original import Key
 from happysim.trace.explanation.states import State, Stepper, choice_for
-from happysim.worlds.step_lookup import find, is_skipped, moves_like
+from happysim.worlds.step_lookup import find, is_skipped, moves_like, readings_of
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
 # A step that is taken for the first time from its state, in cached steps.
 _NEW_STEP_COST = 2
+# How often a step that the original does not have may read its clock.
+_READINGS_MAX = 4
 
 _Found = tuple[Choice, int, Move | int]
 
@@ -48,6 +51,9 @@ class UntimedSteps(Stepper):
         self._places: dict[Hashable, Place] = {}
         self._calls: set[Hashable] = set()
         self._heads = cache(self._heads_of)
+        # A simulated run that was shrunk without its times still has its readings.
+        readings = (reading for step in verdict.schedule for reading in readings_of(step))
+        self._last_reading = max((one for one in readings if isinstance(one, int)), default=0)
 
     def first(self) -> State[Place]:
         """Return the initial state."""
@@ -87,7 +93,7 @@ class UntimedSteps(Stepper):
             choice = choice_for(identity, like)
             if is_skipped(choice, state.at.world):
                 return self._state(state.at, choice, [])
-            options = self._options(state.at.world, choice)
+            options = self._options_at_any_time(state.at.world, choice)
             after = self._after(state.at, options[variant % len(options)]) if options else None
             if len(options) <= 1:
                 known[key] = after
@@ -95,13 +101,23 @@ class UntimedSteps(Stepper):
             known[key, variant] = after
         return known[key, variant]
 
+    def _options_at_any_time(self, world: World, choice: Choice) -> list[_Found]:
+        """Like `_options`. If `choice` lacks a reading of the clock, it gets the run's last."""
+        try:
+            return self._options(world, choice)
+        except NoClock:
+            if not self._last_reading:
+                raise
+        readings = [*readings_of(choice), *[self._last_reading] * _READINGS_MAX]
+        return self._options(world, replace(choice, reading=", ".join(map(str, readings))))
+
     def _options(self, world: World, choice: Choice) -> list[_Found]:
         """Return `choice` as it is enabled in `world`, or else the steps that are most like it."""
         if found := find(world, choice):
             return [found]
         if choice.kind in OF_HANDLERS:
             slot = self.tables.slot_of[choice.node]
-            # This raises `NoClock` if the step reads a clock, so that the run decides nothing.
+            # Unlike `find`, this raises `NoClock`. Such a step must not count as impossible.
             moves = moves_like(self.tables, slot, world.cells[slot], choice)
             choices = [move.choice for move in moves if move.choice.crashing == choice.crashing]
             if options := [found for other in choices if (found := find(world, other))]:
