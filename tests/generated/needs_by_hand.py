@@ -1,6 +1,6 @@
 """Checks the needs in a JSON result, without the code that has found them.
 
-The passing run of a need must begin as the counterexample does, lack the fault or the delay, be
+The passing run of a need must begin as the counterexample does, lack the fault or the order, be
 possible, and pass. An untimed one is stepped through with `World.step`.
 """
 
@@ -16,6 +16,7 @@ from typing import Any
 from happysim import Choice, World
 from happysim.errors import HandlerRaised, ScheduleError
 from happysim.model.choice import Kind
+from happysim.model.message_class import message_class
 from happysim.search.schedule import follow
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.constraint import parts_of
@@ -32,7 +33,7 @@ def flaws(prop: Property, run: Fields) -> Iterator[str]:
     failing = _choices(run["steps"])
     for need in run["explanation"]["needs"]:
         passing = _choices(need["passing_run"])
-        flaw_of_change = _flaw_of_fault if need["kind"] == "fault" else _flaw_of_delay
+        flaw_of_change = _flaw_of_fault if need["kind"] == "fault" else _flaw_of_order
         try:
             flaw = flaw_of_change(need, failing, passing) or _flaw_of_run(prop, world, passing)
         except (ScheduleError, HandlerRaised) as error:
@@ -62,25 +63,31 @@ def _flaw_of_fault(need: Fields, failing: list[Choice], passing: list[Choice]) -
     return "still has the fault" if others >= own else None
 
 
-def _flaw_of_delay(need: Fields, failing: list[Choice], passing: list[Choice]) -> str | None:
-    message = _message(Choice.parse(need["delivery"]))
+def _role(choice: Choice) -> tuple[object, ...]:
+    return choice.kind, choice.source, choice.node, message_class(choice.what)
+
+
+def _flaw_of_order(need: Fields, failing: list[Choice], passing: list[Choice]) -> str | None:
     index = need["before"] - 1
-    rival = failing[index]
-    if need["arrives"] and _message(failing[need["arrives"] - 1]) != message:
+    first = failing[index]
+    second = failing[need["after"] - 1] if need["after"] else Choice.parse(need["delivery"])
+    if "delivery" in need and _message(second) != _message(Choice.parse(need["delivery"])):
         return "is about another message"
-    if not need["sent"] < need["before"] <= (need["arrives"] or len(failing)):
+    if need["kind"] != "order" and not need["sent"] < need["before"]:
         return "is about a message that was not in flight"
-    if rival.at is not None:
-        latest = rival.at - (need["before"] == need["arrives"])
-        early = [step for step in passing if step.at <= latest]
-    elif passing[:index] != failing[:index]:
-        return "differs before the delay"
-    else:
-        rest = passing[index:]
-        early = passing[: index + rest.index(rival, 1)] if rival in rest[1:] else passing
-    # An equal message may have arrived already.
-    before, now = ([*map(_message, steps)].count(message) for steps in (failing[:index], early))
-    return None if now > before else "does not deliver the message earlier"
+    if first.at is None and passing[:index] != failing[:index]:
+        return "differs before the order"
+    # The change may give a message other values, and an equal one may have arrived already.
+    for key in _message, _role:
+        early = [step for step in passing if step.at is not None and step.at < first.at]
+        if need["before"] != need["after"]:
+            places = [at for at, step in enumerate(passing) if key(step) == key(first)]
+            places = [*places[[*map(key, failing[:index])].count(key(first)) :], len(passing)]
+            early = passing[: places[0]]
+        before, now = ([*map(key, steps)].count(key(second)) for steps in (failing[:index], early))
+        if now > before:
+            return None
+    return "does not take the second step earlier"
 
 
 def _flaw_of_run(prop: Property, world: World, passing: list[Choice]) -> str | None:
@@ -98,10 +105,12 @@ def _flaw_of_run(prop: Property, world: World, passing: list[Choice]) -> str | N
         trigger = prop.liveness.when
         is_asked = trigger is None or any(map(trigger, worlds))
         return "never reaches the goal" if is_asked and not is_met else None
-    run = follow(world, passing, prop, within=assuming)
+    # `converges` would fail on the way if the updates stopped there, but they do not.
+    run = follow(world, passing, None if prop.divergence else prop, within=assuming)
     if len(run.worlds) == len(run.schedule):
         return "raises"
-    return None if run.wrong is None else f"fails: {run.wrong}"
+    wrong = prop.judge(run.world) if prop.divergence else run.wrong
+    return None if wrong is None else f"fails: {wrong}"
 
 
 def _step_through(world: World, schedule: list[Choice]) -> None:

@@ -24,7 +24,7 @@ STEPS_MIN = 4
 
 
 class Part(Node):
-    """`table[event][x]` says what an event does. A message is sent once, and a timer fires twice."""
+    """`table[event][x]` is what an event does. A message is sent once, and a timer fires twice."""
 
     table: tuple
     x: int = 0
@@ -151,4 +151,4 @@ def judge(seeds):
 
 if __name__ == "__main__":
     totals, lines = judge(range(int(sys.argv[1]), int(sys.argv[2]) + 1))
-    print(*lines, dict(totals), sep="\n")
+    print(*lines, dict(totals), sep="\n")  # noqa: T201

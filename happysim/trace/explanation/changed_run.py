@@ -18,8 +18,8 @@ from happysim.worlds.world import World
 
 _T = TypeVar("_T")
 
-# A run may take this many steps that are not planned, and as many as the original has. The same
-# goes for its continuation.
+# A run ends after this many steps in a row that it does not have to take, and as many as the
+# original has. It has to take the planned steps, and each timer and action for its turns.
 _ADDED_STEPS = 150
 # Nodes may answer each other for ever, so a timer gets its turn after this many deliveries.
 _BURST = 40
@@ -116,6 +116,7 @@ class ChangedRun(Generic[_T]):
         self._turns_max: int | None = None
         self._turns = Counter[Key]()
         self._burst = 0
+        self._added = 0
         stepper.work += (len(original.steps) + len(original.messages)) // _SET_UP_PER_STEP
 
     @property
@@ -137,7 +138,7 @@ class ChangedRun(Generic[_T]):
 
     def follow(self) -> bool:
         """Take the plan as far as possible. Return False if its two steps cannot swap places."""
-        self._go_on(self._pending.count + len(self._baseline.states) + _ADDED_STEPS)
+        self._go_on()
         return self._swapped is None
 
     def go_on(self, sequel: Sequel, turns_max: int | None = None) -> None:
@@ -149,10 +150,11 @@ class ChangedRun(Generic[_T]):
         self._turns_max = turns_max
         self._turns.clear()
         self._pending.is_continued = True
-        self._go_on(len(self._baseline.states) + _ADDED_STEPS)
+        self._go_on()
 
-    def _go_on(self, steps_max: int) -> None:
-        for _ in range(steps_max):
+    def _go_on(self) -> None:
+        self._added = 0
+        while self._added < len(self._baseline.states) + _ADDED_STEPS:
             self._stepper.work += 1
             if self._stepper.work > self._stepper.work_max:
                 raise OutOfWork
@@ -209,9 +211,8 @@ class ChangedRun(Generic[_T]):
         pending.remove(wish)
         if state.sent:
             pending.add_messages(state.sent, step)
-        self._burst = self._burst + 1 if wish.flight and not step else 0
+        self._count(wish)
         if step is None:
-            self._turns[role_of(wish.identity)] += wish.flight is None
             return
         if self._swapped and step.number == self._swapped[1]:
             self._swapped = None
@@ -220,6 +221,21 @@ class ChangedRun(Generic[_T]):
         self._furthest = max(self._furthest, step.number)
         if self._has_rejoined():
             raise Refuted
+
+    def _count(self, wish: Wish) -> None:
+        """Count the step `wish` towards the limits on steps that are not planned."""
+        if wish.step is not None:
+            self._burst = self._added = 0
+            return
+        self._added += 1
+        if wish.flight is not None:
+            self._burst += 1
+            return
+        self._burst = 0
+        role = role_of(wish.identity)
+        if self._turns_max is None and self._has_turns(role):
+            self._added = 0
+        self._turns[role] += 1
 
     def _has_rejoined(self) -> bool:
         """Return whether the run is back at a state of the original, with the same steps left."""

@@ -119,7 +119,9 @@ class LivenessEnding:
             if prefix is None:
                 return False
             repaired = prefix.repaired()
-            if repaired is None or not any(self._rest(repaired, seed) is not None for seed in range(QUICK_RUNS)):
+            if repaired is None:
+                return True
+            if all(self._rest(repaired, seed) is None for seed in range(QUICK_RUNS)):
                 return True
         # The run fails only by the order in its cycle, so any other order would seem to help.
         self._continues = False

@@ -30,7 +30,7 @@ from happysim.trace.explanation.endings import Evidence
 from happysim.trace.explanation.original import Original, UnknownMessage, identity_of
 from happysim.trace.explanation.searched import SearchedRuns
 from happysim.trace.explanation.states import OutOfWork, Refuted
-from happysim.trace.needs import Explanation, Fault, Need, Schedule
+from happysim.trace.needs import Explanation, Need, Schedule
 from happysim.worlds.world_parts import HistoryNotKept
 
 # In cached steps. That is about a second of CPU time.
@@ -87,7 +87,10 @@ def _replayed(verdict: Broken, run: Run) -> Explanation | None:
     if verdict.cycle is not None:
         rules = verdict.rules.beyond_bound()
         return in_space(
-            verdict.of, world, rules, lambda space: _explained(verdict, run, partial(searched, space))
+            verdict.of,
+            world,
+            rules,
+            lambda space: _explained(verdict, run, partial(searched, space)),
         )
     if verdict.of.sort is Sort.EVENTUALLY:  # Without its times, a simulated run has no deadline.
         return None
@@ -148,10 +151,7 @@ class _Trials:
     def _needed_races(self, faults: int) -> dict[Race, Schedule]:
         """Return the races to list after so many `faults`, each with its passing run."""
         needed: dict[Race, Schedule] = {}
-        prop = self._verdict.of
-        looks_ahead = self._verdict.cycle is not None or prop.sort in (Sort.QUIESCENT, Sort.EVENTUALLY)
-        looks_ahead |= bool(recoveries_in(prop))
-        for race in races_of(self._original, ends_at_failure=not looks_ahead):
+        for race in races_of(self._original, _ends_at_failure(self._verdict)):
             is_overtaken = race.rank <= Rank.MISSING
             room = _ORDERS_MAX if is_overtaken else _NEEDS_MIN - faults
             if self._is_cut_short or len(needed) >= room:
@@ -197,6 +197,13 @@ class _Trials:
             fixed.choosing not in picks.get(identity_of(fixed), {fixed.choosing})
             for fixed in self._fixed_picks
         )
+
+
+def _ends_at_failure(verdict: Broken) -> bool:
+    """Return whether the last step of `verdict` violates its property, and not what follows it."""
+    prop = verdict.of
+    looks_ahead = prop.sort in (Sort.QUIESCENT, Sort.EVENTUALLY) or recoveries_in(prop)
+    return verdict.cycle is None and not looks_ahead
 
 
 def _repeats(race: Race, known: Race) -> bool:

@@ -36,7 +36,12 @@ class SearchedRuns:
     """
 
     def __init__(
-        self, verdict: Broken, run: Run, world: World, work_max: float, space: ProductSpace | None = None
+        self,
+        verdict: Broken,
+        run: Run,
+        world: World,
+        work_max: float,
+        space: ProductSpace | None = None,
     ) -> None:
         self.original = Original(run)
         liveness = space and LivenessEnding(verdict, world, space)
@@ -88,7 +93,7 @@ class SearchedRuns:
     def _try(
         self, change: Change, manner: Manner, passed: dict[Hashable, Evidence]
     ) -> ChangedRun[Any]:
-        """Make and return a nearest run. Add it to `passed`, by the state in which its plan ends."""
+        """Make and return a nearest run. Add it to `passed`, by the state after its plan."""
 
         def again() -> ChangedRun[Any]:
             run = self._new_run(change, manner)

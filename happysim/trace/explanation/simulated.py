@@ -132,12 +132,12 @@ class SimulatedRuns:
             return True
         if first in change.edits:
             return moved[-1].sent is not None and moved[-1].time <= _SLOWER_MAX * self._slowest
-        olds = (original.by_number.get(step.number, step) for step in moved if not step.is_missing)
+        olds = [original.by_number[step.number] for step in moved if not step.is_missing]
         gain = sum(old.time - self._quickest for old in olds if old.sent is not None)
-        last = moved[-1]
-        if last.is_missing:
-            return original.time_of(last.sent or 0) + self._quickest - gain < original.time_of(first)
-        return original.time_of(second) - gain < original.time_of(first)
+        arrival = original.time_of(second)
+        if moved[-1].is_missing:
+            arrival = original.time_of(moved[-1].sent or 0) + self._quickest
+        return arrival - gain < original.time_of(first)
 
     def _passing_run(self, change: Change) -> Schedule | None:
         """Return the run for `change`, or None if that has had no effect. Raises `Refuted`."""
@@ -181,7 +181,7 @@ class SimulatedRuns:
         return _Guide(in_order, trips, ends)
 
     def _time_of(self, step: Step) -> int:
-        """Return the time of the edited `step`. One that has moved is a nanosecond off its rival."""
+        """Return the time of the edited `step`. It is a nanosecond off that of its rival."""
         shift = (step.place > step.number) - (step.place < step.number)
         if step.sent is None:
             return max(0, step.time + shift)

@@ -110,30 +110,32 @@ class TimedRun(ChangedRun[Point]):
         super().go_on(sequel, turns_max)
 
     def _repairs(self) -> Iterable[Choice]:
-        moment, names = self.moment, self._stepper.tables.names
-        if not moment.faults:
-            return ()
-        paused = [name for name, own in zip(names, moment.timers, strict=True) if RESUME in own]
-        world = self._timed.steps.world_of(moment)
-        return [*repairs(world), *(Choice(Kind.RESUME, name) for name in paused)]
+        moment, tables = self.moment, self._stepper.tables
+        timers = zip(tables.names, moment.timers, strict=True)
+        resumes = [Choice(Kind.RESUME, name) for name, own in timers if RESUME in own]
+        world = World(tables, tables.cells_of(moment.states, ()), moment.fault_state, -1)
+        return [*repairs(world), *resumes]
 
     def _step(self) -> bool:
+        if self._swapped and self.moment.now > self._baseline.original.time_of(self._swapped[1]):
+            return False
         limit, slot, due = self._timed.steps.deadline(self.moment)
         options = sorted(self._options(), key=lambda option: (option.at, option.wish.place))
+        # The message that waits for the other step of the swap must not be lost meanwhile.
+        expiry = inf
         for option in options:
-            if option.at > limit:
+            if option.at > min(limit, expiry):
                 break
-            if self._is_first_too_soon(option.wish):
-                if option.at < limit and self._can_wait(option):
-                    continue
-                return False
-            if self._take(self._awaited(option)):
-                return True
+            if not self._is_first_too_soon(option.wish):
+                if self._take(self._awaited(option)):
+                    return True
+            elif isinstance(option.cause, TimedFlight):
+                expiry = option.cause.last
         # Time passes up to the end of the original, and beyond that if a step still waits.
-        goes_on = bool(self._sequel or options)
-        until = max([self._until, *(one.at for one in options)]) if goes_on else self._end
-        if limit > until or (limit == until and not goes_on):
-            if self._timed.is_violated_by(self.state, until):
+        until = self._until if self._sequel else self._end
+        until = max([until, *(option.at for option in options)])
+        if limit > min(until, expiry):
+            if not self._swapped and self._timed.is_violated_by(self.state, until):
                 raise Refuted
             return False
         option = self._awaited(_Option(int(limit), self._wish_for(slot, due), due))
@@ -143,19 +145,16 @@ class TimedRun(ChangedRun[Point]):
             raise Refuted
         return True
 
-    def _can_wait(self, option: _Option) -> bool:
-        """Return whether `option` is still possible at the time of the step that it waits for."""
-        if not isinstance(option.cause, TimedFlight):
-            return True
-        assert self._swapped is not None
-        return option.cause.last > self._baseline.original.time_of(self._swapped[1])
-
     def _options(self) -> Iterator[_Option]:
         """Yield the steps that the run would take, each as near to its time as is allowed."""
         moment, pending = self.moment, self._pending
         coming = self._timed.coming(moment) if moment.flights else {}
         has_message = False
-        for wish in [*self._new_messages(), *pending.planned, *pending.own_steps(self.state.offers)]:
+        for wish in [
+            *self._new_messages(),
+            *pending.planned,
+            *pending.own_steps(self.state.offers),
+        ]:
             window = self._window(wish, coming)
             if window is not None:
                 time = wish.step.time if wish.step else 0

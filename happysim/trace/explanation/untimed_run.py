@@ -73,13 +73,13 @@ class UntimedRun(ChangedRun[Place]):
         return tuple(self._choices)
 
     def _repairs(self) -> Iterable[Choice]:
-        return repairs(self.world) if self.world.ledger != self._stepper.world.ledger else ()
+        return repairs(self.world)
 
     def _step(self) -> bool:
         for wish in self._wishes():
-            if wish.flight and wish.is_delivery:
-                if not self._untimed.can_arrive(self.state, wish.flight.envelope):
-                    continue
+            flight = wish.flight if wish.is_delivery else None
+            if flight and not self._untimed.can_arrive(self.state, flight.envelope):
+                continue
             like = wish.step and wish.step.choice
             variant = self._manner.seed + (self._sequel is Sequel.NEWEST_FIRST)
             state = self._untimed.take(self.state, wish.identity, like, variant)
@@ -147,9 +147,9 @@ class UntimedRun(ChangedRun[Place]):
         first, second = self._pair
         if step.is_missing or self._may_move(step):
             return not queue or queue[0] > first.number
-        if step.number > second.number and step.choice.node == second.choice.node:
-            if first.number not in self._taken:
-                return False
+        follows_pair = step.number > second.number and step.choice.node == second.choice.node
+        if follows_pair and first.number not in self._taken:
+            return False
         return not queue or queue[0] >= step.number
 
     def _shuffled(self, wishes: Iterable[Wish]) -> Iterable[Wish]:

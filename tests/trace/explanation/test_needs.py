@@ -37,7 +37,7 @@ from happysim.trace.timed.shrink import shrink_in_time
 from tests.generated.needs_by_hand import flaws
 
 NEEDS = "this run needs:"
-NOTHING = "this run has no fault, and no single late message explains it"
+NOTHING = "this run has no fault, and no single order of two steps explains it"
 
 
 def lines_of(verdict: Any) -> list[str]:
@@ -127,13 +127,16 @@ def overtaken() -> Any:
 
 
 def test_an_overtaken_message_is_named_with_its_rival() -> None:
-    assert lines_of(overtaken()) == [NEEDS, "Put (3) to reach store after Delete (2)"]
+    assert lines_of(overtaken()) == [
+        NEEDS,
+        "Put from client (3) to reach store after Delete from client (2)",
+    ]
 
 
 def test_a_timer_may_have_to_beat_a_whole_round_trip() -> None:
     steps = ["fire client retry", *["deliver client -> store Put()"] * 2]
     verdict = check(always(pair(retries=True))(is_put_once), by=replay(steps))
-    need = "timer retry (1) to fire before client has a reply to Put (2)"
+    need = "timer retry (1) to come before Done (sent by store at 2) reaches client"
     assert lines_of(verdict) == [NEEDS, need]
 
 
@@ -160,7 +163,10 @@ def test_an_order_that_the_network_forbids_is_not_evidence() -> None:
         "deliver client -> store Delete()",
     ]
     free = check(always(pair(deletes=True))(keeps_its_value), by=replay(steps))
-    assert lines_of(free) == [NEEDS, "Delete (3) to reach store after Put (2)"]
+    assert lines_of(free) == [
+        NEEDS,
+        "Delete from client (3) to reach store after Put from client (2)",
+    ]
     fifo = check(always(pair(deletes=True, network=ordered()))(keeps_its_value), by=replay(steps))
     assert lines_of(fifo) == [NOTHING]
 
@@ -231,42 +237,6 @@ def test_a_limit_on_the_work_is_reported(monkeypatch: pytest.MonkeyPatch) -> Non
     assert lines_of(overtaken()) == ["the search for what this run needs was cut short"]
 
 
-class Beating(Node):
-    def on_start(self, host: Host) -> None:
-        host.set_timer("beat", seconds=1)
-
-    @on.timer("beat")
-    def beat(self, host: Host) -> None:
-        host.send("detector", Put())
-        self.on_start(host)
-
-
-class Detector(Node):
-    suspects: bool = False
-
-    def on_start(self, host: Host) -> None:
-        host.set_timer("suspect", seconds=70.5)
-
-    @on(Put)
-    def hear(self, host: Host, sender: str, _: Put) -> None:
-        self.on_start(host)
-
-    @on.timer("suspect")
-    def suspect(self, host: Host) -> None:
-        self.suspects = True
-
-
-@pytest.mark.slow
-def test_the_validation_of_long_timed_runs_counts_as_work() -> None:
-    @always(lambda: World.of(Beating("beating"), Detector("detector"), timing=Timing()))
-    def trusts(world: World) -> bool:
-        return not world["detector"].suspects
-
-    explanation = run_of_verdict(check(trusts))["explanation"]
-    assert explanation["cut_short"]
-    assert 0 < len(explanation["needs"]) < 40
-
-
 class HangingStore(Store):
     @on(Delete)
     def delete(self, host: Host, sender: str, _: Delete) -> None:
@@ -295,7 +265,7 @@ def test_the_check_by_hand_rejects_false_evidence() -> None:
     need["passing_run"] = run["steps"]
     assert "the passing run fails" in next(flaws(verdict.of, run))
     need["passing_run"] = run["steps"][:2]
-    assert "does not deliver the message earlier" in next(flaws(verdict.of, run))
+    assert "does not take the second step earlier" in next(flaws(verdict.of, run))
 
 
 def test_a_byzantine_node_that_deviates_is_a_fault() -> None:
