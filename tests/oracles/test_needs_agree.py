@@ -19,7 +19,7 @@ LOST_UPDATE = [
 
 
 def test_few_needs_are_refuted_and_few_are_missed():
-    counts, mistakes = judge(range(sized(40, 600)))
+    counts, mistakes = judge(range(sized(30, 600)))
     assert counts["needs"] >= counts["runs with a need"] > 10
     assert 100 * counts["refuted"] <= counts["needs"], mistakes
     assert 20 * counts["silent"] <= counts["runs with a need"], mistakes

@@ -115,29 +115,42 @@ class SimulatedRuns:
 
     def passing_runs(self, changes: Sequence[Change]) -> list[Evidence]:
         """See `NearestRuns`."""
-        made = (self._passing_run(change) for change in changes if self._is_possible(change))
+        made = map(self._passing_run, filter(None, map(self._timely, changes)))
         return [partial(tuple, schedule) for schedule in made if schedule is not None]
 
-    def _is_possible(self, change: Change) -> bool:
-        """Return whether the steps of `change` may swap places if no timer has to move.
+    def _timely(self, change: Change) -> Change | None:
+        """Return `change`, with its first step late enough for the swap. None if it cannot be.
 
-        A message does not become quicker than any other, or much slower.
+        A timer does not move, and a message does not become much slower than the slowest.
         """
         if change.swapped is None:
-            return True
+            return change
         original = self.original
-        first, second = change.swapped
-        moved = [step for step in change.edits.values() if step is not None]
-        if any(step.choice.kind is Kind.ACT for step in moved):
-            return True
-        if first in change.edits:
-            return moved[-1].sent is not None and moved[-1].time <= _SLOWER_MAX * self._slowest
-        olds = [original.by_number[step.number] for step in moved if not step.is_missing]
-        gain = sum(old.time - self._quickest for old in olds if old.sent is not None)
-        arrival = original.time_of(second)
-        if moved[-1].is_missing:
-            arrival = original.time_of(moved[-1].sent or 0) + self._quickest
-        return arrival - gain < original.time_of(first)
+        first = original.by_number[change.swapped[0]]
+        is_forward = first.number not in change.edits
+        arrival = self._arrival(change) if is_forward else original.time_of(change.swapped[1])
+        if is_forward and arrival < original.time_of(first.number):
+            return change
+        time = arrival - original.time_of(first.sent or 0)
+        is_in_reach = first.sent is not None and time <= _SLOWER_MAX * self._slowest
+        if not (is_in_reach or first.choice.kind is Kind.ACT):
+            return None
+        late = replace(first, place=first.number + 0.5, time=time)
+        return change._replace(edits={**change.edits, first.number: late})
+
+    def _arrival(self, change: Change) -> int:
+        """Return the time of the last of the steps that `change` moves forward."""
+        times: dict[int | None, int] = {}
+        at_process: dict[str, int] = {}
+        time = 0
+        for step in filter(None, change.edits.values()):
+            time = self._time_of(step)
+            if step.sent is not None and step.sent in times:
+                time -= self.original.time_of(step.sent) - times[step.sent]
+            elif step.sent is None:
+                time = max(time, at_process.get(step.choice.node, 0))
+            times[step.number] = at_process[step.choice.node] = time
+        return time
 
     def _passing_run(self, change: Change) -> Schedule | None:
         """Return the run for `change`, or None if that has had no effect. Raises `Refuted`."""
@@ -183,6 +196,8 @@ class SimulatedRuns:
     def _time_of(self, step: Step) -> int:
         """Return the time of the edited `step`. It is a nanosecond off that of its rival."""
         shift = (step.place > step.number) - (step.place < step.number)
+        if step.choice.kind is Kind.FIRE:
+            return self.original.time_of(step.number)
         if step.sent is None:
             return max(0, step.time + shift)
         return self.original.time_of(step.sent) + max(step.time + shift, self._quickest)

@@ -67,7 +67,7 @@ class Sender(Node):
             races.lost_update,
             races.nothing_is_lost,
             [
-                "Get from b (2) to reach store before Put from a (5)",
+                "Get from b (2) to reach store before Put from a (4)",
                 "Get from a (1) to reach store before Put from b (6)",
             ],
         ),
@@ -75,7 +75,7 @@ class Sender(Node):
             races.check_then_act,
             races.nothing_is_oversold,
             [
-                "Get from b (2) to reach store before Decrement from a (5)",
+                "Get from b (2) to reach store before Decrement from a (4)",
                 "Get from a (1) to reach store before Decrement from b (6)",
             ],
         ),
@@ -269,12 +269,6 @@ class Mirror(Node):
         self.value = note.number
 
 
-class DeafMirror(Mirror):
-    @on(Note)
-    def store(self, host, sender, note):
-        self.value = note.number if note.number == 2 else self.value
-
-
 def test_converges_needs_an_overtaken_update():
     prop = converges(
         lambda: World.of(Writer("writer"), Mirror("mirror")), value="value", updates="write"
@@ -284,13 +278,14 @@ def test_converges_needs_an_overtaken_update():
     assert line == "Note from writer (4) to reach mirror after Note from writer (3)"
 
 
-def test_a_further_write_does_not_count_as_the_cure_of_a_loss():
+def test_the_continuation_for_converges_makes_no_write():
     def scenario():
-        return World.of(Writer("writer"), DeafMirror("mirror"), faults=Faults(drops=1))
+        return World.of(Writer("writer"), Mirror("mirror"), faults=Faults(drops=1))
 
     prop = converges(scenario, value="value", updates="write")
-    steps = ["act writer write", "drop writer -> mirror Note(number=1)"]
-    assert lines_of(check(prop, by=replay(steps)))[0] == "the faults of this run:"
+    verdict = check(prop, by=replay(["act writer write", "drop writer -> mirror Note(number=1)"]))
+    [need] = explanation_of(verdict, run_of(verdict)).needs
+    assert [step.kind.value for step in need.passing_run] == ["act", "deliver"]
 
 
 class Copier(Node):

@@ -165,7 +165,7 @@ def test_an_order_that_the_network_forbids_is_not_evidence() -> None:
     free = check(always(pair(deletes=True))(keeps_its_value), by=replay(steps))
     assert lines_of(free) == [
         NEEDS,
-        "Delete from client (3) to reach store after Put from client (2)",
+        "Put from client (2) to reach store before Delete from client (3)",
     ]
     fifo = check(always(pair(deletes=True, network=ordered()))(keeps_its_value), by=replay(steps))
     assert lines_of(fifo) == [NOTHING]
@@ -262,10 +262,12 @@ def test_the_check_by_hand_rejects_false_evidence() -> None:
     verdict = overtaken()
     run = run_of_verdict(verdict)
     [need] = run["explanation"]["needs"]
+    passing_run = need["passing_run"]
     need["passing_run"] = run["steps"]
-    assert "the passing run fails" in next(flaws(verdict.of, run))
-    need["passing_run"] = run["steps"][:2]
     assert "does not take the second step earlier" in next(flaws(verdict.of, run))
+    need["passing_run"] = passing_run
+    never_holds = always(verdict.of.scenario)(lambda world: not world["store"].is_deleted)
+    assert "the passing run fails" in next(flaws(never_holds, run))
 
 
 def test_a_byzantine_node_that_deviates_is_a_fault() -> None:
