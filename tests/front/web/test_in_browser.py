@@ -110,7 +110,8 @@ def test_a_page_steps_through_a_run(lock: Project, page: Any) -> None:
 def test_a_page_marks_the_steps_that_the_run_needs(page: Any, tmp_path: Path) -> None:
     save_page(overtaken(), tmp_path / "run.html", title="overtaken")
     page.goto((tmp_path / "run.html").as_uri())
-    assert page.inner_text("#needs") == "this run needs:\n  Put (3) to reach store after Delete (2)"
+    need = "this run needs:\n  Put from client (3) to reach store after Delete from client (2)"
+    assert page.inner_text("#needs") == need
     assert page.locator(".row.needed .number").all_inner_texts() == ["2", "3"]
     shadows = "rows => rows.map(row => getComputedStyle(row).boxShadow !== 'none')"
     assert page.locator(".row").evaluate_all(shadows) == [False, False, True, True]
