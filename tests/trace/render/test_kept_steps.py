@@ -87,7 +87,7 @@ def long_verdict(copies: int = 0) -> Any:
 
 def test_needed_steps_are_drawn_whole_and_only_their_delay_is_stressed() -> None:
     text = show(long_verdict(), width=80)
-    assert "Stop (5) to reach node1 after Token (1)" in text
+    assert "Stop from node0 (5) to reach node1 after Token from node0 (1)" in text
     assert "abridged" in text
     assert "Token(hop=1)" in text
     assert "commit_timestamp=None" in text
