@@ -10,10 +10,12 @@ from happysim.content.styled_text import clip
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.message_class import message_class, unwrapped
+from happysim.model.waiting.text import is_answer_name
 from happysim.search.schedule import Run
 from happysim.trace.needs import Explanation, Fault, Order
 from happysim.trace.render.program_captions import program_caption
 from happysim.trace.render.timed_facts import seconds
+from happysim.trace.render.waiting_handlers import timers_of_waits
 
 # The most lines of faults, and the most like faults whose steps one line names.
 _LINES_MAX = 5
@@ -152,6 +154,10 @@ def _second_name(order: Order, run: Run) -> tuple[str, str]:
 
 def _step_name(number: int, run: Run) -> str:
     choice = run.schedule[number - 1]
+    if choice.kind is Kind.FIRE:
+        timer = timers_of_waits(run.worlds[number - 1], choice.node).get(choice.what)
+        if timer is not None:
+            return f"the {timer.name} ({number})"
     sender = f" from {choice.source}" if choice.source else ""
     return f"{_name(choice)}{sender} ({number})"
 
@@ -163,5 +169,7 @@ def _name(choice: Choice) -> str:
     name = message_class(choice.what)
     if name in ("Foreign", "tuple") or not name[:1].isalpha():  # Only its value describes it.
         name = unwrapped(choice.what)
+    if choice.source and is_answer_name(name):
+        return f"the answer to {clip(name.rpartition('.')[0], _NAME_MAX, '...')}"
     name = clip(name, _NAME_MAX, "...")
     return f"timer {name}" if choice.kind is Kind.FIRE else name
