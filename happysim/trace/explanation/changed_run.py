@@ -27,6 +27,8 @@ _BURST = 40
 _TURNS_MIN = 2
 # Setting up a run costs a cached step for this many steps and messages of the original.
 _SET_UP_PER_STEP = 24
+# So does a look at this many timers and actions.
+_OFFERS_PER_STEP = 16
 
 
 class Baseline(Generic[_T]):
@@ -65,7 +67,8 @@ class Baseline(Generic[_T]):
 
 def _new_offers(before: State[_T], after: State[_T]) -> list[Key]:
     taken = after.choice and identity_of(after.choice)
-    return [key for key in after.offers if key == taken or key not in before.offers]
+    old = set(before.offers)
+    return [key for key in after.offers if key == taken or key not in old]
 
 
 class Manner(NamedTuple):
@@ -155,7 +158,7 @@ class ChangedRun(Generic[_T]):
     def _go_on(self) -> None:
         self._added = 0
         while self._added < len(self._baseline.states) + _ADDED_STEPS:
-            self._stepper.work += 1
+            self._stepper.work += 1 + len(self.state.offers) // _OFFERS_PER_STEP
             if self._stepper.work > self._stepper.work_max:
                 raise OutOfWork
             if not self._step():

@@ -92,7 +92,7 @@ def _causes(first: Step, second: Step, original: Original) -> list[Step] | None:
     is_ordered = original.run.world.tables.declared.is_ordered
     senders = {second.sent}
     processes = set[str]()
-    causes = []
+    causes: list[Step] = []
     last = (second.sent or 0) if second.is_missing and not is_ordered else second.number - 1
     for number in range(min(last, len(original.run.schedule)), first.number - 1, -1):
         step = original.by_number.get(number)

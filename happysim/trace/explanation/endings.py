@@ -82,7 +82,7 @@ class SafetyEnding:
             return False
         world = run.world
         if self._convergence is not None:
-            return self._convergence.outcome(world).answer.passes
+            return bool(self._convergence.outcome(world).answer.passes)
         if self._prop.sort is Sort.QUIESCENT:
             return self._prop.applies_to(world) and self._prop.judge(world) is None
         return (world.is_terminal or not self._needs_rest) and self._checker.last(world) is None

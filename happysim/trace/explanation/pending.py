@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from bisect import insort
 from collections import defaultdict, deque
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -40,6 +40,11 @@ class Wish(NamedTuple):
     def place(self) -> float:
         """Its position in the plan. A step that is not planned comes at once."""
         return self.step.place if self.step else 0
+
+    @property
+    def like(self) -> Choice | None:
+        """The planned step, whose picks it repeats."""
+        return self.step.choice if self.step else None
 
     @property
     def is_delivery(self) -> bool:
@@ -136,6 +141,11 @@ class Pending:
         elif wish.flight is not None:
             waiting = self.new if wish in self.new else self.held
             waiting.remove(wish)
+
+    def forget_lost(self, in_flight: Container[tuple[int, int]]) -> None:
+        """Keep only those held messages whose envelope and time of sending are `in_flight`."""
+        held = ((wish, wish.flight) for wish in self.held)
+        self.held = [wish for wish, one in held if one and (one.envelope, one.sent) in in_flight]
 
     def add_crash(self, step: Step) -> None:
         """Plan a crash after `step`, whose handler no longer reaches the point of its own."""

@@ -53,7 +53,7 @@ class SearchedRuns:
             timed = self._stepper = TimedSteps(verdict, world, follower)
             self._new_run = partial(TimedRun, timed, timed_baseline(timed, self.original))
         else:
-            root = space and Prefix(space, space.first(world))
+            root = Prefix(space, space.first(world)) if space else None
             untimed = self._stepper = UntimedSteps(verdict, world, root)
             self._new_run = partial(UntimedRun, untimed, untimed_baseline(untimed, self.original))
         self.original.finish()

@@ -100,6 +100,8 @@ class TimedRun(ChangedRun[Point]):
     def go_on(self, sequel: Sequel, turns_max: int | None = None) -> None:
         """See `ChangedRun`."""
         moment = self.moment
+        in_flight = {(flight.number, flight.sent) for flight in moment.flights}
+        self._pending.forget_lost(in_flight)
         timers = self._timed.steps.timers(moment)
         deadlines = [first if last == inf else int(last) for _, _, first, last in timers]
         arrivals = [flight.first for flight in moment.flights]
@@ -207,4 +209,4 @@ class TimedRun(ChangedRun[Point]):
         return state is not None
 
     def _choice(self, wish: Wish) -> Choice:
-        return choice_for(wish.identity, wish.step and wish.step.choice)
+        return choice_for(wish.identity, wish.like)

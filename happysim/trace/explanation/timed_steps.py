@@ -89,7 +89,7 @@ class TimedSteps(Stepper):
         after = self._moment_after(point.moment, choice, cause, at)
         self.work += _STEP_COST + self.check_cost - 1 + self.call_cost * (steps.calls - calls)
         self.work += len(point.moment.flights) // _MESSAGES_PER_STEP
-        checked = after and self.follower.checked(point, after)
+        checked = None if after is None else self.follower.checked(point, after)
         if after is None or checked is None:
             return None
         assert after.path is not None

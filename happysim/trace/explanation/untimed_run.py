@@ -80,9 +80,8 @@ class UntimedRun(ChangedRun[Place]):
             flight = wish.flight if wish.is_delivery else None
             if flight and not self._untimed.can_arrive(self.state, flight.envelope):
                 continue
-            like = wish.step and wish.step.choice
             variant = self._manner.seed + (self._sequel is Sequel.NEWEST_FIRST)
-            state = self._untimed.take(self.state, wish.identity, like, variant)
+            state = self._untimed.take(self.state, wish.identity, wish.like, variant)
             if state is not None:
                 assert state.choice is not None
                 self._choices.append(state.choice)

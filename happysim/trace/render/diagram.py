@@ -299,7 +299,10 @@ class _Diagram:
             style, flag = self._end_style, self.glyphs.flags[self._is_bad]
         gutter = f"{flag} {caption.label:>{self.digits}} "
         drawn = self._drawn(caption)[len(gutter) :]
-        row: list[Span] = [(gutter, style or "dim"), (drawn.ljust(self.text - len(gutter)), style)]
+        gutter_style = style or "dim"
+        if caption.is_needed and flag == " ":
+            gutter_style = "late"
+        row: list[Span] = [(gutter, gutter_style), (drawn.ljust(self.text - len(gutter)), style)]
         margin = self._margin(caption.states)
         lines = self._event_lines(caption, style, self.width - len(margin))
         event, notes = caption.lengths

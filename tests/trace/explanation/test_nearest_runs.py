@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from happysim import (
@@ -22,18 +24,18 @@ from happysim import (
     patient,
     quiescent,
     replay,
+    show,
     shrink,
     simulated,
     weakly_fair,
 )
 from happysim.front.reporting.explanations import explanation_of
+from happysim.front.web.run_page import reported
 from happysim.invariants import converges
 from happysim.networks import Link, Network, uniform_latency
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.run_rules import RunKind
 from happysim.trace.explanation import explain
-from happysim.trace.render.captions import Look, captions
-from happysim.trace.render.explanation_text import named_steps
 from tests.trace.explanation import races
 from tests.trace.explanation.test_needs import NEEDS, NOTHING, lines_of
 
@@ -222,11 +224,8 @@ def test_three_orders_are_listed_and_marked_and_the_last_message_is_first():
     verdict = check(always(scenario)(lambda world: world["f"].notes < 5), by=replay(steps))
     lines = [f"Note from a ({step}) to reach f after Pause from a (1)" for step in (6, 5, 4)]
     assert lines_of(verdict) == [NEEDS, *lines]
-    run = run_of(verdict)
-    explanation = explanation_of(verdict, run)
-    rows = captions(run, ["f", "a"], Look(explanation=explanation))
-    assert {row.number for row in rows if row.is_needed} == {1, 4, 5, 6}
-    assert named_steps(explanation, run) == {1, 4, 5, 6}
+    coloured = re.findall(r"^\x1b\[(?:35|1;31)m. (\d) ", show(verdict, color=True), re.MULTILINE)
+    assert [*map(int, coloured)] == reported(verdict)[1]["needed"] == [1, 4, 5, 6]
 
 
 def test_lost_messages_share_a_line_only_with_their_class_and_the_last_is_named():
