@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from enum import IntEnum
 from operator import attrgetter
+from statistics import median_low
 from typing import NamedTuple
 
 from happysim.model.choice import FAULT_KINDS, Choice, Kind
@@ -23,6 +24,8 @@ from happysim.trace.timed.fault_episodes import episodes_of
 
 # A step is moved before at most this many others, or a long run would have too many pairs.
 _RIVALS_MAX = 8
+# A slow message stands out if it takes more than this many times the median latency.
+_SLOW = 2
 _NUMBER = attrgetter("number")
 
 
@@ -37,6 +40,8 @@ class Rank(IntEnum):
     ELSEWHERE = 2
     # Any other race. Most of these only decide which process plays which part.
     EARLY = 3
+    # A message could have been quicker, like most others.
+    MINOR = 4
 
 
 class Race(NamedTuple):
@@ -87,6 +92,8 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
     for step in original.steps:
         if step.choice.kind not in (Kind.DROP, Kind.DUPLICATE, Kind.WAIT):
             at_process[step.choice.node].append(step)
+    latencies = [step.time for step in original.steps if step.choice.kind is Kind.DELIVER]
+    usual = median_low(latencies or [0])
     keyed = []
     for second in [*(step for steps in at_process.values() for step in steps), *original.missing]:
         rivals = _rivals(second, at_process[second.choice.node], original)
@@ -97,6 +104,8 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
             rivals.append(second)
         for distance, first in enumerate(rivals):
             race = Race(_rank(first, second), first, second)
+            if first is second and second.time <= _SLOW * usual:
+                race = race._replace(rank=Rank.MINOR)
             if race.rank is not Rank.EARLY or not (first.is_fault or second.is_fault):
                 keyed.append((_priority(race, distance), race))
     return [race for _, race in sorted(keyed, key=lambda pair: pair[0])]

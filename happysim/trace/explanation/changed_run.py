@@ -127,6 +127,11 @@ class ChangedRun(Generic[_T]):
         """The last state."""
         raise NotImplementedError
 
+    @property
+    def has_held_messages(self) -> bool:
+        """True if a message is left for the continuation."""
+        return bool(self._pending.held)
+
     def schedule(self) -> Schedule:
         """Return all steps so far."""
         raise NotImplementedError

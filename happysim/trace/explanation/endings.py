@@ -68,7 +68,9 @@ class SafetyEnding:
 
         A continuation may meet the same bug by a race of its own, so other orders are tried too.
         """
-        for sequel in Sequel:
+        # Without an old message, the last order would repeat the first.
+        sequels = [*Sequel] if run.has_held_messages else [Sequel.OLDEST_FIRST, Sequel.NEWEST_FIRST]
+        for sequel in sequels:
             if sequel is not Sequel.OLDEST_FIRST:
                 run = again()
             if self._passes(run, sequel):

@@ -97,13 +97,12 @@ class SimulatedRuns:
         self._course = verdict.course or course_of(run.schedule)
         self._trips = with_arrivals(trips_of(run, self._course.ends), self._course)
         self._plan_end = _PLAN_STRETCH * self.original.end
-        latencies = sorted(trip.came - trip.sent for trip in self._trips if trip.came is not None)
+        latencies = [trip.came - trip.sent for trip in self._trips if trip.came is not None]
         # The links may not allow a message to be quicker than any that was seen.
         self._quickest = min(latencies, default=0)
         self._slowest = max(latencies, default=0)
-        usual = latencies[(len(latencies) - 1) // 2] if latencies else 0
         for message in self.original.messages:
-            self.original.quickest[message.link] = 2 * usual
+            self.original.quickest[message.link] = 2 * self._quickest
         if self._prop.sort not in (Sort.EVENTUALLY, Sort.QUIESCENT):
             until = _CONTINUED_STRETCH * self.original.end + 2 * self._quickest
             self._course = replace(self._course, until=until)
