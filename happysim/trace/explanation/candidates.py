@@ -38,9 +38,9 @@ class Rank(IntEnum):
     MISSING = 1
     # It is missed by another process: by its sender, or by the property in the last step.
     ELSEWHERE = 2
-    # Any other race. Most of these only decide which process plays which part.
+    # A step comes before another that it has not overtaken.
     EARLY = 3
-    # A message could have been quicker, like most others.
+    # Equal messages of two senders arrive in turn, or a message takes an ordinary time.
     MINOR = 4
 
 
@@ -103,10 +103,8 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
         elif original.is_slow(second):
             rivals.append(second)
         for distance, first in enumerate(rivals):
-            race = Race(_rank(first, second), first, second)
-            if first is second and second.time <= _SLOW * usual:
-                race = race._replace(rank=Rank.MINOR)
-            if race.rank is not Rank.EARLY or not (first.is_fault or second.is_fault):
+            race = Race(_rank(first, second, usual), first, second)
+            if race.rank < Rank.EARLY or not (first.is_fault or second.is_fault):
                 keyed.append((_priority(race, distance), race))
     return [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
 
@@ -150,16 +148,19 @@ def _rivals_elsewhere(missing: Step, senders_steps: list[Step], last: Step | Non
     return [step for step in rivals if step.choice.node != missing.choice.node]
 
 
-def _rank(first: Step, second: Step) -> Rank:
+def _rank(first: Step, second: Step, usual_latency: int) -> Rank:
+    if first is second:
+        return Rank.LATE if second.time > _SLOW * usual_latency else Rank.MINOR
     if first.choice.node != second.choice.node:
         return Rank.ELSEWHERE
     if second.sent is None or second.sent >= first.number:
         return Rank.EARLY
-    if first is not second and first.sent is not None:
+    if first.sent is not None:
         # A state does not show in which order one handler has sent two messages on a link.
         is_same_link = first.choice.source == second.choice.source
         if first.sent < second.sent or (first.sent == second.sent and not is_same_link):
-            return Rank.EARLY
+            # That only decides which sender plays which part.
+            return Rank.MINOR if first.choice.what == second.choice.what else Rank.EARLY
     return Rank.MISSING if second.is_missing else Rank.LATE
 
 

@@ -34,7 +34,7 @@ from happysim.trace.needs import Explanation, Need, Schedule
 from happysim.worlds.world_parts import HistoryNotKept
 
 # In cached steps. That is about a second of CPU time.
-WORK_MAX = 22_000
+WORK_MAX = 20_000
 # A change that has been begun may go on up to this many times that.
 _OVERRUN = 1.25
 # The limit would allow only a few changes to a longer run.
@@ -152,9 +152,7 @@ class _Trials:
         """Return the races to list after so many `faults`, each with its passing run."""
         needed: dict[Race, Schedule] = {}
         for race in races_of(self._original, _ends_at_failure(self._verdict)):
-            is_overtaken = race.rank <= Rank.MISSING
-            room = _ORDERS_MAX if is_overtaken else _NEEDS_MIN - faults
-            if self._is_cut_short or len(needed) >= room:
+            if self._is_cut_short or len(needed) >= _room_for(race.rank, faults):
                 break
             if any(_repeats(race, known) for known in needed):
                 continue
@@ -197,6 +195,13 @@ class _Trials:
             fixed.choosing not in picks.get(identity_of(fixed), {fixed.choosing})
             for fixed in self._fixed_picks
         )
+
+
+def _room_for(rank: Rank, faults: int) -> int:
+    """Return up to how many orders one of `rank` is listed, after so many `faults`."""
+    if rank <= Rank.MISSING:
+        return _ORDERS_MAX
+    return (1 if rank is Rank.MINOR else _NEEDS_MIN) - faults
 
 
 def _ends_at_failure(verdict: Broken) -> bool:
