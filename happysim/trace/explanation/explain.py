@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Protocol
@@ -152,7 +152,7 @@ class _Trials:
         """Return the races to list after so many `faults`, each with its passing run."""
         needed: dict[Race, Schedule] = {}
         for race in races_of(self._original, _ends_at_failure(self._verdict)):
-            if self._is_cut_short or len(needed) >= _room_for(race.rank, faults):
+            if self._is_cut_short or not _has_room(race.rank, faults, needed):
                 break
             if any(_repeats(race, known) for known in needed):
                 continue
@@ -197,11 +197,13 @@ class _Trials:
         )
 
 
-def _room_for(rank: Rank, faults: int) -> int:
-    """Return up to how many orders one of `rank` is listed, after so many `faults`."""
+def _has_room(rank: Rank, faults: int, listed: Collection[Race]) -> bool:
+    """Return whether a race of `rank` may follow so many `faults` and the races `listed`."""
     if rank <= Rank.MISSING:
-        return _ORDERS_MAX
-    return (1 if rank is Rank.MINOR else _NEEDS_MIN) - faults
+        return len(listed) < _ORDERS_MAX
+    if any(race.rank is Rank.LATE for race in listed):
+        return False
+    return faults + len(listed) < (1 if rank is Rank.MINOR else _NEEDS_MIN)
 
 
 def _ends_at_failure(verdict: Broken) -> bool:
