@@ -9,7 +9,7 @@ from happysim.search.liveness.lassos import run_of
 from happysim.search.shrinking.shrink import shrink
 from happysim.spec.injected_faults import InjectedFaults
 from happysim.spec.verdict import Broken
-from happysim.trace.explanation.explain import explain
+from happysim.trace.explanation.explain import faults_of_failure
 from happysim.trace.replayed import Replayed
 from happysim.trace.timed.shrink import shrink_in_time
 
@@ -42,7 +42,7 @@ def needs_other_faults(shrunk: Broken, known: InjectedFaults) -> bool:
     if not (faults.is_timed or shrunk.minimal or shrunk.shortest):
         return False
     run = run_of(shrunk)
-    for fault in explain(shrunk, run).needed_faults:
+    for fault in faults_of_failure(shrunk, run):
         first = run.schedule[fault.steps[0] - 1]
         # Without the crash, its run passes whether or not it needs a torn write in that crash.
         kinds = InjectedFaults.of_steps([first], faults.is_timed)

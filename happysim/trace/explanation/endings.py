@@ -26,7 +26,7 @@ from happysim.worlds.world import World
 # A run that has to come to rest takes each timer and action up to this often.
 _RESTING_TURNS = 1_000
 # The work of `converges` that takes as long as a cached step.
-_CONVERGENCE_WORK_PER_STEP = 30
+CONVERGENCE_WORK_PER_STEP = 30
 # A goal has to be reached within the rounds after which a search calls a state dead.
 _LONG_ROUNDS = 96
 # A continuation for liveness takes this many steps in the time of a cached step of a changed run.
@@ -37,14 +37,19 @@ Evidence = Callable[[], Schedule]
 
 
 class SafetyEnding:
-    """Continues the runs of `stepper`, for the safety property or the `converges` of `verdict`."""
+    """Continues the runs of `stepper`, for the safety property or the `converges` of `verdict`.
 
-    def __init__(self, verdict: Broken, stepper: Stepper) -> None:
+    If it `is_brief`, it takes no timer or action unless the run has to come to rest.
+    """
+
+    def __init__(self, verdict: Broken, stepper: Stepper, is_brief: bool) -> None:
         prop = verdict.of
         self._prop = prop
         self._checker = checker_of(prop)
         self._needs_rest = prop.sort is Sort.QUIESCENT or is_deadlock(verdict.reason)
-        self._turns_max = _RESTING_TURNS if self._needs_rest else None
+        self._turns_max = 0 if is_brief else None
+        if self._needs_rest:
+            self._turns_max = _RESTING_TURNS
         self._convergence = None
         if prop.divergence and prop.divergence.covers(stepper.tables):
             self._convergence = prop.divergence.new_continuations(stepper.tables)
@@ -55,7 +60,7 @@ class SafetyEnding:
     @property
     def work(self) -> int:
         """The work that the stepper has not counted."""
-        return self._convergence.work // _CONVERGENCE_WORK_PER_STEP if self._convergence else 0
+        return self._convergence.work // CONVERGENCE_WORK_PER_STEP if self._convergence else 0
 
     def fails(self, run: ChangedRun[Any], again: Callable[[], ChangedRun[Any]]) -> bool:
         """Return whether `run`, which has no change, fails; see `evidence` for `again`."""

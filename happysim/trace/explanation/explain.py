@@ -28,7 +28,7 @@ from happysim.trace.explanation.candidates import (
 from happysim.trace.explanation.changes import Change, without_fault, without_race
 from happysim.trace.explanation.endings import Evidence
 from happysim.trace.explanation.original import Original, UnknownMessage, identity_of
-from happysim.trace.explanation.searched import SearchedRuns
+from happysim.trace.explanation.searched import Limits, SearchedRuns
 from happysim.trace.explanation.states import OutOfWork, Refuted
 from happysim.trace.needs import Explanation, Need, Schedule
 from happysim.worlds.world_parts import HistoryNotKept
@@ -67,39 +67,49 @@ class NearestRuns(Protocol):
 
 def explain(verdict: Broken, run: Run) -> Explanation:
     """Return what `run`, the counterexample of `verdict`, needs."""
-    tables = run.world.tables
-    may_hang = tables.call_seconds is not None
-    is_costly = tables.has_programs or tables.externals or may_hang
-    is_replayable = not is_costly and 0 < len(run.schedule) <= _STEPS_MAX
-    found = _replayed(verdict, run) if is_replayable else None
+    found = _replayed(verdict, run, is_brief=False)
     found = found or Explanation(other_faults=tuple(faults_of(run)))
     other_faults = sorted([*found.other_faults, *deviations_of(run)])
     return replace(found, other_faults=tuple(other_faults))
 
 
-def _replayed(verdict: Broken, run: Run) -> Explanation | None:
+def faults_of_failure(verdict: Broken, run: Run) -> list[Fault]:
+    """Return the faults without which the steps of `run` pass, even if a later one would fail.
+
+    That tells two bugs apart. For `explain`, the deeper one hides what the other needs.
+    """
+    found = _replayed(verdict, run, is_brief=True)
+    return found.needed_faults if found else []
+
+
+def _replayed(verdict: Broken, run: Run, is_brief: bool) -> Explanation | None:
+    """Return the needs of `run`, or None if it cannot be replayed with changes.
+
+    If it `is_brief`, only faults are tried, and an invariant is checked after no further timer.
+    """
+    tables = run.world.tables
+    may_hang = tables.call_seconds is not None
+    is_costly = tables.has_programs or tables.externals or may_hang
+    if is_costly or not 0 < len(run.schedule) <= _STEPS_MAX:
+        return None
     world = initial_world(verdict.of.scenario, verdict.start)
+    explained = partial(_explained, verdict, run, is_brief)
     if verdict.rules.kind is RunKind.SIMULATED:
         from happysim.trace.explanation import simulated  # noqa: PLC0415 - seldom needed
 
-        return _explained(verdict, run, partial(simulated.SimulatedRuns, verdict, run, world))
-    searched = partial(SearchedRuns, verdict, run, world, _OVERRUN * WORK_MAX)
+        return explained(partial(simulated.SimulatedRuns, verdict, run, world, is_brief))
+    searched = partial(SearchedRuns, verdict, run, world, Limits(_OVERRUN * WORK_MAX, is_brief))
     if verdict.cycle is not None:
         rules = verdict.rules.beyond_bound()
-        return in_space(
-            verdict.of,
-            world,
-            rules,
-            lambda space: _explained(verdict, run, partial(searched, space)),
-        )
+        return in_space(verdict.of, world, rules, lambda space: explained(partial(searched, space)))
     if verdict.of.sort is Sort.EVENTUALLY:  # Without its times, a simulated run has no deadline.
         return None
     with world.tables.using_up(True):
-        return _explained(verdict, run, searched)
+        return explained(searched)
 
 
 def _explained(
-    verdict: Broken, run: Run, make_runs: Callable[[], NearestRuns]
+    verdict: Broken, run: Run, is_brief: bool, make_runs: Callable[[], NearestRuns]
 ) -> Explanation | None:
     """Return the explanation by the runs of `make_runs`, or None if they cannot give one."""
     try:
@@ -112,7 +122,7 @@ def _explained(
         return Explanation(other_faults=tuple(faults_of(run)), is_cut_short=True)
     except (Refuted, UnknownMessage, HappysimError):
         return None  # The failure is an error in the model, which ends any replay.
-    return _Trials(verdict, runs).explanation()
+    return _Trials(verdict, runs).explanation(tries_orders=not is_brief)
 
 
 class _Trials:
@@ -133,7 +143,7 @@ class _Trials:
         self._validation_work = 0
         self._is_cut_short = False
 
-    def explanation(self) -> Explanation:
+    def explanation(self, tries_orders: bool) -> Explanation:
         original = self._original
         faults = faults_of(original.run)
         needs = []
@@ -143,7 +153,7 @@ class _Trials:
                 needs.append(Need(fault, passing_run))
         needed = {need.cause for need in needs}
         others = tuple(fault for fault in faults if fault not in needed)
-        races = self._needed_races(len(needs) + len(self._lies))
+        races = self._needed_races(len(needs) + len(self._lies)) if tries_orders else {}
         for race in sorted(races, key=_place_in_list):
             needs.append(Need(order_of(race, original), races[race]))
         return Explanation(tuple(needs), others, True, self._is_cut_short)

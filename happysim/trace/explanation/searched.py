@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
@@ -28,11 +28,18 @@ _INTERLEAVINGS_MAX = 32
 _INTERLEAVINGS_WORK = 2_000
 
 
+class Limits(NamedTuple):
+    """The most `work` of all steps. If it `is_brief`, an invariant gets no further timer."""
+
+    work: float
+    is_brief: bool
+
+
 class SearchedRuns:
     """The `NearestRuns` of `run`, the counterexample of `verdict` from `world`.
 
     A liveness property needs its `space`. Raises `Refuted` if `run` cannot be repeated. The methods
-    raise `OutOfWork` once the steps have cost `work_max`.
+    raise `OutOfWork` once the steps have reached their `limits`.
     """
 
     def __init__(
@@ -40,7 +47,7 @@ class SearchedRuns:
         verdict: Broken,
         run: Run,
         world: World,
-        work_max: float,
+        limits: Limits,
         space: ProductSpace | None = None,
     ) -> None:
         self.original = Original(run)
@@ -57,8 +64,8 @@ class SearchedRuns:
             untimed = self._stepper = UntimedSteps(verdict, world, root)
             self._new_run = partial(UntimedRun, untimed, untimed_baseline(untimed, self.original))
         self.original.finish()
-        self._stepper.work_max = work_max
-        self._ending = liveness or SafetyEnding(verdict, self._stepper)
+        self._stepper.work_max = limits.work
+        self._ending = liveness or SafetyEnding(verdict, self._stepper, limits.is_brief)
         # Any action may be a write, which `converges` does not have to survive.
         self._takes_new_offers = not verdict.of.divergence
 

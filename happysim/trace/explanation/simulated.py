@@ -10,13 +10,14 @@ from functools import partial
 from operator import attrgetter
 
 from happysim.model.choice import Choice, Kind
-from happysim.search.schedule import Run
+from happysim.search.schedule import Run, follow_under
 from happysim.sim.replay.fault_events import is_end
 from happysim.sim.replay.guide import Guide, Trip
 from happysim.spec.property import Sort
+from happysim.spec.run_rules import SIMULATED
 from happysim.spec.verdict import Broken
 from happysim.trace.explanation.changes import Change, no_change
-from happysim.trace.explanation.endings import Evidence
+from happysim.trace.explanation.endings import CONVERGENCE_WORK_PER_STEP, Evidence
 from happysim.trace.explanation.original import Key, Original, Step, identity_of, role_of
 from happysim.trace.explanation.states import Refuted
 from happysim.trace.message_origins import sendings
@@ -87,9 +88,12 @@ class _Guide(Guide):
 
 
 class SimulatedRuns:
-    """The `NearestRuns` of `run`, the simulated counterexample of `verdict` from `world`."""
+    """The `NearestRuns` of `run`, the simulated counterexample of `verdict` from `world`.
 
-    def __init__(self, verdict: Broken, run: Run, world: World) -> None:
+    If it `is_brief`, a run for an invariant ends soon after the original.
+    """
+
+    def __init__(self, verdict: Broken, run: Run, world: World, is_brief: bool) -> None:
         self.work = 0
         self.original = _original_of(run)
         self._prop = verdict.of
@@ -103,14 +107,21 @@ class SimulatedRuns:
         self._slowest = max(latencies, default=0)
         for message in self.original.messages:
             self.original.quickest[message.link] = 2 * self._quickest
-        if self._prop.sort not in (Sort.EVENTUALLY, Sort.QUIESCENT):
-            until = _CONTINUED_STRETCH * self.original.end + 2 * self._quickest
+        divergence = self._prop.divergence
+        self._convergence = None
+        if divergence and divergence.covers(world.tables):
+            # A longer simulation would write again, so `converges` continues the run by itself.
+            self._convergence = divergence.new_continuations(world.tables)
+            self._course = replace(self._course, until=self.original.end)
+        elif self._prop.sort not in (Sort.EVENTUALLY, Sort.QUIESCENT):
+            stretch = _PLAN_STRETCH if is_brief else _CONTINUED_STRETCH
+            until = int(stretch * self.original.end) + 2 * self._quickest
             self._course = replace(self._course, until=until)
 
     def fails_unchanged(self) -> bool:
         """See `NearestRuns`."""
         made = self._simulate(self._guide(no_change(self.original)))
-        return made.wrong is not None or made.has_raised
+        return not (made.is_too_long or (_passes(made) and self._agrees(made.schedule)))
 
     def passing_runs(self, changes: Sequence[Change]) -> list[Evidence]:
         """See `NearestRuns`."""
@@ -162,9 +173,19 @@ class SimulatedRuns:
             guide = self._guide(change)
             guide.is_open_ended = True
             made = self._simulate(guide)
-        if not _passes(made):
+        if not (_passes(made) and self._agrees(made.schedule)):
             raise Refuted
         return made.schedule
+
+    def _agrees(self, schedule: Schedule) -> bool:
+        """For `converges`, return whether the replicas agree after `schedule` without a write."""
+        if self._convergence is None:
+            return True
+        before = self._convergence.work
+        world = follow_under(SIMULATED, self._world, schedule).world
+        answer = self._convergence.outcome(world).answer
+        self.work += len(schedule) + (self._convergence.work - before) // CONVERGENCE_WORK_PER_STEP
+        return bool(answer.passes)
 
     def _simulate(self, guide: Guide) -> GuidedReplay:
         made = guided_replay(

@@ -287,6 +287,17 @@ def test_the_continuation_for_converges_makes_no_write():
     assert [step.kind.value for step in need.passing_run] == ["act", "deliver"]
 
 
+def test_a_simulated_divergence_needs_its_loss():
+    def scenario():
+        network = Network(default=Link(uniform_latency(0.001, 0.002), loss=0.5))
+        return World.of(Writer("writer", value=1), Mirror("mirror", value=1), network=network)
+
+    prop = converges(scenario, value="value", updates="write")
+    verdict = check(prop, by=simulated(seed=1, runs=40, until=5))
+    assert verdict.rules.kind is RunKind.SIMULATED
+    assert lines_of(verdict) == [NEEDS, "the loss of Note from writer to mirror (2)"]
+
+
 class Copier(Node):
     may_copy: bool = False
     chunks: int = 0
