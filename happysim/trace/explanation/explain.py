@@ -30,7 +30,7 @@ from happysim.trace.explanation.endings import Evidence
 from happysim.trace.explanation.original import Original, UnknownMessage, identity_of
 from happysim.trace.explanation.searched import Limits, SearchedRuns
 from happysim.trace.explanation.states import OutOfWork, Refuted
-from happysim.trace.needs import Explanation, Need, Schedule
+from happysim.trace.needs import Explanation, Fault, Need, Schedule
 from happysim.worlds.world_parts import HistoryNotKept
 
 # In cached steps. That is about a second of CPU time.

@@ -43,6 +43,8 @@ _CONTINUED_STRETCH = 2
 _PLAN_STRETCH = 1.25
 # A message that is moved back takes at most this many times the longest latency of the run.
 _SLOWER_MAX = 4
+# A message is as quick as this share of those on its link, unless the run has a quicker one.
+_QUICK_SHARE = 0.1
 _SENT = attrgetter("sent")
 
 
@@ -101,12 +103,16 @@ class SimulatedRuns:
         self._course = verdict.course or course_of(run.schedule)
         self._trips = with_arrivals(trips_of(run, self._course.ends), self._course)
         self._plan_end = _PLAN_STRETCH * self.original.end
-        latencies = [trip.came - trip.sent for trip in self._trips if trip.came is not None]
-        # The links may not allow a message to be quicker than any that was seen.
-        self._quickest = min(latencies, default=0)
-        self._slowest = max(latencies, default=0)
-        for message in self.original.messages:
-            self.original.quickest[message.link] = 2 * self._quickest
+        links = {message.link for message in self.original.messages}
+        # By link, the latency of a quick message. `_slowest` is that of the slowest of any link.
+        self._quick = {link: _quick_latency(world, *link) for link in links}
+        self._slowest = max(self._quick.values(), default=0)
+        for trip in self._trips:
+            if trip.came is not None:
+                link, latency = (trip.source, trip.target), trip.came - trip.sent
+                self._quick[link] = min(latency, self._quick.get(link, latency))
+                self._slowest = max(latency, self._slowest)
+        self.original.quickest = {link: 2 * quick for link, quick in self._quick.items()}
         divergence = self._prop.divergence
         self._convergence = None
         if divergence and divergence.covers(world.tables):
@@ -115,7 +121,7 @@ class SimulatedRuns:
             self._course = replace(self._course, until=self.original.end)
         elif self._prop.sort not in (Sort.EVENTUALLY, Sort.QUIESCENT):
             stretch = _PLAN_STRETCH if is_brief else _CONTINUED_STRETCH
-            until = int(stretch * self.original.end) + 2 * self._quickest
+            until = int(stretch * self.original.end) + self._slowest
             self._course = replace(self._course, until=until)
 
     def fails_unchanged(self) -> bool:
@@ -220,7 +226,7 @@ class SimulatedRuns:
             return self.original.time_of(step.number)
         if step.sent is None:
             return max(0, step.time + shift)
-        return self.original.time_of(step.sent) + max(step.time + shift, self._quickest)
+        return self.original.time_of(step.sent) + max(step.time + shift, self._quick[step.link])
 
     def _with_arrival(self, trips: list[Trip], step: Step, at: int) -> list[Trip]:
         """Return `trips`, in which the message of `step` now arrives at the time `at`."""
@@ -249,6 +255,13 @@ class SimulatedRuns:
         earlier = sum(one.identity == step.identity for one in steps if one.number < number)
         equal = [at for at, choice in enumerate(schedule) if identity_of(choice) == step.identity]
         return equal[earlier] if earlier < len(equal) else None
+
+
+def _quick_latency(world: World, source: str, target: str) -> int:
+    link = world.tables.topology.link(source, target)
+    if link is None:
+        return 0
+    return world.tables.declared.bounded(link, source, target).latency.ns_at(_QUICK_SHARE)
 
 
 def _passes(made: GuidedReplay) -> bool:

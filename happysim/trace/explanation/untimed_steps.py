@@ -23,6 +23,8 @@ from happysim.worlds.world import World
 
 # A step that is taken for the first time from its state, in cached steps.
 _NEW_STEP_COST = 2
+# A step that the property takes by itself, after it has listed the enabled ones.
+_STEP_AHEAD_COST = 5
 # How often a step that the original does not have may read its clock.
 _READINGS_MAX = 4
 
@@ -166,10 +168,12 @@ class UntimedSteps(Stepper):
     def _is_wrong(self, world: World) -> bool:
         if self.is_of_the_end or self.prop.sort in (Sort.STEP_ALWAYS, Sort.NO_RAISE):
             return False
+        taken = self.tables.taken
+        wrong = self._invariant(world).wrong if self._invariant else self._checker.first(world)
         self.work += self.check_cost
-        if self._invariant is not None:
-            return self._invariant(world).wrong is not None
-        return self._checker.first(world) is not None
+        if not self.recoveries:  # Their steps depend on what earlier searches have cached.
+            self.work += _STEP_AHEAD_COST * (self.tables.taken - taken)
+        return wrong is not None
 
     def _state(self, place: Place, choice: Choice | None, sent: list[int]) -> State[Place]:
         world = place.world
