@@ -38,6 +38,7 @@ class Order(NamedTuple):
         message: The message of the second step, if that is a delivery.
         is_overtaken: Whether a quick network would have delivered `message` before `first`.
         of_reply: Whether `first` is a timer of its sender, which a reply could have preceded.
+        is_reply: Whether `message` is such a reply, to a request that is in flight during `first`.
     """
 
     first: int
@@ -45,6 +46,7 @@ class Order(NamedTuple):
     message: Message | None = None
     is_overtaken: bool = False
     of_reply: bool = False
+    is_reply: bool = False
 
     @property
     def late_message(self) -> Message | None:

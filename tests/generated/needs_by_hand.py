@@ -73,7 +73,7 @@ def _flaw_of_order(need: Fields, failing: list[Choice], passing: list[Choice]) -
     second = failing[need["after"] - 1] if need["after"] else Choice.parse(need["delivery"])
     if "delivery" in need and _message(second) != _message(Choice.parse(need["delivery"])):
         return "is about another message"
-    if need["kind"] != "order" and not need["sent"] < need["before"]:
+    if need["kind"] == "late message" and not need["sent"] < need["before"]:
         return "is about a message that was not in flight"
     if first.at is None and passing[:index] != failing[:index]:
         return "differs before the order"

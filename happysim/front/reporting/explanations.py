@@ -54,8 +54,10 @@ def _need_fields(need: Need, run: Run) -> dict[str, Any]:
 
 def _order_fields(order: Order) -> dict[str, Any]:
     fields: dict[str, Any] = {"kind": "order"}
-    if order.late_message is not None:
-        fields["kind"] = "late reply" if order.of_reply else "late message"
+    if order.of_reply or order.is_reply:
+        fields["kind"] = "late reply"
+    elif order.late_message is not None:
+        fields["kind"] = "late message"
     if order.message is not None:
         fields["delivery"] = str(order.message.delivery)
         fields["sent"] = order.message.sent

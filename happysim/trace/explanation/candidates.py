@@ -36,7 +36,8 @@ class Rank(IntEnum):
     LATE = 0
     # Such a message never arrives.
     MISSING = 1
-    # It is missed by another process: by its sender, or by the property in the last step.
+    # It is missed by another process: by its sender, which waits for a reply, or by the
+    # property in the last step.
     ELSEWHERE = 2
     # A step comes before another that it has not overtaken.
     EARLY = 3
@@ -103,7 +104,9 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
         elif original.is_slow(second):
             rivals.append(second)
         for distance, first in enumerate(rivals):
-            race = Race(_rank(first, second, usual), first, second)
+            is_late_reply = _is_late_reply(first, second, original)
+            rank = Rank.ELSEWHERE if is_late_reply else _rank(first, second, usual)
+            race = Race(rank, first, second)
             if race.rank < Rank.EARLY or not (first.is_fault or second.is_fault):
                 keyed.append((_priority(race, distance), race))
     return [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
@@ -148,6 +151,16 @@ def _rivals_elsewhere(missing: Step, senders_steps: list[Step], last: Step | Non
     return [step for step in rivals if step.choice.node != missing.choice.node]
 
 
+def _is_late_reply(first: Step, second: Step, original: Original) -> bool:
+    """Return whether `second` answers a request that is in flight when the timer `first` fires."""
+    if first.choice.kind is not Kind.FIRE or first.choice.node != second.choice.node:
+        return False
+    request = original.by_number.get(second.sent or 0)
+    if request is None or request.sent is None or request.choice.source != first.choice.node:
+        return False
+    return request.sent < first.number < request.number
+
+
 def _rank(first: Step, second: Step, usual_latency: int) -> Rank:
     if first is second:
         return Rank.LATE if second.time > _SLOW * usual_latency else Rank.MINOR
@@ -180,11 +193,13 @@ def _priority(race: Race, distance: int) -> tuple[int, ...]:
 def order_of(race: Race, original: Original) -> Order:
     """Return `race` in the terms of an explanation."""
     rank, first, second = race
-    is_senders_timer = first.choice.kind is Kind.FIRE and first.choice.node == second.choice.source
+    is_timer = first.choice.kind is Kind.FIRE
+    is_senders_timer = is_timer and first.choice.node == second.choice.source != second.choice.node
     return Order(
         first.number,
         None if second.is_missing else second.number,
         original.message_of(second),
         is_overtaken=rank in (Rank.LATE, Rank.MISSING),
-        of_reply=rank is Rank.ELSEWHERE and is_senders_timer,
+        of_reply=is_senders_timer,
+        is_reply=_is_late_reply(first, second, original),
     )

@@ -36,6 +36,7 @@ from happysim.networks import Link, Network, uniform_latency
 from happysim.search.liveness.lassos import run_of
 from happysim.spec.run_rules import RunKind
 from happysim.trace.explanation import explain
+from tests.support.tables import slow_case
 from tests.trace.explanation import races
 from tests.trace.explanation.test_needs import NEEDS, NOTHING, lines_of
 
@@ -423,7 +424,7 @@ def long_run(beats, timing):
     return check(prop(never_falls), by=replay(schedule))
 
 
-@pytest.mark.parametrize("timing", [None, Timing(latency=(0, 2))], ids=["untimed", "timed"])
+@pytest.mark.parametrize("timing", [None, slow_case(Timing(latency=(0, 2)), id="timed")])
 def test_a_run_of_800_steps_is_explained(timing, monkeypatch):
     monkeypatch.setattr(explain, "_ORDERS_MAX", 1)
     verdict = long_run(400, timing)

@@ -138,6 +138,7 @@ def test_a_timer_may_have_to_beat_a_whole_round_trip() -> None:
     verdict = check(always(pair(retries=True))(is_put_once), by=replay(steps))
     need = "timer retry (1) to come before Done (sent by store at 2) reaches client"
     assert lines_of(verdict) == [NEEDS, need]
+    assert run_of_verdict(verdict)["explanation"]["needs"][0]["kind"] == "late reply"
 
 
 def test_a_message_that_never_arrives_is_named_by_its_sending() -> None:
