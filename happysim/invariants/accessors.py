@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from copy import copy
 from enum import Enum
+from functools import cached_property
 from types import CoroutineType, MethodType
 from typing import Any
 
@@ -40,6 +41,7 @@ class Accessors:
     """
 
     def __init__(self, invariant: str, of: type[Node] | None, **given: Accessor | None) -> None:
+        given = {role: unwrapped(accessor) for role, accessor in given.items()}
         self.invariant, self._of, self._given = invariant, of, given
         if of is not None and not (isinstance(of, type) and issubclass(of, Node)):
             raise ScenarioError(f"{invariant}(of={of!r}): pass a subclass of Node")
@@ -94,9 +96,11 @@ class Accessors:
             problem = f"there is no field {error.name!r}" if is_unknown else error  # type: ignore[attr-defined]
             may_skip = self._of is None and callable(accessor)
             advice = "; to skip this class, pass of=" if may_skip else ""
+            is_of_inner_object = isinstance(error, AttributeError) and not is_unknown
+            fields = "" if is_of_inner_object else f"; {_fields_text([kind])}"
             raise ScenarioError(
                 f"{self.invariant}: {role}= raised {type(error).__name__} on {node.name}: "
-                f"{problem}; {_fields_text([kind])}{advice}"
+                f"{problem}{fields}{advice}"
             ) from error
         check_value(self.invariant, role, value, node.name)
         return value
@@ -180,16 +184,31 @@ def _holds_uncalled(container: Any) -> bool:
     return any(map(_is_uncalled, filter(callable, items)))
 
 
+def unwrapped(accessor: Any) -> Any:
+    """Return the function of `accessor` if it is a property, such as `Server.term`, or else it."""
+    if isinstance(accessor, property):
+        return accessor.fget
+    if isinstance(accessor, cached_property):
+        return accessor.func
+    is_descriptor = hasattr(accessor, "__get__") and not callable(accessor)
+    return accessor.__get__ if is_descriptor else accessor
+
+
 def check_accessor(invariant: str, role: str, accessor: object) -> None:
-    """Raise `ScenarioError` unless `accessor` is None, an attribute name or a function.
+    """Raise `ScenarioError` unless `accessor` is None, a dotted path, a function or a property.
 
     The error names the `invariant`, and `role`, the parameter that `accessor` was passed as.
     """
     is_name = isinstance(accessor, str) and all(e.isidentifier() for e in accessor.split("."))
-    if not (accessor is None or is_name or callable(accessor)):
+    if not (accessor is None or is_name or callable(unwrapped(accessor))):
         raise ScenarioError(
             f"{invariant}({role}={accessor!r}): pass the name of a field, or a function"
         )
+
+
+def value_of(accessor: Accessor, subject: Any) -> Any:
+    """Return what `accessor`, in any of its forms, reads from `subject`."""
+    return follow(accessor, subject) if isinstance(accessor, str) else unwrapped(accessor)(subject)
 
 
 def follow(path: str, value: Any) -> Any:

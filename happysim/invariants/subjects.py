@@ -121,9 +121,15 @@ class Subjects(Accessors):
                 # A function that has worked since the start would hide its own bug from now on.
                 earlier = () if isinstance(accessor, str) else view.happysim_local().first_path()
                 lacks = all(key not in each.before.results for each in earlier)
+            problem = str(error)
+            if isinstance(error, AttributeError) and hasattr(type(error.obj), "happysim_local"):
+                problem = (
+                    f"a program has no attribute {error.name!r}; read `app.{error.name}` of its "
+                    f"object, or `globals.{error.name}` of its module"
+                )
             raise (_Lacks if lacks else ScenarioError)(
                 f"{self.invariant}: {role}= raised {type(error).__name__} on the program "
-                f"{node.name}: {error}"
+                f"{node.name}: {problem}"
             ) from error
 
     def _value(self, role: str, program: Any) -> Any:

@@ -26,6 +26,8 @@ STARTUP: FunctionMark[Startup | None] = FunctionMark("happysim_startup", default
 SERVER_VALUES: FunctionMark[Callable[[Any], dict[str, str]] | None] = FunctionMark(
     "happysim_server_values", default=None
 )
+# On the same function, if a built-in suite makes its worlds: whether that has the keyword `allows`.
+TAKES_ALLOWS: FunctionMark[bool | None] = FunctionMark("happysim_takes_allows", default=None)
 
 # The `detail` of the note on a proof that a suite has given up.
 PROOF_LEFT_OUT = "happysim_left_out"

@@ -14,7 +14,7 @@ from happysim.spec.evidence import SOMETIMES, Sometimes
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import BOUNDS
-from happysim.spec.suite import Suite, invariant_of
+from happysim.spec.suite import TAKES_ALLOWS, Suite, invariant_of
 from happysim.spec.witness import PEERS, WORK, DefaultWork, witnesses_of
 
 _Holds = Callable[[Any, Any], Any]
@@ -51,6 +51,8 @@ SHIPPED: dict[str, Sequence[Sometimes]] = {
     "paxos": [Sometimes("decisions", partial(_shipped, "decided"))],
     "lock": [Sometimes("handovers", _has_handover, 0)],
 }
+# The other suites of shipped protocols, which count nothing.
+_DETECTORS = "swim", "phi_accrual"
 
 
 def _count(member: Property, sometimes: Sequence[Sometimes]) -> None:
@@ -91,5 +93,6 @@ def requiring_evidence(suite: Suite) -> Suite:
             states = bounds.max_worlds and DefaultWork(bounds.max_worlds)
             BOUNDS.put(function, replace(bounds, by=by, max_worlds=states))
         PEERS.put(function, names)
+        TAKES_ALLOWS.put(function, suite.name not in SHIPPED and suite.name not in _DETECTORS)
         _count(member, SHIPPED.get(suite.name, ()))
     return suite

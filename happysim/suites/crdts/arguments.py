@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
+from operator import attrgetter
 from string import ascii_lowercase
 from typing import Any
 
 from happysim.errors import ScenarioError
+from happysim.invariants.accessors import check_accessor, follow
 from happysim.model.actions import accepts
 from happysim.suites.crdts.data_type import Update
 
-# A function, a property, or the name of a method or an attribute.
 Rejects = type[BaseException] | tuple[type[BaseException], ...]
+# A function, a property, or the dotted path of a method or an attribute.
 Accessor = Callable[..., Any] | property | str
 Updates = Callable[..., Any] | Iterable[Callable[..., Any]]
 
@@ -89,11 +91,12 @@ def updates_of(where: str, updates: Updates) -> tuple[Update, ...]:
 
 
 def reader(where: str, argument: str, accessor: Accessor) -> Callable[[Any], Any]:
-    """Turn `accessor`, a function, a property or an attribute name, into a function of a replica.
+    """Turn `accessor`, a function, a property or a dotted path, into a function of a replica.
 
     Errors name the public function `where` and its `argument`, which is "value" or "state".
     """
     if isinstance(accessor, str):
+        check_accessor(where, argument, accessor)
         return partial(_read, accessor)
     if hasattr(accessor, "__get__") and not callable(accessor):
         return accessor.__get__
@@ -111,6 +114,7 @@ def receiver(where: str, argument: str, accessor: Accessor) -> Callable[[Any, An
     Errors name the public function `where` and its `argument`, which is "merge" or "apply".
     """
     if isinstance(accessor, str):
+        check_accessor(where, argument, accessor)
         return partial(_call_method, accessor)
     if not callable(accessor) or not accepts(accessor, 2):
         other = "other" if argument == "merge" else "operation"
@@ -120,13 +124,16 @@ def receiver(where: str, argument: str, accessor: Accessor) -> Callable[[Any, An
     return accessor
 
 
-def _read(name: str, replica: Any) -> Any:
-    found = getattr(replica, name)
-    return found() if callable(found) and inspect.isroutine(found) else found
+def _read(path: str, replica: Any) -> Any:
+    # The keys of a replica that is a mapping are its data, so they must not hide an attribute.
+    if isinstance(replica, Mapping) and hasattr(replica, path):
+        found = getattr(replica, path)
+        return found() if inspect.isroutine(found) else found
+    return follow(path, replica)
 
 
-def _call_method(name: str, replica: Any, payload: Any) -> Any:
-    return getattr(replica, name)(payload)
+def _call_method(path: str, replica: Any, payload: Any) -> Any:
+    return attrgetter(path)(replica)(payload)
 
 
 def exception_classes(where: str, given: Rejects) -> tuple[type[BaseException], ...]:

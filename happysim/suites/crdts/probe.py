@@ -62,8 +62,11 @@ def probed(definition: Definition) -> DataType:
 
 def _new_replicas(data_type: DataType) -> tuple[Saved, Saved]:
     definition = data_type.definition
+    advice = " (each replica is created with its name as the only argument)"
     first, second = (
-        _checked(definition, f"the constructor, given {each!r},", partial(data_type.new, each))
+        _checked(
+            definition, f"the constructor, given {each!r},", partial(data_type.new, each), advice
+        )
         for each in definition.ids[:2]
     )
     for part in ("value", "state") if definition.state else ("value",):
@@ -76,16 +79,13 @@ def _new_replicas(data_type: DataType) -> tuple[Saved, Saved]:
     return first, second
 
 
-def _checked(definition: Definition, what: str, call: Callable[[], _T]) -> _T:
+def _checked(definition: Definition, what: str, call: Callable[[], _T], advice: str = "") -> _T:
     try:
         return call()
     except HappysimError:
         raise
     except exception_or_panic() as error:
-        raise ScenarioError(
-            f"{definition.title}: {what} raised {_text(error)} (each replica is created with its "
-            f"name as the only argument, here {definition.ids[0]!r})"
-        ) from error
+        raise ScenarioError(f"{definition.title}: {what} raised {_text(error)}{advice}") from error
 
 
 def _text(error: BaseException) -> str:

@@ -11,6 +11,7 @@ from happysim.errors import ScenarioError
 from happysim.model.adoption.adopted import Saved
 from happysim.sandbox.annotations import signature
 from happysim.spec.property_decorators import always, step_always
+from happysim.spec.suite import TAKES_ALLOWS
 from happysim.spec.witness import WITNESSES, Witness
 from happysim.suites.crdts import arguments, laws
 from happysim.suites.crdts.arguments import Accessor, Rejects, Updates
@@ -81,6 +82,8 @@ class CrdtSuite(Suite):
         checks = {law.__name__: _check(law, definition) for law in checked}
         self._case = Case(name, make, checks, CrdtSearch(), within=few_operations)
         super().__init__(definition.title, [self._case])
+        for member in self._members.values():
+            TAKES_ALLOWS.put(member.scenario.function, False)
 
     def states(self, count: int | None = None) -> Any:
         """Return a Hypothesis strategy for reachable replicas, as instances of your class.

@@ -14,7 +14,7 @@ from math import ceil, inf
 from typing import Any, Literal, NamedTuple
 
 from happysim.errors import HappysimError, ScenarioError
-from happysim.invariants.accessors import Accessor, follow, shown
+from happysim.invariants.accessors import Accessor, shown, value_of
 from happysim.model.commands import NoResult, Rejected
 from happysim.model.foreign import Foreign
 from happysim.model.message import message
@@ -223,7 +223,7 @@ class Interface:
     def read(self, role: str, accessor: Accessor, value: Any) -> Any:
         """Apply the user's `accessor` for `role` to `value`, or raise `ScenarioError`."""
         try:
-            return follow(accessor, value) if isinstance(accessor, str) else accessor(value)
+            return value_of(accessor, value)
         except HappysimError:
             raise
         except exception_or_panic() as error:

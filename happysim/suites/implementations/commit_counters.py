@@ -12,7 +12,7 @@ from functools import lru_cache
 from types import CodeType, FunctionType, ModuleType
 from typing import Any
 
-from happysim.invariants.accessors import Accessor
+from happysim.invariants.accessors import Accessor, unwrapped
 from happysim.model.program_node import is_program
 from happysim.sandbox.cpython import names_in, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
@@ -39,7 +39,7 @@ def _names_of(accessor: Any) -> frozenset[str]:
     """Return the attribute names and the string keys in a dotted path, or in a function's code."""
     if isinstance(accessor, str):
         return frozenset(accessor.split("."))
-    functions = ReachableCode([accessor]).functions
+    functions = ReachableCode([unwrapped(accessor)]).functions
     return frozenset[str]().union(*(_names_in(each.__code__) for each in functions))
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from difflib import get_close_matches
 from enum import Enum
 from math import inf
 from typing import TypedDict
@@ -13,6 +14,17 @@ from happysim.model.network import Delivery, causal, is_delivery, reject_causal
 from happysim.model.timing import Timing
 from happysim.suites.protocols.environment import Environment
 from happysim.suites.suite import Effort
+
+# The keywords of each suite for any implementation, beside those of `Options`.
+OWN_KEYWORDS = {
+    "replicated_log": (
+        "committed request submit term leads log quorum compacted exactly_once stable"
+    ),
+    "consensus": "decided request submit",
+    "leader_election": "leads term leader exclusive stable",
+    "linearizable_store": "request submit results value no_effect unknown exactly_once keys",
+    "fenced_lock": "token request submit results no_effect unknown expires lease",
+}
 
 
 class Options(TypedDict, total=False):
@@ -48,10 +60,7 @@ def environment_of(suite: str, given: Options) -> Environment:
     """Return the environment for the options `given` to `suite`, or raise `ScenarioError`."""
     title, network = f"suites.{suite}", given.get("network")
     for name in sorted(given.keys() - Options.__annotations__.keys()):
-        raise ScenarioError(
-            f"{title}: there is no keyword {name}=; give options of your servers in the "
-            "factory, as in `lambda name, peers: Server(name, peers, ...)`"
-        )
+        raise ScenarioError(f"{title}: there is no keyword {name}=; {_advice_on(name)}")
     env = Environment(
         suite,
         given.get("nodes"),
@@ -72,6 +81,18 @@ def environment_of(suite: str, given: Options) -> Environment:
     if network is not None and env.timing:
         reject_causal(network, f"{title}: timing=", "pass ordered()")
     return env
+
+
+def _advice_on(keyword: str) -> str:
+    """Return what to do instead of passing the unknown `keyword`."""
+    if owners := [suite for suite, keywords in OWN_KEYWORDS.items() if keyword in keywords.split()]:
+        return f"remove it, because it is only for {' and '.join(owners)}"
+    advice = (
+        "give options of your servers in the factory, as in "
+        "`lambda name, peers: Server(name, peers, ...)`"
+    )
+    close = get_close_matches(keyword, Options.__annotations__, 1)
+    return f"did you mean {close[0]}=? If not, {advice}" if close else advice
 
 
 def style_of(suite: str, given: Options, has_programs: bool) -> Style:

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Never
 
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessor, check_accessor, follow
+from happysim.invariants.accessors import Accessor, check_accessor, follow, unwrapped
 from happysim.programs.program import Program
 from happysim.search.strategies.bfs import bfs
 from happysim.suites.evidence import requiring_evidence
@@ -99,7 +99,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
             raise ScenarioError(f"{TITLE}: {option}={value!r}; give seconds above 0, or None")
     check_accessor(TITLE, "token", token)
     patience = patience or (5 * expiry + 10 if expiry else 60)
-    of_grant: Any = partial(follow, token) if isinstance(token, str) else token
+    of_grant: Any = partial(follow, token) if isinstance(token, str) else unwrapped(token)
     read = (lambda each: of_grant(each.app.grant)) if token and is_lock else token
     rules = Rules(holds or (lambda each: each.app.grant is not None), read, patience)
     tested = LockUnderTest(servers, acquire, release, worker, expiry, patience, allows)
