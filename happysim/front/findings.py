@@ -185,7 +185,7 @@ class Findings:
             current = renamed(trace, root)
             place = current.prop.partition(":")[0], current.scenario
             searches = [(search, group) for search, group in searches if _place_of(search) == place]
-            if not searches:
+            if not searches or trace.raises_caught_assertions:  # That is only a warning.
                 return
             # These searches have no fixtures, so their bugs need none.
             replayed = replay(replace(trace, test=""), root)

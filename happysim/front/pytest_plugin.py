@@ -42,12 +42,14 @@ from happysim.front.plugin.keys import (
     BEFORE_IMPORTS_NS,
     BEGAN,
     DECLARED,
+    FAILED_SUITE,
     FAILURE,
     LEFT_TO_TESTS,
     LONG_PARTS,
     MARK,
     NEVER_CHECKED,
     ROW,
+    STOPPED_SUITES,
     TRACE_FOLDERS,
     WHY_SEARCHED,
 )
@@ -170,6 +172,9 @@ def pytest_configure(config: pytest.Config) -> None:
         config.option.happysim_seed = import_module("happysim.runner.long_check").fresh_seed()
     # It is removed because other plugins expect plain data there.
     config.stash[_to_controller] = getattr(config, "workerinput", {}).pop("happysim_channel", None)
+    config.stash[STOPPED_SUITES] = []
+    if from_controller := getattr(config, "workerinput", {}).pop("happysim_suites", None):
+        from_controller.setcallback(config.stash[STOPPED_SUITES].append)
     config.addinivalue_line(
         "markers",
         "happysim(collect): whether to collect a property as a test, even if its module uses it",
@@ -254,11 +259,13 @@ def pytest_runtest_call(item: pytest.Item) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_configure_node(node: Any) -> None:
-    """Pass a worker of xdist the seed, facts about the terminal, and a channel for searches."""
+    """Pass a worker of xdist the seed, facts about the terminal, and our channels."""
     node.workerinput["happysim_seed"] = node.config.option.happysim_seed
     node.happysim_searches = {}
     channel = node.workerinput["happysim_channel"] = node.gateway.newchannel()
     channel.setcallback(node.happysim_searches.update)
+    relay = _loaded("plugin.xdist_suites").relay_of(node.config)
+    node.workerinput["happysim_suites"] = relay.channel_to(node)
     terminal = node.config.pluginmanager.get_plugin("terminalreporter")
     node.workerinput["happysim_width"] = getattr(terminal, "_screen_width", None)
     stream = terminal and terminal._tw._file
@@ -281,6 +288,9 @@ def pytest_runtest_makereport(
         report.happysim_row = item.stash[ROW]
     if call.when == "call" and WHY_SEARCHED in item.stash:
         report.happysim_why_searched = item.stash[WHY_SEARCHED]
+    if call.when == "call" and FAILED_SUITE in item.stash:
+        suite, diagram = item.stash[FAILED_SUITE]
+        report.happysim_failed_suite = _encodable(suite), _encodable(diagram)
     if hasattr(item.config, "workerinput") and LONG_PARTS in item.config.stash:
         report.happysim_long_parts = item.config.stash[LONG_PARTS]
         del item.config.stash[LONG_PARTS]

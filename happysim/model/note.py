@@ -132,6 +132,8 @@ ENDLESS_ACTIONS = "endless actions"
 SET_ASIDE = "exception set aside"
 # In its place, if the note is not a warning although the exception looks like an accident.
 LIKELY_BUG = "likely bug set aside"
+# The `detail` of the warning that a program has caught a failed assertion.
+CAUGHT_ASSERTION = "caught assertion"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"
 # The `detail` of a note that names the simulated run of a counterexample, before any shrinking.

@@ -183,6 +183,12 @@ class ProgramControl(Protocol):
         Raises `WrongMerge` or `DeterminismError` if these behave differently.
         """
 
+    def caching_steps(self) -> AbstractContextManager[None]:
+        """Let the simulations in this context cache their steps, and take those that are cached.
+
+        That is slower, but a later replay of the same run then executes no program.
+        """
+
     def reading(self) -> AbstractContextManager[ValuesRead]:
         """In this context, collect what properties read of programs: expressions and values."""
 

@@ -14,15 +14,13 @@ import traceback
 from functools import cache, lru_cache
 from typing import Any
 
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import CAUGHT_ASSERTION, Note, NoteKind
 from happysim.programs.frames import package_of, place
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.sandbox.cpython import is_in_c, set_special_method
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 
-# The `detail` of the warning.
-CAUGHT_ASSERTION = "caught assertion"
 _EXPECTS = re.compile(r"AssertionError|[rR]aises")
 _CATCHES_ALL = re.compile(r"\b(Base)?Exception\b")
 # Code that looks for an assertion in a future or in an exception group.
@@ -56,27 +54,32 @@ def watch_assertions() -> None:
             type.__delattr__(kind, "__init__")
 
 
-def note_caught_assertions(loop: Any, is_done: bool) -> None:
+def note_caught_assertions(loop: Any, is_done: bool) -> AssertionError | None:
     """Warn of the `loop.assertions` that nothing is going to raise again, and forget them.
 
-    `is_done` says whether the program has ended.
+    `is_done` says whether the program has ended. If its scenario raises caught assertions, return
+    the first instead.
     """
     config = loop.config
     # Until then, a library may be passing the error to another task or thread.
     if not is_done and (loop.has_work or any(not each.least for each, _ in loop.pending.values())):
-        return
-    errors, loop.assertions = loop.assertions, []
+        return None
+    errors: list[AssertionError] = loop.assertions
+    loop.assertions = []
     for error in errors:
         fate, at = sandboxed(None, _fate_of, error, config.ownership)
         if fate is _Fate.STORED and not (is_done or config.daemon or config.is_app):
             loop.assertions.append(error)
         elif fate is not _Fate.EXPECTED:
+            if config.raises_caught_assertions:
+                return error
             text = (
                 f"an assertion failed in program {config.name} ({at}), but was caught; to make "
-                "that a violation, state it as a property"
+                "that a failure, use --strict (pytest: --happysim-strict), or let it propagate"
             )
             brief = f"a failed assertion was caught ({at})"
             loop.note(Note(NoteKind.UNHANDLED, text, brief, detail=CAUGHT_ASSERTION))
+    return None
 
 
 def _fate_of(error: AssertionError, ownership: Ownership) -> tuple[_Fate, str]:

@@ -10,7 +10,7 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from happysim.model.faults import Faults
-from happysim.model.site import OLD_NAMES, OLD_PACE
+from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_CAUGHT
 from happysim.model.submission import Submission
 from happysim.programs.horizon import Horizon
 from happysim.sandbox.ownership import Ownership
@@ -101,6 +101,8 @@ class ProgramConfig:
     parks_spinners: bool = field(default_factory=lambda: not OLD_PACE.get())
     # See `Scenario.has_old_names`.
     has_old_names: bool = field(default_factory=OLD_NAMES.get)
+    # See `Scenario.raises_caught_assertions`.
+    raises_caught_assertions: bool = field(default_factory=RAISES_CAUGHT.get)
     # The branches that the random draws of one step may make in a search. Further ones are sampled.
     branches_max: int = 1024
     # Of the world: all its programs, its faults, and which calls to the outside it allows.

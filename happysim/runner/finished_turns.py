@@ -27,6 +27,16 @@ def discard_tables(report: Report) -> None:
             recovery.renew()
 
 
+def has_cached_run(report: Report) -> bool:
+    """Return whether the tables of `report` hold a failing run of programs, for its diagram."""
+    if not (report.is_simulated and report.has_failure):
+        return False
+    scenarios = (verdict.of.scenario for verdict in report.verdicts.values() if verdict.broken)
+    return any(
+        "worlds" in vars(scenario) and scenario.tables.has_programs for scenario in scenarios
+    )
+
+
 class _Collector:
     """Collects the garbage of searches, once it may be worth the time."""
 

@@ -14,6 +14,7 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken
 
 if TYPE_CHECKING:
+    from happysim.model.note import Note
     from happysim.runner.seeded_jobs import Job
     from happysim.runner.series import Series
 
@@ -67,6 +68,10 @@ class Observer:
         """Return whether a trace from before a long check shows this `kind` of failure."""
         return False
 
+    def may_fail(self, queued: Any, prop: Property, /) -> bool:
+        """Return whether a violation of `prop` in `queued` is expected, and so stops nothing."""
+        return prop.must_break
+
     def suits_workers(self, queued: Any, /) -> bool:
         """Return whether a worker may make the search `queued`, even before it is due."""
         return False
@@ -77,6 +82,12 @@ class Observer:
 
     def on_turn(self, queued: Any, report: Report, scenario: Scenario, /) -> None:
         """Take the `report` of a turn in the copy `scenario`. It may have `stopped == "turn"`."""
+
+    def on_caught_assertion(self, queued: Any, warning: Note, /) -> None:
+        """Show the `warning` that a program of `queued` has caught a failed assertion."""
+
+    def on_run_to_assertion(self, queued: Any, verdict: Broken, /) -> None:
+        """Save and draw the run of `verdict`, which leads to that assertion. It is no failure."""
 
     def on_overrun(self, queued: Any, text: str, /) -> None:
         """Show the `text` that says why `queued` goes on after its budget, and how to limit it."""

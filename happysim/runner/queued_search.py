@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 
 from happysim.runner.worker_searches import Search
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.run_log import RunLog
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Verdict
@@ -24,6 +26,8 @@ class QueuedSearch:
         is_waiting: Whether it has gone on after its default budget, and may never end.
         turns: The number of turns that it has had.
         last_report: The report of the last of them.
+        log: The runs that it has made, if it was paused.
+        has_shown_assertion: Whether it has looked for the run to a caught assertion.
     """
 
     search: Search
@@ -34,6 +38,8 @@ class QueuedSearch:
     is_waiting: bool = field(default=False, init=False)
     turns: int = field(default=0, init=False)
     last_report: Report | None = field(default=None, init=False)
+    log: RunLog | None = field(default=None, init=False)
+    has_shown_assertion: bool = field(default=False, init=False)
     # By `place_of`: the violations of all turns. A turn starts over, and may not get as far.
     _violations: dict[int, tuple[Property, Verdict]] = field(default_factory=dict, init=False)
 
@@ -53,6 +59,16 @@ class QueuedSearch:
         if len(self.properties) == 1 and self.properties[0].sort.is_of_runs:
             return f"{invariant_of(self.properties[0].name)} in {self.scenario}"
         return str(self.scenario)
+
+    @property
+    def suite(self) -> Hashable:
+        """A key that the searches of one suite share, or None if it is not of a suite."""
+        return True if self.search.is_of_suite else None
+
+    @property
+    def has_begun(self) -> bool:
+        """True if it has had a turn, or was paused in its first."""
+        return self.turns > 0 or self.log is not None
 
     @property
     def is_pending(self) -> bool:

@@ -8,6 +8,9 @@ A search has at most three turns, and starts over in each:
 
 A turn is left out if no other search would gain by it. `turns.py` makes one.
 
+In a suite of programs, each scenario pauses after a few runs until all have had theirs. After a
+failure, the rest of a slow suite is skipped (`failed_suites.py`).
+
 A long check should repeat little work, so a search has a first look and one more turn. Nothing
 waits for that, because the jobs of all searches run beside it (`running_jobs.py`).
 """
@@ -22,23 +25,32 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
+from happysim.runner.caught_assertions import CaughtAssertions, warnings_among, warnings_in_log
 from happysim.runner.failed_commands import FailedCommands
-from happysim.runner.finished_turns import collect_if_grown, discard_tables
+from happysim.runner.failed_suites import FailedSuites
+from happysim.runner.finished_turns import collect_if_grown, discard_tables, has_cached_run
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.samples import overrun_text
-from happysim.runner.turns import TurnJob, TurnLimits, take_turn
+from happysim.runner.turns import Paused, TurnJob, TurnLimits, WatchedProgress, take_turn
 from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.watchdog import end_with
 from happysim.search.check import preflight
 from happysim.spec.budget import SECONDS, Overrun
 from happysim.spec.policy import announcer_of
 from happysim.spec.report import Report
+from happysim.spec.run_log import CUT_BY_FAILURE, RunLog
+from happysim.spec.verdict import Unknown
 
 if TYPE_CHECKING:
+    from happysim.model.note import Note
     from happysim.runner.long_check import LongCheck
     from happysim.runner.running_jobs import RunningJobs
     from happysim.runner.series import Series
+    from happysim.search.checked_search import Progress
+    from happysim.spec.property import Property
+    from happysim.spec.scenario import Scenario
+    from happysim.spec.verdict import Broken
 
 # The wall-clock seconds of a first look, and of the second turn of a search without a budget.
 FIRST_SECONDS, TURN_SECONDS = 1.0, SECONDS
@@ -65,8 +77,11 @@ class Runner:
         executor: Takes their place.
         first: The turn with which each search begins.
         stops_at_violation: Whether the first violation ends all work.
+        is_full: Whether a suite that has failed is still checked in full.
+        shows_assertions: Whether the observer gets the run to a caught assertion.
 
     Attributes:
+        failed_suites: Knows the suites whose other scenarios are skipped.
         long: The long check that the current searches are part of, if any.
         series: The jobs of each search, in the last call of `run_jobs`.
     """
@@ -79,8 +94,15 @@ class Runner:
         *,
         first: Stage = Stage.BUDGET,
         stops_at_violation: bool = False,
+        is_full: bool = False,
+        shows_assertions: bool = False,
     ) -> None:
         self.observer = observer
+        self.failed_suites = FailedSuites(observer)
+        self._is_full = is_full
+        self._assertions = CaughtAssertions(observer) if shows_assertions else None
+        # The last report, if its failing run of programs may still be saved and drawn.
+        self._undiscarded: Report | None = None
         self.long: LongCheck | None = None
         self.series: list[Series] = []
         self._first, self._stops_at_violation = first, stops_at_violation
@@ -138,13 +160,15 @@ class Runner:
             if self.long.job:
                 return
             self._plan_long_check(self.long)
+        self._skip_stopped_suites()
         while pending := [each for each in queue if each.is_pending]:
             if self.is_interrupted:
                 self._end_all(pending)
                 return
             if self._has_violation(queue) or (awaited is not None and not awaited.is_pending):
                 return
-            self._give_turn(min(pending, key=lambda each: each.turns))
+            self._give_turn(_next_of(pending))
+            self._skip_stopped_suites()
 
     def _plan_long_check(self, long: LongCheck) -> None:
         self._ordinary_end = long.ordinary_end(each.search for each in self._queue)
@@ -158,6 +182,45 @@ class Runner:
             return True
         reports = (each.report for each in queue if each.report is not None)
         return self._stops_at_violation and any(report.has_failure for report in reports)
+
+    # -- failed suites -----------------------------------------------------------------------------
+
+    def _may_skip(self, queued: QueuedSearch) -> bool:
+        """Return whether a failure in `queued` may skip the rest of its suite."""
+        return queued.suite is not None and not self._is_full and self.long is None
+
+    def _count_for_suite(self, queued: QueuedSearch, report: Report) -> None:
+        """Apply the rule for failed suites to `report`, the result of a turn of `queued`."""
+        if self._may_skip(queued) and report.stopped != "interrupt":
+            self.failed_suites.take(queued, report)
+            self._skip_stopped_suites(but=queued)
+
+    def _skip_stopped_suites(self, but: QueuedSearch | None = None) -> None:
+        for queued in self._queue:
+            if (
+                queued.is_pending
+                and queued is not but
+                and queued.suite in self.failed_suites.stopped
+            ):
+                queued.skip()
+                if queued.is_skipped:
+                    self._ahead.cancel(queued)
+
+    def _report_without_search(
+        self, queued: QueuedSearch, known: dict[Property, Broken]
+    ) -> Report | None:
+        """Return the report on `queued` if its `known` violations make a search needless."""
+        if not known:
+            return None
+        report = Report(queued.scenario, known, 0, 0, 0, 0.0, complete=False)
+        self._count_for_suite(queued, report)
+        unknown = [prop for prop in queued.properties if prop not in known]
+        if unknown and queued.suite not in self.failed_suites.stopped:
+            return None
+        cut = {
+            prop: Unknown(prop, reason=CUT_BY_FAILURE, notes=(CUT_BY_FAILURE,)) for prop in unknown
+        }
+        return replace(report, verdicts={**known, **cut})
 
     # -- turns -------------------------------------------------------------------------------------
 
@@ -177,7 +240,23 @@ class Runner:
             seconds = FIRST_SECONDS
         elif must_yield and not queued.search.has_budget:
             seconds = TURN_SECONDS
-        return TurnLimits(seconds, inf, must_yield)
+        return TurnLimits(seconds, inf, must_yield, self._log_for(queued, others))
+
+    def _log_for(self, queued: QueuedSearch, others: list[QueuedSearch]) -> RunLog:
+        """Return the rules for the runs of programs of `queued`, while `others` are pending."""
+        has_rivals = queued.suite is not None and any(e.suite == queued.suite for e in others)
+        # Openings are only one or two runs of each kind.
+        comes_first = getattr(queued.scenario.bounds.by, "comes_first", False)
+        ends_at_violation = False if self._is_full else None
+        may_fail = any(self.observer.may_fail(queued, prop) for prop in queued.properties)
+        if self._may_skip(queued) and not may_fail:
+            ends_at_violation = True
+        return replace(
+            queued.log or RunLog(),
+            pauses_early=has_rivals and not (queued.has_begun or comes_first),
+            pauses_at_assertion=self._assertions is not None and not queued.has_shown_assertion,
+            ends_at_violation=ends_at_violation,
+        )
 
     def _limits_in_long_check(self, queued: QueuedSearch, others: list[QueuedSearch]) -> TurnLimits:
         """Return the limits of the next turn of `queued`, while `others` are pending."""
@@ -202,6 +281,7 @@ class Runner:
         if queued.last_report is not None and not self._is_worth_a_turn(queued, queued.last_report):
             self._end(queued, queued.cut_short("seconds"))
             return
+        self._discard(None)
         try:
             report = self._turn_of(queued)
         except KeyboardInterrupt:  # Outside the search itself, as while the scenario is built.
@@ -210,12 +290,24 @@ class Runner:
         except Exception as error:
             self._fail(queued, error)
         else:
-            queued.turns += 1
+            if not isinstance(report, Paused):
+                queued.turns += 1
             if report.stopped != "turn":
+                queued.log = None
                 self._end(queued, report)
+            self._discard(report)
+
+    def _discard(self, report: Report | None) -> None:
+        """Free the tables of `report`, or those of the last one if that had a failing run."""
+        last, self._undiscarded = self._undiscarded, None
+        if last is not None:
+            discard_tables(last)
+        if report is not None and has_cached_run(report):
+            self._undiscarded = report
+        elif report is not None:
             discard_tables(report)
-            if not self.is_interrupted:
-                collect_if_grown()
+        if (last is not None or report is not None) and not self.is_interrupted:
+            collect_if_grown()
 
     def _is_worth_a_turn(self, queued: QueuedSearch, last: Report) -> bool:
         """Return whether a long check has time for a longer turn of `queued` than its `last`."""
@@ -229,11 +321,11 @@ class Runner:
         """Let `queued` take its next turn, and return the report."""
         observer, scenario = self.observer, queued.search.scenario_copy()
         with observer.display(queued.title) as display:
-            known = observer.known_violations(queued)
+            known = observer.known_violations(queued) if queued.log is None else {}
+            if (decided := self._report_without_search(queued, known)) is not None:
+                return decided
             unknown = [prop for prop in queued.properties if prop not in known]
-            if known and not unknown:
-                return Report(queued.scenario, known, 0, 0, 0, 0.0, complete=False)
-            listener = observer.listener(queued, scenario, display)
+            listener = self._listener(queued, scenario, display)
             if announce := announcer_of(listener):
                 for prop in known:
                     announce(prop, partial(known.__getitem__, prop))
@@ -244,13 +336,36 @@ class Runner:
                 rest = replace(queued.search, scenario=scenario, properties=unknown)
                 on_overrun = partial(self._tell_overrun, queued, display)
                 on_pause = partial(self._look_at_jobs, display) if self.long else None
-                return take_turn(rest, self._limits_of(queued), listener, on_overrun, on_pause)
+                limits = self._limits_of(queued)
+                if known:  # They are not looked up again after a pause.
+                    limits = limits._replace(log=None)
+                return take_turn(rest, limits, listener, on_overrun, on_pause)
 
             report = search() if known else observer.report_of_turn(queued, search)
-            report = report.with_warnings(self._ahead.warnings)
-            report = queued.take(replace(report, verdicts={**known, **report.verdicts}))
+        if isinstance(report, Paused):
+            queued.log = report.log
+            self._show_assertion(queued, warnings_in_log(report.log))
+            return report
+        report = report.with_warnings(self._ahead.warnings)
+        report = queued.take(replace(report, verdicts={**known, **report.verdicts}))
+        self._count_for_suite(queued, report)
         observer.on_turn(queued, report, scenario)
+        if report.stopped not in ("turn", "interrupt") and not report.has_failure:
+            self._show_assertion(queued, warnings_among(report.notes))
         return report
+
+    def _listener(
+        self, queued: QueuedSearch, scenario: Scenario, display: Display
+    ) -> Progress | None:
+        """Return the `progress` of a turn of `queued`, which searches the copy `scenario`."""
+        listener = self.observer.listener(queued, scenario, display)
+        if self._assertions is None:
+            return listener
+        return WatchedProgress(listener, partial(self._assertions.watch, queued, scenario, display))
+
+    def _show_assertion(self, queued: QueuedSearch, warnings: list[Note]) -> None:
+        if warnings and self._assertions is not None and not self.is_interrupted:
+            self._assertions.show(queued, warnings, self.seconds_left)
 
     def _tell_overrun(self, queued: QueuedSearch, display: Display, overrun: Overrun) -> None:
         if text := overrun_text(overrun, queued.search.limit("within") is not None):
@@ -265,7 +380,7 @@ class Runner:
         later = [
             each
             for each in self._queue[self._queue.index(queued) :]
-            if each.is_pending and each.turns == queued.turns and self.observer.suits_workers(each)
+            if each.is_pending and _are_level(each, queued) and self.observer.suits_workers(each)
         ]
 
         def tick() -> None:
@@ -346,3 +461,19 @@ class Runner:
             raise KeyboardInterrupt
         if jobs.has_stopped:
             end_with("seconds", "")
+
+
+def _next_of(pending: Sequence[QueuedSearch]) -> QueuedSearch:
+    """Return the search whose turn it is. One that is paused lets the rest of its suite begin."""
+    first = min(pending, key=lambda queued: queued.turns)
+    # Openings pause only for a caught assertion.
+    comes_first = getattr(first.scenario.bounds.by, "comes_first", False)
+    if first.log is None or first.suite is None or comes_first:
+        return first
+    waiting = (queued for queued in pending if queued.suite == first.suite and not queued.has_begun)
+    return next(waiting, first)
+
+
+def _are_level(one: QueuedSearch, other: QueuedSearch) -> bool:
+    """Return whether two searches have got equally far, so that workers make them together."""
+    return one.turns == other.turns and one.has_begun == other.has_begun

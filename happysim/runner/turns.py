@@ -1,14 +1,15 @@
 """One turn of a search: a call of `explore` within the limits that the runner has set.
 
 A search that outlasts its turn starts over in the next one. It is not resumed, because a paused
-search would keep its memory, its watchdog and its child processes.
+search would keep its memory, its watchdog and its child processes. Only the simulated runs of
+programs are not repeated; see `spec/run_log.py`.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, fields, is_dataclass, replace
+from dataclasses import dataclass, field, fields, is_dataclass, replace
 from math import inf
 from typing import NamedTuple
 
@@ -25,6 +26,7 @@ from happysim.spec.budget import Budget, Overrun
 from happysim.spec.partial_samples import NO_TIME, with_partial_samples
 from happysim.spec.policy import Policy, announcer_of, capabilities
 from happysim.spec.report import Report
+from happysim.spec.run_log import Pause, RunLog
 from happysim.spec.scenario import Turn
 
 # A search with a time limit is started twice only if that limit is this many times its turn.
@@ -40,11 +42,20 @@ class TurnLimits(NamedTuple):
         seconds: Its length, for a search that can be started again.
         seconds_left: The part of a long check after which any search ends.
         must_yield: Whether the turn also ends with the default budget, because others are waiting.
+        log: The rules for its runs of programs, and the runs that need no repeat.
     """
 
     seconds: float = inf
     seconds_left: float = inf
     must_yield: bool = False
+    log: RunLog | None = None
+
+
+@dataclass(frozen=True, repr=False)
+class Paused(Report):
+    """The empty report of a turn that was paused. Its `log` lets the next attempt go on."""
+
+    log: RunLog = field(default_factory=RunLog, kw_only=True)
 
 
 @dataclass(frozen=True, eq=False)
@@ -74,7 +85,7 @@ class TurnJob:
         return self.reads.run(take_turn, self.search, limits)
 
 
-class _PausingProgress:
+class WatchedProgress:
     """The `progress` of a search that calls `on_pause` after the front end's `listener`."""
 
     def __init__(self, listener: Progress | None, on_pause: Callable[[], None]) -> None:
@@ -98,10 +109,27 @@ def take_turn(
     """Make `search` within `limits`. The report has `stopped == "turn"` if it needs another turn.
 
     `on_overrun` is called if it goes on after the default budget. `on_pause` is called often
-    between its steps.
+    between its steps. If `limits.log` asks for a pause, the report is `Paused`.
     """
     if on_pause is not None:
-        progress = _PausingProgress(progress, on_pause)
+        progress = WatchedProgress(progress, on_pause)
+    log = (limits.log or RunLog()).copy()
+    earlier_seconds = log.seconds
+    try:
+        with log.in_force():
+            report = _turn(search, limits, progress, on_overrun, on_pause)
+    except Pause:
+        return Paused(search.scenario, {}, 0, 0, 0, 0.0, complete=False, stopped="turn", log=log)
+    return replace(report, seconds=report.seconds + earlier_seconds) if earlier_seconds else report
+
+
+def _turn(
+    search: Search,
+    limits: TurnLimits,
+    progress: Progress | None,
+    on_overrun: Callable[[Overrun], None] | None,
+    on_pause: Callable[[], None] | None,
+) -> Report:
     if search.budget is not None and search.has_budget:
         wants_proof = search.is_strict or search.limit("within") is not None
         budget = Budget(search.budget, wants_proof, limits.must_yield, on_overrun, on_pause)
@@ -134,6 +162,8 @@ def _explore(
     allowed = limits.seconds if is_sliced else limits.seconds_left
     if allowed < own_limit:
         seconds = Turn(allowed) if own_limit == inf else allowed
+    elif seconds and limits.log is not None:
+        seconds = max(_SECONDS_MIN, seconds - limits.log.seconds)
     options = {**search.options, "seconds": seconds, "progress": progress, "budget": budget}
     began = time.perf_counter()
     report = explore(search.scenario, *search.properties, by=by, **options)

@@ -147,6 +147,12 @@ class SearchesAhead:
         """Return the report that a worker has made of `search`, if any."""
         return self._reports.pop(search, None)
 
+    def cancel(self, search: Hashable) -> None:
+        """Stop the workers if they are to make `search`. The others are planned again when due."""
+        self._reports.pop(search, None)
+        if search in self._planned:
+            self.close()
+
     def has_ended(self, search: Hashable) -> bool:
         """Return whether a worker has made a report of `search` that needs no further turn."""
         report = self._reports.get(search)

@@ -33,6 +33,10 @@ class LossRecordingSimulation(Simulation):
         """Run the first phase, in which faults are injected."""
         self.run(seconds)
 
+    def violations(self) -> list[tuple[Property, str]]:
+        """Return each property that the last step has violated, with its message."""
+        return [] if self._checker is None else [*self._checker.violations.items()]
+
     def monitors_aliasing_state(self) -> list[Property]:
         """Return the monitors that keep a reference to live node state instead of a copy."""
         return [] if self._checker is None else self._checker.monitors_aliasing_state()

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import AbstractContextManager, ExitStack, nullcontext
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
-from itertools import count
+from itertools import chain, count
 from math import inf
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
@@ -18,7 +18,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
 from happysim.model.external_control import children_stopped
-from happysim.model.note import FOUND_IN, Note, NoteKind, as_notes, info, vacuous
+from happysim.model.note import CAUGHT_ASSERTION, FOUND_IN, Note, NoteKind, as_notes, info, vacuous
 from happysim.model.program_control import SimulatedCost
 from happysim.model.raised import is_deadlock
 from happysim.model.uncaught import UNCAUGHT, Uncaught
@@ -26,6 +26,7 @@ from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import interruptible
 from happysim.sim.long_timers import timers_outlasted, too_short
+from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.lost_messages import losses
 from happysim.sim.overtime import DefaultCalm, overtime
 from happysim.sim.run_coverage import RunCoverage, actions_taken
@@ -54,12 +55,21 @@ from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
+from happysim.spec.run_log import (
+    CUT_BY_FAILURE,
+    FIRST_RUNS,
+    FIRST_STEPS,
+    Pause,
+    RunLog,
+    current_log,
+)
 from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.seen_states import note_states
+from happysim.spec.server_texts import ServerReader
 from happysim.spec.stop_reason import after_runs
-from happysim.spec.suite import advice, is_of_suite
+from happysim.spec.suite import SERVER_VALUES, advice, is_of_suite
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 from happysim.spec.witness import in_runs, is_companion
 from happysim.worlds.confirmation import confirm_simulated_externals
@@ -70,6 +80,8 @@ from happysim.worlds.world import World
 _WARN_IF_UNEVALUATED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
 # The seconds that the series gets to stop by itself between two runs.
 _GRACE_SECONDS = 2.0
+# A swarm may draw other arguments for each run, and each copy of programs keeps its threads.
+_COPIES_MAX = 4
 
 
 @dataclass(frozen=True)
@@ -105,6 +117,13 @@ class RunResult:
     seen: Seen | None = None
     answers: Answers | None = None
     costs: Counter[SimulatedCost] = field(default_factory=Counter)
+    has_programs: bool = False
+
+    @property
+    def has_caught_assertion(self) -> bool:
+        """True if a program has caught a failed assertion, in this run or an earlier one."""
+        notes = as_notes(self.approximations, NoteKind.ASSUMPTION)
+        return any(note.detail == CAUGHT_ASSERTION for note in notes)
 
     def agrees_with(self, other: RunResult) -> bool:
         """Return whether this result and `other` can come from the same run."""
@@ -112,6 +131,14 @@ class RunResult:
             (each.broken, each.handled, each.faults, each.reached) for each in (self, other)
         )
         return one == two
+
+
+class _Repeated(NamedTuple):
+    """A recorded run, its violations with their messages, and the scenario of their verdicts."""
+
+    simulation: LossRecordingSimulation
+    broken: list[tuple[Property, str]]
+    loose: Scenario
 
 
 class RunPolicy(Protocol):
@@ -183,6 +210,13 @@ class RunSeries:
         self.actions: dict[str, bool] = {}
         self.has_crashed = False
         self._outlasted: dict[tuple[str, int], bool] = {}
+        self._log = current_log()
+        # Whether a violation has ended the runs, so that the other properties are not checked.
+        self._is_cut_by_failure = False
+        # The copies of a scenario of programs, whose servers are costly to prepare.
+        self._copies: list[tuple[Any, Scenario]] = []
+        # The last run of programs that was repeated for a counterexample, and what defines it.
+        self._repeated: tuple[Hashable, _Repeated] | None = None
         self.began = time.perf_counter()
 
     @property
@@ -216,6 +250,8 @@ class RunSeries:
             simulation, broken = run_once(
                 world, checked, knobs, trace=covered is not None, is_limited=True, observer=observer
             )
+        if programs and self._log.ends_at_violation:
+            broken = _with_simultaneous(broken, simulation)
         seen: Seen | None = None
         if programs:
             seen = faults_among(simulation.struck).union(UNCAUGHT.take())
@@ -249,6 +285,7 @@ class RunSeries:
             seen=seen,
             answers=simulation._answers_on_convergence(),
             costs=costs,
+            has_programs=programs is not None,
         )
         if isinstance(knobs.calm, DefaultCalm) and broken and simulation.broken is None:
             return self._after_overtime(result, simulation, knobs)
@@ -283,21 +320,64 @@ class RunSeries:
     def _scenario(self, knobs: Knobs) -> Scenario:
         if not knobs.arguments:
             return self.scenario
+        for drawn, scenario in self._copies:
+            if drawn == knobs.arguments:
+                return scenario
         arguments = {**dict(self.scenario.arguments), **dict(knobs.arguments)}
-        return replace(self.scenario, arguments=tuple(sorted(arguments.items())))
+        scenario = replace(self.scenario, arguments=tuple(sorted(arguments.items())))
+        if scenario.tables.has_programs:
+            self._copies = [(knobs.arguments, scenario), *self._copies][:_COPIES_MAX]
+        return scenario
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the configuration for an executor's worker, without any results."""
         arguments = self.policy, self.scenario, self.properties[:-1], self.bounds, None
-        return RunSeries, arguments, {"dropped": self.dropped}
+        rules = RunLog(ends_at_violation=self._log.ends_at_violation)
+        return RunSeries, arguments, {"dropped": self.dropped, "_log": rules}
 
-    def _results(self) -> AbstractContextManager[Iterator[RunResult]]:
-        """Return the results of the runs that have not been made yet."""
-        policy, job = self.policy, partial(self._job_after, self.made)
-        count = policy.runs - self.made
+    def _logged(self) -> list[RunResult]:
+        """Return the log's list of the runs without a violation with which this series begins."""
+        policy: Any = self.policy
+        names = tuple(prop.name for prop in self.properties)
+        seed = getattr(policy, "seed", None)
+        key = type(policy).__name__, seed, policy.runs, repr(self.scenario.arguments), names
+        return self._log.results.setdefault(key, [])
+
+    @contextmanager
+    def _results(self) -> Iterator[Iterator[RunResult]]:
+        """Yield the results of the runs that have not been counted yet."""
+        policy = self.policy
+        logged = [] if self.dropped else self._logged()[self.made :]
+        first = self.made + len(logged)
+        job = partial(self._job_after, first)
+        count = policy.runs - first
         if policy.executor is None:
-            return results(job, count, policy.workers, agree=RunResult.agrees_with)
-        return results_on(policy.executor, job, count, RunResult.agrees_with)
+            new = results(job, count, policy.workers, agree=RunResult.agrees_with)
+        else:
+            new = results_on(policy.executor, job, count, RunResult.agrees_with)
+        with new as found:
+            yield chain(logged, found)
+
+    def _log_or_pause(self, number: int, result: RunResult) -> None:
+        """Log the `result` of run `number`. Raise `Pause` if the log's rules ask for that."""
+        log = self._log
+        if not (result.has_programs and (log.pauses_early or log.pauses_at_assertion)):
+            return
+        logged = self._logged()
+        if log.has_violation or number != len(logged):
+            return
+        logged.append(result)
+        has_had_first_runs = self.made >= FIRST_RUNS or self.handled >= FIRST_STEPS
+        if log.pauses_early and has_had_first_runs and self.made < self.policy.runs:
+            raise Pause
+        if log.pauses_at_assertion and result.has_caught_assertion:
+            raise Pause
+
+    def _ends_at_violation(self, result: RunResult) -> bool:
+        """Return whether no further run follows one with a violation, such as `result`."""
+        if result.has_programs and self._log.ends_at_violation is not None:
+            return self._log.ends_at_violation
+        return bool(getattr(self.policy, "ends_after_violation", False))
 
     def _make_runs(self) -> bool:
         """Make runs. Return True if the last must be repeated without the violated properties.
@@ -309,19 +389,24 @@ class RunSeries:
                 self._note_findings(number, result)
                 undecided = {*range(len(self.properties) - 1)} - {*self.broken, *self.reached}
                 has_raised = len(self.properties) - 1 in self.broken
+                if result.broken and result.has_programs and self._log.ends_at_violation:
+                    self._is_cut_by_failure = self.policy.checks_each
+                    self.take(result)
+                    break
                 if result.broken and self.policy.checks_each and undecided and not has_raised:
                     self.dropped = frozenset(self.broken)
                     return True
                 self.take(result)
                 if result.broken and not self.policy.keep_going:
                     break
-                if self.broken and getattr(self.policy, "ends_after_violation", False):
+                if self.broken and self._ends_at_violation(result):
                     break
                 if self._is_over_budget(undecided) or self.handled >= self.steps_max:
                     break
                 if self.seconds_left is not None and self.seconds_left < 0:
                     self.stopped = "seconds"
                     break
+                self._log_or_pause(number, result)
         return False
 
     def _seek_in_calm(self) -> None:
@@ -431,6 +516,7 @@ class RunSeries:
         self._suspicions = dict(result.suspicions) | self._suspicions
         if result.broken:
             self._failures[number] = result
+            self._log.has_violation = True
         on_found = getattr(self.progress, "found", None) if self.policy.keep_going else None
         for at, said in result.broken:
             self._lengths.setdefault(at, result.handled)
@@ -458,7 +544,10 @@ class RunSeries:
         is_quiet = more or at in self._suspicions or is_of_suite(self.scenario)
         short = "" if is_quiet else too_short(self._outlasted)
         reason = after_runs(f"{said} in {runs}", self.stopped, more)
-        return Unknown(prop, reason=reason, notes=(info(short),) if short else ())
+        notes = (info(short),) if short else ()
+        if self._is_cut_by_failure:
+            notes = (*notes, CUT_BY_FAILURE)
+        return Unknown(prop, reason=reason, notes=notes)
 
     def failure(self, prop: Property, number: int, reason: str) -> Broken:
         """Repeat run `number` with tracing, and return its counterexample to `prop`."""
@@ -467,14 +556,13 @@ class RunSeries:
         if first and is_longer:
             # Otherwise shrinking could end at a run that only needs more time.
             knobs = replace(knobs, calm=DefaultCalm(first.calm))
-        start, world = start_of(self._scenario(knobs), knobs.seed)
+        scenario = self._scenario(knobs)
+        start, world = start_of(scenario, knobs.seed)
         programs = in_form(world).tables.programs
         at = self.properties.index(prop)
-        checked = self._without(self._dropped_then[at])
         leaks = LeakCheck(prop, in_form(world))
         leaks.before_replay()
-        with programs.confirming() if programs else nullcontext():
-            simulation, broken = run_once(world, checked, knobs, trace=True)
+        simulation, broken, loose = self._repeat(number, knobs, self._dropped_then[at])
         leaks.after_replay(has_steps=False)
         is_same = is_longer or simulation.handled == self._lengths.get(at, simulation.handled)
         confirm_simulated_externals(world, prop in dict(broken))
@@ -485,7 +573,7 @@ class RunSeries:
         reason = dict(broken).get(prop, reason)  # errors are recorded by text, per process
         if first and first.waited and prop.sort is Sort.EVENTUALLY:
             reason += first.waited
-        of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
+        of = replace(prop, scenario=loose, case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
         assumed = {text for each in world.tables.processes for text in each.site.assumed}
         assumed.discard(CONNECTED_CLOCK_ASSUMED)  # That was in the untimed initial state.
@@ -501,13 +589,37 @@ class RunSeries:
             coming = simulation.world.in_flight if prop.divergence else ()
             lost = losses(of.scenario.worlds[start], schedule, simulation.now, coming)
             schedule = (*schedule, *lost)
-        course = course_of(simulation, prop, world, knobs, self.policy.faults)
+        with programs.caching_steps() if programs else nullcontext():
+            course = course_of(simulation, prop, world, knobs, self.policy.faults)
         if prop.sort is Sort.EVENTUALLY and isinstance(knobs.calm, DefaultCalm):
             course = replace(course, has_overtime=True)
         found = Broken(
             of, reason, schedule, start, notes=notes, course=course, run_kind=RunKind.SIMULATED
         )
         return found_after(found, number + 1, Unit.RUNS)
+
+    def _repeat(self, number: int, knobs: Knobs, dropped: frozenset[int]) -> _Repeated:
+        """Make run `number` again with tracing, and without the properties `dropped`.
+
+        The steps of programs are cached in the loosened scenario, so validating, saving and drawing
+        the run executes none of them again.
+        """
+        key = number, knobs.calm, dropped
+        if self._repeated is not None and self._repeated[0] == key:
+            return self._repeated[1]
+        scenario = self._scenario(knobs)
+        _, world = start_of(scenario, knobs.seed)
+        programs = in_form(world).tables.programs
+        checked = self._without(dropped)
+        if programs is None:
+            return _Repeated(*run_once(world, checked, knobs, trace=True), scenario.loosened())
+        read = SERVER_VALUES.of(scenario.function)
+        reader = None if read is None else ServerReader(read)
+        with programs.caching_steps():
+            simulation, broken = run_once(world, checked, knobs, trace=True, observer=reader)
+        broken = _with_simultaneous(broken, simulation)
+        self._repeated = key, _Repeated(simulation, broken, scenario.loosened_with_programs())
+        return self._repeated[1]
 
     def _causes(self, prop: Property, result: RunResult | None) -> list[Note]:
         """Return a warning for each thread or task that died in a run that missed a goal."""
@@ -593,6 +705,14 @@ class RunsSoFar:
     worlds: int
     steps: int
     depth: int = 0
+
+
+def _with_simultaneous(
+    broken: list[tuple[Property, str]], simulation: LossRecordingSimulation
+) -> list[tuple[Property, str]]:
+    """Return `broken` and the other properties that the last step of `simulation` violates."""
+    others = [pair for pair in simulation.violations() if pair[0] not in dict(broken)]
+    return [*broken, *others]
 
 
 def _unevaluated(prop: Property) -> Note:

@@ -79,6 +79,8 @@ class StepChecker:
         self.world, self._on_wait = world, on_wait
         self._cluster, self._history = cluster, cluster.history
         self.violation: tuple[Property, str] | None = None
+        # The run ends at `violation`, but its step may violate other properties too.
+        self.violations: dict[Property, str] = {}
         self.reached: set[Property] = set()
         self._evaluations: dict[Property, int] = {}
         self._fields = {live.slot: ChangedFields(live) for live in cluster.nodes}
@@ -303,6 +305,7 @@ class StepChecker:
             self._fields[slot].watch(names - {PAST})
 
     def _record_violation(self, prop: Property, said: str) -> None:
+        self.violations.setdefault(prop, said)
         if self.violation is None:
             self.violation = prop, said
 

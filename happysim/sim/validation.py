@@ -8,6 +8,7 @@ accepted. So are the links and the faults of a saved trace, which does not recor
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from heapq import heappop, heappush
 from math import inf
@@ -52,10 +53,18 @@ def flaw_in_time(
 
     Otherwise, if it `must_violate` its property and does not, return a text that says so.
     """
-    schedule = verdict.schedule
     if not all(is_built_in(fault) for fault, _ in _faults_of(course)):
         return None
-    run = _CheckedRun(in_form(world), schedule, course, [verdict.of] if must_violate else [])
+    programs = in_form(world).tables.programs
+    with programs.caching_steps() if programs else nullcontext():
+        return _flaw_in_replay(in_form(world), verdict, course, must_violate)
+
+
+def _flaw_in_replay(
+    world: World, verdict: Broken, course: Course, must_violate: bool
+) -> ForbiddenStep | str | None:
+    schedule = verdict.schedule
+    run = _CheckedRun(world, schedule, course, [verdict.of] if must_violate else [])
     for number, choice in enumerate(schedule, 1):
         try:
             run.take(choice)

@@ -15,7 +15,7 @@ from happysim.model.external_control import one_scenario
 from happysim.model.faults import FAULT_LIMITS
 from happysim.model.program_form import TIMED
 from happysim.model.raised import AfterRaise
-from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE, OLD_SEND_ORDER
+from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE, OLD_SEND_ORDER, RAISES_CAUGHT
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
@@ -160,6 +160,8 @@ class Scenario:
     after_raise: AfterRaise = field(default=AfterRaise.END, repr=False, kw_only=True)
     # The CPU seconds after which a handler of a node raises; see `step/call_limit.py`.
     call_seconds: float | None = field(default=None, repr=False, kw_only=True)
+    # Whether a failed assertion ends its program, even if that has caught it.
+    raises_caught_assertions: bool = field(default=False, repr=False, kw_only=True)
     # Lower budgets than its function declares, by name; see `runner/fewer_faults.py`.
     fault_limits: tuple[tuple[str, int], ...] = field(default=(), repr=False, kw_only=True)
     # By program: why its states may not be merged, once a search has found that.
@@ -193,6 +195,16 @@ class Scenario:
     def loosened(self) -> Scenario:
         """Return the same scenario with unlimited fault budgets, as in a simulation."""
         return replace(self, loose=True)
+
+    def loosened_with_programs(self) -> Scenario:
+        """For the engine: like `loosened`, but with the programs that its own simulations have.
+
+        They are not prepared again, and keep their cached steps.
+        """
+        made = self.loosened()
+        vars(made)["worlds"] = made._numbered(self.worlds)
+        vars(made).update(is_drawn=self.is_drawn, builders=self.builders)
+        return made
 
     def renew(self) -> None:
         """Discard the cached states and steps, for example because the code has changed."""
@@ -296,6 +308,7 @@ class Scenario:
         names = OLD_NAMES.set(self.has_old_names)
         send_order = OLD_SEND_ORDER.set(self.has_old_send_order)
         fault_limits = FAULT_LIMITS.set(self.fault_limits)
+        raises_caught = RAISES_CAUGHT.set(self.raises_caught_assertions)
         try:
             with one_scenario():
                 made = sandbox.run(dict(self.arguments))
@@ -305,6 +318,7 @@ class Scenario:
             OLD_NAMES.reset(names)
             OLD_SEND_ORDER.reset(send_order)
             FAULT_LIMITS.reset(fault_limits)
+            RAISES_CAUGHT.reset(raises_caught)
         vars(self)["is_drawn"] = "chance" in sandbox.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():
@@ -317,6 +331,10 @@ class Scenario:
         if not worlds:
             raise ScenarioError(f"{self} returned no worlds; return at least one")
         vars(self)["builders"] = builders_of(next(iter(worlds.values())).tables)
+        return self._numbered(worlds)
+
+    def _numbered(self, worlds: Mapping[str, World]) -> dict[str, World]:
+        """Return the initial states `worlds` in their form, and in one new set of tables."""
         worlds = {name: self._in_form(each) for name, each in worlds.items()}
         for world in worlds.values():
             if self.has_old_draws and world.tables.programs is not None:

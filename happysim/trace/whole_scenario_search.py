@@ -294,6 +294,7 @@ def explore_briefly(
     form = ON_LINKS if given.form == ON_LINKS and capabilities(policy).is_simulated else ""
     scenario = Scenario(given.function, given.arguments, errors=given.errors, form=form)
     scenario = replace(scenario, call_seconds=given.call_seconds)
+    scenario = replace(scenario, raises_caught_assertions=given.raises_caught_assertions)
     asked = {replace(p, scenario=scenario, case_of=p.case_of or p): p for p in properties}
     if alone := capabilities(policy).in_one_process:
         policy = alone()  # The search is too short for workers to pay off.

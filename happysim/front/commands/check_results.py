@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import sys
 import time
-from collections import Counter
 from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -19,7 +18,7 @@ from happysim.front.discovery.marks import Expectation
 from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.policy_options import PolicyOptions
 from happysim.front.reporting import search_listener
-from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.caught_assertion_text import run_text, warning_lines
 from happysim.front.reporting.failure_group import Failure, FailureGroup, suite_listing
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.property_locations import place_of
@@ -34,12 +33,13 @@ from happysim.front.reporting.results import (
 from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
+from happysim.front.reporting.suite_errors import error_of_property
 from happysim.front.reporting.totals import Outcome
 from happysim.front.saved_runs import SavedRuns
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
+from happysim.model.note import Note
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner, Stage
-from happysim.search.runs.work import SECOND, work_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
@@ -56,8 +56,6 @@ _LONG = 5.0
 # A run to an exception with at most this many steps is drawn without waiting for a shorter one.
 _AT_ONCE = 10
 _GOES_ON = "the suite goes on, because other runs may violate its invariants; Ctrl-C stops"
-# Once a scenario of a suite has failed, no other one starts after they have done this much work.
-_WORK_AFTER_FAILURE = 2 * SECOND
 # See `ScenarioSearch.key_of`.
 _Key = tuple[int, int]
 
@@ -67,7 +65,8 @@ class CheckResults(Observer):
     """Observes all searches, and prints each counterexample as soon as it is found.
 
     Those of a suite wait until its searches have ended, so that the shortest can be drawn. The
-    first does not wait if the check is slow, or if it is a short run to an exception.
+    first does not wait if the check is slow, or if it is a short run to an exception. The runner
+    decides whether the rest of the suite is skipped.
     """
 
     options: argparse.Namespace
@@ -92,9 +91,6 @@ class CheckResults(Observer):
     waiting: dict[Hashable, dict[_Key, Failure]] = field(default_factory=dict)
     # The suites whose first violation has been announced.
     announced: set[Hashable] = field(default_factory=set)
-    # By `ScenarioSearch.group`: the search that failed first, and the work of the others since.
-    first_failed: dict[Hashable, ScenarioSearch] = field(default_factory=dict)
-    later_work: Counter[Hashable] = field(default_factory=Counter)
     # Set for a long check.
     findings: CheckFindings | None = None
     # Looked up at each call, because a debugger's prompt replaces the function.
@@ -109,6 +105,8 @@ class CheckResults(Observer):
             options.executor,
             first=Stage.FIRST_LOOK,
             stops_at_violation=options.exitfirst,
+            is_full=options.full,
+            shows_assertions=True,
         )
 
     @cached_property
@@ -139,6 +137,10 @@ class CheckResults(Observer):
         """Return the listener that prints violations during one turn; see `Observer`."""
         return SearchListener(display, _Turn(self, queued, scenario), self.began)
 
+    def may_fail(self, queued: ScenarioSearch, prop: Property) -> bool:
+        """See `Observer`."""
+        return prop.must_break or prop in self.expected
+
     def suits_workers(self, queued: ScenarioSearch) -> bool:
         """See `Observer`."""
         return queued.is_of_suite and queued.search.then is None and not self.options.coverage
@@ -153,8 +155,18 @@ class CheckResults(Observer):
         if isinstance(error, ExternalError) and any(search.error is error for search in others):
             self.after_error.append(queued)
             return
-        self.errors.append(f"{queued.where}: {(text := error_as_text(error))}")
+        text = error_of_property(error, queued.properties[0], queued.path)
+        self.errors.append(f"{queued.where}: {text}")
         self.alike.setdefault(text, []).append(self.errors[-1])
+
+    def on_caught_assertion(self, queued: ScenarioSearch, warning: Note) -> None:
+        """See `Observer`."""
+        self.reporter.write(warning_lines(self.reporter, queued.where, warning))
+
+    def on_run_to_assertion(self, queued: ScenarioSearch, verdict: Broken) -> None:
+        """See `Observer`."""
+        seconds = shrinking_seconds(queued.search.limit("seconds"), self.runner.seconds_left)
+        self.reporter.write([run_text(self.reporter, verdict, seconds)])
 
     def on_overrun(self, queued: ScenarioSearch, text: str) -> None:
         """See `Observer`."""
@@ -192,18 +204,6 @@ class CheckResults(Observer):
             if skipped:
                 log("\nthe rest of the suite is skipped, because a handler raises this early")
 
-    def _count_work(self, search: ScenarioSearch, report: Report) -> None:
-        """Skip the rest of a failed suite, if `search` has used up its work with `report`."""
-        if self.options.full or self.options.duration or not search.is_of_suite:
-            return
-        if self.first_failed.get(search.group, search) is not search:
-            self.later_work[search.group] += work_of(report)
-        if self.later_work[search.group] < _WORK_AFTER_FAILURE:
-            return
-        for each in self.searches:
-            if each.group == search.group and each is not search:
-                each.skip()
-
     def on_turn(self, search: ScenarioSearch, report: Report, scenario_copy: Scenario, /) -> None:
         """Print the new counterexamples in `report`, the result of a turn of `search`.
 
@@ -211,8 +211,6 @@ class CheckResults(Observer):
         """
         if report.stopped == "interrupt":
             self.reporter.hurry()
-        elif search.is_pending:
-            self._count_work(search, report)
         lasted = time.perf_counter() - self.began
         if report.stopped == "turn" and lasted < search_listener.PATIENCE:
             return
@@ -285,7 +283,6 @@ class CheckResults(Observer):
             if shows_all:
                 self._show(FailureGroup(self.reporter, False, 1, announces=True), {key: failure})
             return
-        self.first_failed.setdefault(search.group, search)
         self.waiting.setdefault(search.group, {})[key] = failure
 
     def show_or_announce(self, search: ScenarioSearch, goes_on: bool) -> None:
@@ -357,8 +354,9 @@ class CheckResults(Observer):
                 self.reporter.write([shown.text_and_command])
             error = error_behind(found)
             if error is not None and not (has_error and group.is_suite and not shown.is_drawn):
-                where, has_error = self.searches[key[0]].where, True
-                self.traced_errors[key] = f"{where}: {error_as_text(error)}"
+                search, has_error = self.searches[key[0]], True
+                text = error_of_property(error, search.properties[0], search.path)
+                self.traced_errors[key] = f"{search.where}: {text}"
                 log(f"\nhappysim: {self.traced_errors[key]}")
         self.reporter.write(suite_listing(others))
 

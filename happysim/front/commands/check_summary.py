@@ -25,8 +25,10 @@ from happysim.front.reporting.results import (
     PropertyResult,
     ResultStatus,
     error_behind,
+    is_cut_by_failure,
 )
 from happysim.front.reporting.rows import Row
+from happysim.front.reporting.skipped_members import skipped_text
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
 from happysim.kernel.switch import kernel, slower_kernel
@@ -35,7 +37,7 @@ from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property
 from happysim.spec.report import Report
-from happysim.spec.suite import invariant_of, scenario_name_of
+from happysim.spec.suite import scenario_name_of
 from happysim.spec.verdict import Broken
 
 
@@ -67,7 +69,9 @@ class CheckSummary:
                 continue
             report = self.results.saved_runs.compared(self.results.as_shown(search, search.report))
             reports.append(report)
-            results = [self.results.result(prop, report) for prop in search.properties]
+            cut = _cut_in(search)
+            self._add_spared(cut)
+            results = [self.results.result(e, report) for e in search.properties if e not in cut]
             self._add_to_document(report, results)
             checked = [each for each in results if error_behind(each.verdict) is None]
             codes.update(each.status.value for each in checked if not self._is_excused(each))
@@ -145,14 +149,13 @@ class CheckSummary:
 
     def _skipped_lines(self) -> Iterator[str]:
         """Name the scenarios that each suite has skipped to save work."""
-        for group in self.results.later_work:
-            skipped = [
-                each for each in self.results.searches if each.group == group and each.is_skipped
-            ]
-            if names := ", ".join(each.scenario.function.__name__ for each in skipped):
-                suite = invariant_of(skipped[0].properties[0].name).rpartition(".")[0]
-                text = f"{suite} has failed, so it skipped {names}; --full checks them"
-                yield from self.reporter.screen.wrapped(text)
+        for suite in self.results.runner.failed_suites.stopped:
+            searches = [search for search in self.results.searches if search.suite == suite]
+            cut = [prop for search in searches for prop in _cut_in(search)]
+            skipped = [prop for e in searches if e.is_skipped for prop in e.properties]
+            if cut or skipped:
+                text = skipped_text([prop.name for prop in cut], [prop.name for prop in skipped])
+                yield from self.reporter.screen.wrapped(f"{text}; --full checks them")
 
     def _report_rest(self, rows: list[Row], reports: list[Report], interrupted: bool) -> None:
         document, reporter = self.options.document, self.reporter
@@ -191,12 +194,20 @@ class CheckSummary:
     def _add_unchecked(self, search: ScenarioSearch) -> None:
         why: NoSearch = "interrupted" if search.error is None else "error"
         why = "skipped" if search.is_skipped else why
-        # Readers of the JSON expect a verdict on each member of a suite that has found a bug.
-        is_spared = search.is_skipped and search.group in self.results.later_work
-        verdict = verdict_record("unknown", reason="its suite has failed") if is_spared else None
+        if search.is_skipped and search.suite in self.results.runner.failed_suites.stopped:
+            self._add_spared(search.properties)
+            return
         for prop in search.properties:
             mark = self.results.expected.get(prop)
-            add_unchecked(self.options.document, prop, self.results.homes[prop], why, mark, verdict)
+            add_unchecked(self.options.document, prop, self.results.homes[prop], why, mark)
+
+    def _add_spared(self, properties: Sequence[Property]) -> None:
+        """Add the `properties` that were skipped, because their suite has failed."""
+        # Readers of the JSON expect a verdict on each member of a suite that has found a bug.
+        verdict = verdict_record("unknown", reason="its suite has failed")
+        for prop in properties:
+            home, mark = self.results.homes[prop], self.results.expected.get(prop)
+            add_unchecked(self.options.document, prop, home, "skipped", mark, verdict)
 
     def _add_to_document(self, report: Report, results: Sequence[PropertyResult]) -> None:
         if not self.options.json:
@@ -207,3 +218,11 @@ class CheckSummary:
             home, mark = self.results.homes[result.prop], self.results.expected.get(result.prop)
             run = self.reporter.attempt(partial(run_of_verdict, result.verdict))
             add_result(self.options.document, result, report, home, mark, shown, run)
+
+
+def _cut_in(search: ScenarioSearch) -> list[Property]:
+    """Return the properties of `search` whose runs were ended by the violation of another."""
+    report = search.report
+    if report is None:
+        return []
+    return [prop for prop in search.properties if is_cut_by_failure(prop, report)]

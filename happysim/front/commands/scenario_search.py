@@ -37,6 +37,11 @@ class ScenarioSearch(QueuedSearch):
         """A key that the searches of one suite, or else of one scenario, share."""
         return group_key(self.properties[0], self.path)
 
+    @property
+    def suite(self) -> Hashable:
+        """See `QueuedSearch`."""
+        return self.group if self.is_of_suite else None
+
     def key_of(self, prop: Property) -> tuple[int, int]:
         """Return the sort key of `prop` in the output."""
         return self.number, self.place_of(prop)

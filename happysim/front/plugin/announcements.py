@@ -11,6 +11,7 @@ from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.searched_tests import PropertyTest, may_fail
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.plugin.tests_search import TestsSearch
+from happysim.front.reporting.results import result_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken
@@ -39,6 +40,7 @@ class Announcements:
         self._maxfail = maxfail
         self._announced: set[Property] = set()
         self._announced_suites: set[Hashable] = set()
+        self._drawn_suites: set[Hashable] = set()
         self._pending: dict[Property, Broken] = {}
 
     def begin_test(self, prop: Property) -> None:
@@ -82,3 +84,20 @@ class Announcements:
                 shown = self._failures.shown(verdict, (item, None), [(item, None)])
                 if self._failures.findings is None:  # Else it has been printed.
                     reporter.write([shown.text])
+
+    def early_diagram(self, item: PropertyTest, report: Report) -> str:
+        """Return the diagram of the failure of `item` in `report`, if it should not wait.
+
+        That is so for the first failure of a suite in a slow session. Otherwise return "".
+        """
+        verdict = result_of(item.prop, report).verdict
+        is_due = item.prop.is_in_suite and reporter_of(self._session.config).is_very_slow
+        if not is_due or key_of(item) in self._drawn_suites or self._failures.findings is not None:
+            return ""
+        if not isinstance(verdict, Broken) or verdict.schedule is None:
+            return ""
+        shown = self._failures.shown(verdict, (item, report), [(item, report)])
+        if not shown.is_drawn:
+            return ""  # Another test of the suite has the diagram.
+        self._drawn_suites.add(key_of(item))
+        return shown.text

@@ -11,11 +11,11 @@ import pytest
 from happysim.content.plain_text import excerpt, plain
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
-from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.failure_group import Failure, FailureGroup, group_key, name_of
 from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Shown
 from happysim.front.reporting.results import error_behind, raised_in, with_approximations
+from happysim.front.reporting.suite_errors import error_of_property
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken
@@ -72,7 +72,9 @@ class FailureReports:
             failures = {key: self._failure(*new[key]) for key in new if key not in self._shown}
             for key, shown in group.shown(failures):
                 text, error = shown.text_and_command, error_behind(new[key][0])
-                below = "" if error is None else f"\n{error_as_text(error)}"
+                below = (
+                    "" if error is None else f"\n{error_of_property(error, item.prop, item.path)}"
+                )
                 exit_if_interrupted(self.config, text + below)
                 if self.findings is not None and shown.is_drawn:
                     if has_terminal(self.config):

@@ -36,3 +36,14 @@ NEVER_CHECKED = "happysim-never-checked"
 TRACE_FOLDERS = "happysim-trace-folders"
 # Stashed on the configuration: the parts of a `LongSummary`, as JSON, that no report carries yet.
 LONG_PARTS = pytest.StashKey[list[str]]()
+# The user properties of a member that its failed suite has cut short, or has not started. Each
+# holds the name of the member.
+CUT_MEMBER = "happysim_cut"
+SKIPPED_MEMBER = "happysim_skipped"
+# The user property with the run to a caught assertion, if there was no terminal to draw it on.
+RUN_TO_ASSERTION = "happysim_caught_assertion"
+# Stashed on a failed item in a worker of xdist, and copied to its report: the key of its suite if
+# the rest of that is skipped, and a diagram to print at once. Either may be "".
+FAILED_SUITE = pytest.StashKey[tuple[str, str]]()
+# Stashed on the configuration of such a worker: the keys that all workers have reported so far.
+STOPPED_SUITES = pytest.StashKey[list[str]]()

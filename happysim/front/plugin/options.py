@@ -105,7 +105,8 @@ def add_options(parser: pytest.Parser) -> None:
     group.addoption(
         "--happysim-full",
         action="store_true",
-        help="draw the counterexample of every failing property, with all its steps",
+        help="draw the counterexample of every failing property, with all its steps, and skip no "
+        "scenario of a failed suite",
     )
     group.addoption(
         "--happysim-witnesses",

@@ -8,10 +8,18 @@ from typing import Protocol
 import pytest
 
 from happysim.front.plugin.cache.switch import note_why_searched
-from happysim.front.plugin.keys import CACHED, FAILURE, ROW
+from happysim.front.plugin.keys import (
+    CACHED,
+    CUT_MEMBER,
+    FAILED_SUITE,
+    FAILURE,
+    ROW,
+    RUN_TO_ASSERTION,
+    SKIPPED_MEMBER,
+)
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.searched_tests import PropertyTest
-from happysim.front.plugin.shared_searches import SharedSearches
+from happysim.front.plugin.shared_searches import SharedSearches, SuiteHasFailed
 from happysim.front.plugin.terminal import reporter_of
 from happysim.front.plugin.tests_search import TestsSearch
 from happysim.front.plugin.verify_host import calling_test
@@ -26,6 +34,8 @@ from happysim.front.reporting.verdict_lines import note_lines
 from happysim.spec.report import Report
 from happysim.spec.suite import invariant_of, left_out_of, scenario_name_of
 from happysim.spec.verdict import Broken, Holds
+
+_SUITE_HAS_FAILED = "not checked: its suite has failed; --happysim-full checks it"
 
 
 class PropertyFailure(AssertionError):
@@ -44,7 +54,7 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
     """Check the property of `item`, and return its report. Raises `PropertyFailure`."""
     # Different properties inside tests often have one name, such as that of a lambda.
     call = origin_of(item).test if calling_test(item.name) else ""
-    report = searches.saved_runs.compared(searches.report(item), call)
+    report = searches.saved_runs.compared(_report_on(item, searches), call)
     result = result_of(item.prop, report, strict=searches.strict)
     item.user_properties += [
         ("verdict", result.text),
@@ -70,6 +80,8 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
         text = "\n".join(filter(None, [text, searches.repeat_lines.get(item.prop)]))
         result = replace(result, verdict=failures.shown(verdict, (item, report)).verdict)
         item.stash[FAILURE] = result.verdict
+        if any(failed_suite := searches.after_failure(item)):
+            item.stash[FAILED_SUITE] = failed_suite
     place = "" if passes else place_of(item.prop, item.path)
     row = replace(row_of(item.nodeid.partition("::")[0], result, report, place), name=item.name)
     item.stash[ROW] = row.dumps()
@@ -89,6 +101,18 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
         shown = reporter.shown(verdict, origin=origin_of(item))
         item.user_properties.append(("witness", shown.text))
     return report
+
+
+def _report_on(item: CheckedTest, searches: SharedSearches) -> Report:
+    """Return the report on the property of `item`, or skip `item` if its suite has failed."""
+    try:
+        return searches.report(item)
+    except SuiteHasFailed as why:
+        item.user_properties.append((CUT_MEMBER if why.is_cut else SKIPPED_MEMBER, item.prop.name))
+        raise pytest.skip.Exception(_SUITE_HAS_FAILED, _use_item_location=True) from None
+    finally:
+        item.user_properties += [(RUN_TO_ASSERTION, text) for text in searches.runs_to_assertions]
+        searches.runs_to_assertions.clear()
 
 
 def _junit_properties(row: Row, report: Report) -> list[tuple[str, object]]:

@@ -27,6 +27,7 @@ from happysim.front.plugin.scenario_fixtures import supply_fixtures
 from happysim.front.plugin.shared_searches import searches_of
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.property_locations import line_of
+from happysim.front.reporting.suite_errors import error_of_property
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.ownership import is_installed
 from happysim.spec.property import Property
@@ -265,7 +266,7 @@ class PropertyItem(pytest.Function):
         if isinstance(excinfo.value, PropertyFailure | pytest.UsageError):
             return str(excinfo.value)
         if isinstance(excinfo.value, Exception):
-            return error_as_text(excinfo.value)
+            return error_of_property(excinfo.value, self.prop, self.path)
         return super().repr_failure(excinfo)
 
     def reportinfo(self) -> tuple[Path, int | None, str]:

@@ -126,6 +126,8 @@ class SavedViolations:
 
 def _is_of(trace: Trace, prop: Property) -> bool:
     """Return True if `trace` is of the scenario of `prop`. A simulation may add drawn arguments."""
+    if trace.raises_caught_assertions:
+        return False  # It belongs to a warning.
     wanted, given = own_arguments(prop.scenario), trace.arguments
     if len(wanted) < len(prop.scenario.arguments) and not trace.test:
         return False  # It would be replayed without the arguments that the test supplies.

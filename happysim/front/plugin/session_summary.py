@@ -11,7 +11,16 @@ from typing import Any
 import pytest
 
 from happysim._lazy import imported
-from happysim.front.plugin.keys import CACHED, LEFT_TO_TESTS, MARK, TRACE_FOLDERS, UPDATED
+from happysim.front.plugin.keys import (
+    CACHED,
+    CUT_MEMBER,
+    LEFT_TO_TESTS,
+    MARK,
+    RUN_TO_ASSERTION,
+    SKIPPED_MEMBER,
+    TRACE_FOLDERS,
+    UPDATED,
+)
 from happysim.front.plugin.verified_rows import verdict_reports
 
 # The user properties of an item that the summary prints, each once.
@@ -35,12 +44,17 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
         terminal.section("witnesses")
         terminal.line("\n\n".join(witnesses))
 
+    if runs := [text for e in ours for name, text in e.user_properties if name == RUN_TO_ASSERTION]:
+        terminal.section("caught assertions")
+        terminal.line("\n\n".join(runs))
+
     notes = sorted({remark for name in _REMARKS for remark in _recorded(ours, name)})
     notes += sorted(
         text for call in calls for name, text in call.user_properties if name == UPDATED
     )
     notes += _cache_notes(calls + of_verify, config)
     notes += _left_to_tests(config)
+    notes += _skipped_by_suites(ours)
     notes += _every_order_summary(every_order, config)
     if sum(report.duration for report in with_rows) >= _LONG:
         notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])
@@ -96,6 +110,22 @@ def _cache_notes(reports: list[Any], config: pytest.Config) -> list[str]:
     if cached := _recorded(traces, CACHED):
         notes.append(f"traces that were replayed with a cached search: {len(cached)}")
     return notes
+
+
+def _skipped_by_suites(reports: list[Any]) -> list[str]:
+    """Return a line for each failed suite that has skipped some of `reports`."""
+    by_suite: dict[tuple[str, str], list[Any]] = {}
+    for report in reports:
+        for name, member in report.user_properties:
+            if name in (CUT_MEMBER, SKIPPED_MEMBER):
+                suite = member.rpartition("[")[0].rpartition(".")[0]
+                by_suite.setdefault((report.nodeid.partition("::")[0], suite), []).append(report)
+    lines = []
+    for members in by_suite.values():
+        describe = imported("happysim.front.reporting.skipped_members").skipped_text
+        text = describe(_recorded(members, CUT_MEMBER), _recorded(members, SKIPPED_MEMBER))
+        lines.append(f"{text}; --happysim-full checks them")
+    return lines
 
 
 def _left_to_tests(config: pytest.Config) -> list[str]:

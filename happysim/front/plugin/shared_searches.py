@@ -18,6 +18,7 @@ from happysim.front.plugin.argument_warnings import showing_argument_warnings
 from happysim.front.plugin.cache.switch import entries_of
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
+from happysim.front.plugin.keys import STOPPED_SUITES
 from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.saved_violations import SavedViolations, saved_runs_of
 from happysim.front.plugin.searched_tests import (
@@ -32,13 +33,15 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.plugin.tests_search import TestsSearch
 from happysim.front.policy_options import differs, group_by_policy, policy_text
+from happysim.front.reporting.caught_assertion_text import run_text, warning_lines
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.reporter import Shown
-from happysim.front.reporting.results import ResultStatus, result_of
+from happysim.front.reporting.results import ResultStatus, is_cut_by_failure, result_of
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
 from happysim.front.reporting.trace_commands import quoted
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
+from happysim.model.note import Note
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
@@ -57,6 +60,13 @@ if TYPE_CHECKING:
     from happysim.runner.series import Series
 
 
+class SuiteHasFailed(Exception):
+    """A member was not checked, because its suite has failed. Only a part was, if it `is_cut`."""
+
+    def __init__(self, is_cut: bool) -> None:
+        self.is_cut = is_cut
+
+
 @dataclass(frozen=True)
 class _Turn:
     """The `SearchEvents` of one turn of a search: forwards each event to `shared`."""
@@ -71,6 +81,7 @@ class _Turn:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
+        self.shared.draw_waiting_failure()
         if self.queued.may_pass_as_sample:
             return ""
         why = self.shared.new_growth(self.queued, self.scenario_copy)
@@ -120,7 +131,18 @@ class SharedSearches(Observer):
         # The searches of the current suite, which workers may make in advance.
         self._for_workers: list[TestsSearch] = []
         self.announcements = Announcements(session, self._tests, self.failures, self._maxfail)
-        self.runner = Runner(self, *map(self.chosen.given.get, ("workers", "executor")))
+        self.runner = Runner(
+            self,
+            self.chosen.given.get("workers"),
+            self.chosen.given.get("executor"),
+            is_full=config.getoption("happysim_full"),
+            shows_assertions=True,
+        )
+        self._is_of_call = bool(of_call)
+        # The failed test whose report waits for the rest of its suite.
+        self._waiting_failure: PropertyTest | None = None
+        # The runs to caught assertions that no terminal has shown.
+        self.runs_to_assertions: list[str] = []
         # Under `--happysim-for`: the commands that repeat the failures.
         self.repeat_lines: dict[Property, str] = {}
         self._shown_by_jobs: dict[int, Shown] = {}
@@ -128,7 +150,10 @@ class SharedSearches(Observer):
         self._unused_code = UnusedCodeWarnings(each.prop for each in self._tests)
 
     def report(self, item: PropertyTest) -> Report:
-        """Return the report on the property of `item`. Re-raises an error of the search."""
+        """Return the report on the property of `item`.
+
+        Re-raises an error of the search, and raises `SuiteHasFailed` if that was skipped.
+        """
         self.announcements.begin_test(item.prop)
         if self._is_unshared:
             self._searches_sharing_fixtures(item)  # If it came later, it would replace this one.
@@ -138,8 +163,12 @@ class SharedSearches(Observer):
             self._skip_if_reported(item, queued.error)
             # Restore the original traceback, which grows each time that an item re-raises.
             raise queued.error.with_traceback(self._tracebacks[queued])
+        if queued.is_skipped:
+            raise SuiteHasFailed(is_cut=False)
         if (report := self._report_of(item)) is None:
             return self._report_before_exit(item)
+        if is_cut_by_failure(item.prop, report):
+            raise SuiteHasFailed(is_cut=True)
         return self._with_peers(item, report) if missing_in(report, item.prop) else report
 
     def _skip_if_reported(self, item: PropertyTest, error: Exception) -> None:
@@ -232,6 +261,9 @@ class SharedSearches(Observer):
                     queued.cached.drop_key()
             if item.prop.is_in_suite and not item.has_own_fixtures:  # Else they would outlast one.
                 self._for_workers = [e for e in queue if key_of(e.items[0]) == key_of(item)]
+        if not self._is_of_call:
+            for suite in config.stash[STOPPED_SUITES]:
+                self.runner.failed_suites.stop(suite)
         if self._is_long:
             self._search_for_long(queue)
         else:
@@ -310,6 +342,11 @@ class SharedSearches(Observer):
         group = key_of(queued.items[0])
         return self._findings is not None and self._findings.is_known(group, prop, kind)
 
+    def may_fail(self, queued: TestsSearch, prop: Property) -> bool:
+        """See `Observer`. A test with another's values may pass once it has its own."""
+        items = (item for item in queued.items if item.prop is prop)
+        return prop.must_break or any(may_fail(e) or e.has_borrowed_values for e in items)
+
     def suits_workers(self, queued: TestsSearch) -> bool:
         """See `Observer`."""
         return queued in self._for_workers and not (queued.cached and queued.cached.has_pass())
@@ -328,6 +365,23 @@ class SharedSearches(Observer):
             if proved := proved_bound_in(self.saved_runs.compared(report)):
                 self.grown[queued] = plain(proved)
             self.new_growth(queued, scenario)
+
+    def on_caught_assertion(self, queued: TestsSearch, warning: Note) -> None:
+        """See `Observer`."""
+        if has_terminal(config := self.session.config):
+            reporter = reporter_of(config)
+            reporter.write(warning_lines(reporter, str(queued.scenario), warning))
+
+    def on_run_to_assertion(self, queued: TestsSearch, verdict: Broken) -> None:
+        """See `Observer`."""
+        config = self.session.config
+        reporter = reporter_of(config)
+        seconds = queued.scenario.bounds.seconds or self.failures.seconds
+        text = run_text(reporter, verdict, seconds, origin_of(queued.items[0]))
+        if has_terminal(config):
+            reporter.write([text])
+        else:
+            self.runs_to_assertions.append(text)
 
     def on_overrun(self, queued: TestsSearch, text: str) -> None:
         """See `Observer`."""
@@ -408,8 +462,8 @@ class SharedSearches(Observer):
     def peers(self, item: PropertyTest) -> list[Searched]:
         """Return the tests that share a failure report with `item`, with their searches' reports.
 
-        The rest of its suite is searched first, to find the shortest counterexample. A worker of
-        xdist leaves that to the others.
+        The rest of its suite is searched first, to find the shortest counterexample, unless the
+        runner skips it. A worker of xdist leaves that to the others.
         """
         if may_fail(item):
             return []
@@ -421,17 +475,52 @@ class SharedSearches(Observer):
             if key_of(each) == key_of(item) and not (may_fail(each) or is_left_out(each)):
                 is_due = item.prop.is_in_suite and has_terminal(config)
                 if is_due and fixtures_of(each) == fixtures_of(item):
-                    self._announce_before_search(item, each)
-                    self._search(each)
+                    self._search_after_failure(item, each)
                 found.append((each, self._report_of(each)))
         return found
 
-    def _announce_before_search(self, failed: PropertyTest, peer: PropertyTest) -> None:
-        """Announce the violation of `failed`, if a slow session has yet to search for `peer`."""
+    def _search_after_failure(self, failed: PropertyTest, peer: PropertyTest) -> None:
+        """Search for `peer`. A slow session first announces the violation of `failed`."""
+        if not self._is_pending(peer):
+            return
         report = self._report_of(failed)
-        is_waiting = self._report_of(peer) is None and reporter_of(self.session.config).is_slow
-        if report is not None and is_waiting:
+        if report is not None and reporter_of(self.session.config).is_slow:
             self.announcements.announce_all(self.search_of(failed).properties, report)
+        self._waiting_failure = failed
+        try:
+            self.draw_waiting_failure()
+            self._search(peer)
+        finally:
+            self._waiting_failure = None
+
+    def _is_pending(self, item: PropertyTest) -> bool:
+        queued = self._by_property.get(id(item.prop))
+        return queued is None or queued.is_pending
+
+    def _early_diagram(self, failed: PropertyTest | None) -> str:
+        """Return the diagram of the test `failed`, if it should not wait for the session's end."""
+        report = None if failed is None else self._report_of(failed)
+        if failed is None or report is None or self._is_of_call:  # Its test may expect the failure.
+            return ""
+        return self.announcements.early_diagram(failed, report)
+
+    def draw_waiting_failure(self) -> None:
+        """Draw the failure that waits for the rest of its suite, if that has become slow."""
+        reporter_of(self.session.config).write([self._early_diagram(self._waiting_failure)])
+
+    def after_failure(self, item: PropertyTest) -> tuple[str, str]:
+        """Draw the failure of `item` now if other searches follow. Return its `FAILED_SUITE`."""
+        if may_fail(item) or self._is_of_call:
+            return "", ""
+        config = self.session.config
+        others_follow = any(self._is_pending(e) and not is_left_out(e) for e in self._tests)
+        diagram = self._early_diagram(item) if others_follow and not self._maxfail else ""
+        if has_terminal(config):
+            reporter_of(config).write([diagram])
+            return "", ""
+        suite = self.search_of(item).suite
+        is_stopped = suite is not None and suite in self.runner.failed_suites.stopped
+        return str(suite) if is_stopped else "", diagram
 
     def _searches_sharing_fixtures(self, item: PropertyTest) -> list[TestsSearch]:
         """Return the searches of all tests with the fixtures of `item`, and create its own."""

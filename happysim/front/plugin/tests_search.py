@@ -10,6 +10,7 @@ from happysim.front.plugin.cache.searches import CachedSearch
 from happysim.front.plugin.searched_tests import PropertyTest
 from happysim.runner.queued_search import QueuedSearch
 from happysim.spec.policy import capabilities
+from happysim.spec.suite import invariant_of
 
 
 @dataclass(eq=False)
@@ -30,6 +31,15 @@ class TestsSearch(QueuedSearch):
     def subject(self) -> str:
         """Its name without the file."""
         return super().title
+
+    @cached_property
+    def suite(self) -> str | None:
+        """See `QueuedSearch`. It is a text, so that the workers of xdist can exchange it."""
+        if not self.search.is_of_suite:
+            return None
+        item = self.items[0]
+        name = invariant_of(item.prop.name).rpartition(".")[0]
+        return " ".join([f"{item.path}::{name}", *sorted(item.variant)])
 
     @property
     def may_never_end(self) -> bool:

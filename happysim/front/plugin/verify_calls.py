@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from happysim.front.plugin.every_order.replay_host import host_of
-from happysim.front.plugin.keys import CACHED, ROW, WHY_SEARCHED
+from happysim.front.plugin.keys import CACHED, CUT_MEMBER, ROW, SKIPPED_MEMBER, WHY_SEARCHED
 from happysim.front.plugin.property_check import PropertyFailure, check_test
 from happysim.front.plugin.property_host import origin_in
 from happysim.front.plugin.shared_searches import SharedSearches
@@ -47,6 +47,11 @@ class _Member:
         origin = origin_in(self.test)
         return origin._replace(test=self.call.id_in(origin.test))
 
+    @property
+    def was_spared(self) -> bool:
+        """Whether it was skipped, because another member of its suite fails the call."""
+        return any(name in (CUT_MEMBER, SKIPPED_MEMBER) for name, _ in self.user_properties)
+
     def iter_markers(self, name: str) -> Iterator[pytest.Mark]:
         """Yield no marks, because pytest applies those of the test itself."""
         return iter(())
@@ -74,6 +79,11 @@ def verify_in_test(
                 row["outcome"] = "passed"
             except PropertyFailure as failure:
                 failures.append(str(failure))
+            except pytest.skip.Exception:
+                if not member.was_spared:
+                    raise
+                row["outcome"] = "skipped"
+                continue
             finally:
                 row["user_properties"] = member.user_properties
             row["happysim_row"] = member.stash[ROW]

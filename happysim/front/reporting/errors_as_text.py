@@ -12,11 +12,14 @@ from happysim.kernel.switch import KernelError
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 
-def error_as_text(error: BaseException) -> str:
+def error_as_text(error: BaseException, suite_place: str = "") -> str:
     """Format `error`: its message, its notes, and the lines of the user's code that led to it.
 
     A `HappysimError` explains itself, so it gets only one line of code. For any other error, all of
     the user's frames are listed, or the whole traceback if there are none.
+
+    `suite_place` is the file and line that make the built-in suite in which it has happened. Its
+    line of code is then in the user's own files, or else that place stands for it.
     """
     notes = [f"  {note}" for note in getattr(error, "__notes__", ())]
     ours = isinstance(error, HappysimError | KernelError)
@@ -24,6 +27,9 @@ def error_as_text(error: BaseException) -> str:
     # If a property raised or an import failed, the user's frames are in the cause.
     frames = _own_frames(error.__cause__) if ours and error.__cause__ else []
     frames = frames or _own_frames(error)
+    if ours and suite_place:
+        frames = [frame for frame in frames if owner_of_file(frame.filename) is Owner.USER]
+        notes += [] if frames else [f"  at {suite_place}, which makes the suite"]
     if not frames and not ours:
         return plain("".join(traceback.format_exception(error)).rstrip())
     places = [_place(frame) for frame in (frames[-1:] if ours else frames)]

@@ -17,6 +17,7 @@ from happysim.front.reporting.counterexamples import drawing
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.suite_errors import with_suite_advice
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.trace_commands import Origin, Saved, is_long, saved_trace
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
@@ -44,6 +45,8 @@ _UNSAVED = "not saved: interrupted; check the property again to get its trace"
 # An announcement has at most so many lines and characters of its message. The diagram has all.
 _MESSAGE_LINES_MAX = 6
 _MESSAGE_MAX = 600
+# In multiples of `search_listener.PATIENCE`.
+_VERY_SLOW = 3
 SHRINKING = "shrinking the counterexample"
 _T = TypeVar("_T")
 
@@ -99,6 +102,11 @@ class Reporter:
     def is_slow(self) -> bool:
         """Whether the check has lasted so long that a diagram is unlikely to follow at once."""
         return time.perf_counter() - self._began >= search_listener.PATIENCE
+
+    @property
+    def is_very_slow(self) -> bool:
+        """Whether the check has lasted so long that a suite draws its first failure at once."""
+        return time.perf_counter() - self._began >= _VERY_SLOW * search_listener.PATIENCE
 
     @property
     def is_hurried(self) -> bool:
@@ -157,13 +165,18 @@ class Reporter:
 
         `then` ends the line and says what happens next, such as "shrinking the counterexample".
         """
-        self.keep(verdict, origin)
-        self._announce_once(verdict, then)
+        if self.is_slow and verdict.of.is_in_suite and verdict.of.scenario.tables.has_programs:
+            self.announce_before_keeping(verdict, origin, then)
+        else:
+            self.keep(verdict, origin)
+            self._announce_once(verdict, then)
 
-    def announce_before_keeping(self, verdict: Broken, origin: Origin | None) -> None:
-        """Like `announce` before shrinking, for a run that may take minutes to save."""
+    def announce_before_keeping(
+        self, verdict: Broken, origin: Origin | None, then: str = SHRINKING
+    ) -> None:
+        """Like `announce`, for a run that may take minutes to save."""
         is_new = _key_of(verdict) not in self._kept
-        self._announce_once(verdict, SHRINKING)
+        self._announce_once(verdict, then)
         self.keep(verdict, origin)
         if is_new:
             for line in self._kept_path(verdict):
@@ -185,7 +198,7 @@ class Reporter:
 
     def _explanation(self, verdict: Broken) -> Iterator[str]:
         """Yield the beginning of the message of `verdict`, and the path of its unshrunk trace."""
-        message = clip(verdict.reason, _MESSAGE_MAX, "...")
+        message = clip(with_suite_advice(verdict.reason, verdict.of.scenario), _MESSAGE_MAX, "...")
         for line in message.splitlines()[:_MESSAGE_LINES_MAX]:
             yield from self.screen.wrapped(line, 2)
         yield from self._kept_path(verdict)

@@ -15,6 +15,7 @@ from happysim.spec.budget import budget_sample_of
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
+from happysim.spec.run_log import CUT_BY_FAILURE
 from happysim.spec.suite import PROOF_LEFT_OUT
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.spec.witness import INCONCLUSIVE
@@ -69,6 +70,12 @@ def is_vacuous_sample(verdict: Verdict, report: Report) -> bool:
     """
     is_alone = budget_sample_of(verdict) is not None and not verdict.of.is_in_suite
     return is_alone and bool(missing_in(report, verdict.of))
+
+
+def is_cut_by_failure(prop: Property, report: Report) -> bool:
+    """Return whether `prop` counts as skipped, because another violation has ended its runs."""
+    is_cut = any(note.detail == CUT_BY_FAILURE.detail for note in report[prop].notes)
+    return is_cut and report[prop].unknown and raised_in(report) is None
 
 
 def error_behind(verdict: Verdict) -> HappysimError | None:

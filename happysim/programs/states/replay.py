@@ -16,6 +16,7 @@ from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.net.connection_numbers import Numbering, renumber
 from happysim.programs.packets import Packet
 from happysim.programs.scheduler import Scheduler
+from happysim.programs.states.error_location import with_location
 from happysim.programs.states.instance import DUE, Instance
 from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.recording_scheduler import Answer, RecordingScheduler
@@ -79,7 +80,8 @@ def raised_in(instance: Instance) -> Exception | None:
     """
     error = instance.error()
     if error is None and instance.loop.assertions:
-        note_caught_assertions(instance.loop, instance.is_done)
+        caught = note_caught_assertions(instance.loop, instance.is_done)
+        error = None if caught is None else with_location(instance.loop, caught, "")
     if error is not None or instance.failed or instance.loop.threads.failed:
         ended = (*instance.failed, *instance.loop.threads.failed)
         for each in (error, *(each._exception for each in ended)):

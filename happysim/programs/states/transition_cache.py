@@ -99,6 +99,8 @@ class TransitionCache:
         # sent something.
         self.simulated: list[LiveSteps] = []
         self.sending_steps = 0
+        # Whether a simulation takes its steps in this cache, instead of in `SimulatedSteps`.
+        self.caches_simulations = config.orders_by_hash
         self.walks = RunWalks()
         # For `large_states.py`: whether only one run is followed, and the size of the largest
         # state that got no fingerprint for that reason.

@@ -56,7 +56,7 @@ class UnhashedCache(TransitionCache):
         answers: list[Answer],
     ) -> tuple[Recorded, bool]:
         # The simulation has compared the shared objects in C, so that is seldom done here.
-        self.isolation.check(is_thorough=self._steps_to_walk <= 0)
+        self.isolation.check(is_thorough=self._steps_to_walk <= 0 and not self.live_count)
         fingerprinter = Fingerprinter(instance, self.renumbers)
         return self._store_by_history(fingerprinter, before, step_input, answers)
 
@@ -71,7 +71,9 @@ class UnhashedCache(TransitionCache):
         instance = fingerprinter.instance
         self.has_threads |= bool(instance.loop.threads.all)
         self._steps_to_walk -= 1
-        if size := self.walks.after_step(instance, len(self.known), self._steps_to_walk < 0):
+        # If a simulation has run this program, the replay only continues its rarer walks.
+        is_due = self._steps_to_walk < 0 and not self.live_count
+        if size := self.walks.after_step(instance, self.live_count + len(self.known), is_due):
             self._steps_to_walk = size // _OBJECTS_PER_STEP
         after = LocalState(by_history(before, step_input, answers))
         move = self._move(fingerprinter, before, after, step_input, answers)
@@ -81,7 +83,8 @@ class UnhashedCache(TransitionCache):
         return move, after.is_up
 
     def _check(self, local: LocalState) -> None:
-        self.encodings(local.first_path(), last=0)
+        if not self.live_count:  # Otherwise this run is itself the repeat of a simulation.
+            self.encodings(local.first_path(), last=0)
 
     def instance_at(self, local: LocalState) -> Instance:
         """Return an instance in the state `local`, for a property to read."""

@@ -5,7 +5,7 @@ The scales are the programs' sleeps and timeouts, and their silence before the f
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -18,6 +18,7 @@ from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import NS, ns_of
 from happysim.sim.single_run import start_of
+from happysim.spec.run_log import current_log
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import STARTUP, Startup, may_oversleep
 from happysim.worlds.world import World
@@ -76,7 +77,11 @@ def probe_of(scenario: Scenario) -> Probe:
     if startup and startup.shared_probe:
         shared: Probe = startup.shared_probe(may_oversleep(scenario))
         return shared
-    return Probe(healthy_run(start_of(scenario, 0)[1], startup), startup)
+    probes: dict[Hashable, Probe] = current_log().probes
+    key = id(scenario.function), repr(scenario.arguments)
+    if key not in probes:
+        probes[key] = Probe(healthy_run(start_of(scenario, 0)[1], startup), startup)
+    return probes[key]
 
 
 class Probe:

@@ -21,6 +21,7 @@ from happysim.trace.file.format import (
     HEADER,
     MAGIC,
     NAME,
+    RAISE,
     UNLIMITED,
     VERSION,
     VERSIONS,
@@ -55,6 +56,7 @@ _HEADERS = (
     "draws",
     "exceptions",
     "call limit",
+    "caught assertions",
     "hash seeds",
     "reason",
     "found",
@@ -77,6 +79,7 @@ _ONLY = {
     "packets": ON_LINKS,
     "draws": BY_SITE,
     "exceptions": AfterRaise.CRASH.value,
+    "caught assertions": RAISE,
 }
 _NAMES = ("property", "scenario", "test")
 # A replay takes `hot` more steps, so this limit keeps a file from making it endless.
@@ -186,6 +189,7 @@ class _Parser:
             has_draws="draws" in headers,
             after_raise=AfterRaise(headers.get("exceptions", AfterRaise.END)),
             call_seconds=self.call_seconds(headers.get("call limit")),
+            raises_caught_assertions="caught assertions" in headers,
             hash_seeds=self.hash_seeds(headers.get("hash seeds", "0")),
         )
 

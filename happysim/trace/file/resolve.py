@@ -79,7 +79,8 @@ def resolve(trace: Trace, root: Path) -> Property:
     pairs = tuple(arguments.items())
     scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
     scenario = replace(scenario, after_raise=trace.after_raise, call_seconds=trace.call_seconds)
-    is_plain = not (trace.loose or scenario.has_failure_rules)
+    scenario = replace(scenario, raises_caught_assertions=trace.raises_caught_assertions)
+    is_plain = not (trace.loose or scenario.has_failure_rules or trace.raises_caught_assertions)
     if tuple(prop.scenario.arguments) == pairs and is_plain:
         prop.name = name
         return prop

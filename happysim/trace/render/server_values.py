@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from happysim.content.styled_text import clip
 from happysim.content.value_diff import common_length
-from happysim.search.programs.server_texts import server_texts
 from happysim.search.schedule import Run
+from happysim.spec.server_texts import server_texts
 from happysim.spec.suite import SERVER_VALUES
 from happysim.trace.render.program_steps import programs_in
 

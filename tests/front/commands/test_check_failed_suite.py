@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from happysim.front.commands import check_results
+from happysim.runner import failed_suites
 
 SUITE = """
 from happysim.suites.suite import Case, Suite
@@ -20,7 +20,7 @@ correct = Suite("t", [Case(name, counting, below(9)) for name in limits])
 
 @pytest.fixture
 def suites(project, monkeypatch):
-    monkeypatch.setattr(check_results, "_WORK_AFTER_FAILURE", 1)
+    monkeypatch.setattr(failed_suites, "WORK_AFTER_FAILURE", 1)
     project.count("p.py", SUITE)
     return project
 

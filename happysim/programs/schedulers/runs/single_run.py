@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.programs.caught_assertions import CAUGHT_ASSERTION
+from happysim.model.note import CAUGHT_ASSERTION
 from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.node import Program

@@ -12,7 +12,15 @@ from typing import Any, cast
 from happysim.content.garbage_collection import no_collection
 from happysim.content.overriding import overriding
 from happysim.model.choice import Choice
-from happysim.model.note import LATE_POLLS, LIKELY_BUG, SET_ASIDE, SHARED_DRAW, Note, NoteKind
+from happysim.model.note import (
+    CAUGHT_ASSERTION,
+    LATE_POLLS,
+    LIKELY_BUG,
+    SET_ASIDE,
+    SHARED_DRAW,
+    Note,
+    NoteKind,
+)
 from happysim.model.program_control import (
     NeedsHashes,
     ProgramControl,
@@ -22,7 +30,6 @@ from happysim.model.program_control import (
 )
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
-from happysim.programs.caught_assertions import CAUGHT_ASSERTION
 from happysim.programs.schedulers.search.journal import Journal, Recording, Repeating
 from happysim.programs.schedulers.search.picks import Mode
 from happysim.programs.states.audit import audit_merges, confirm
@@ -173,6 +180,13 @@ class Control(ProgramControl):
         finally:
             for each in self.caches.values():
                 each.taken = None
+
+    @contextmanager
+    def caching_steps(self) -> Iterator[None]:
+        with ExitStack() as stack:
+            for cache in self.caches.values():
+                stack.enter_context(overriding(cache, "caches_simulations", True))
+            yield
 
     @contextmanager
     def reading(self) -> Iterator[ValuesRead]:

@@ -123,7 +123,7 @@ class TimedProgram(Member):
         return self._cache.down(disk) if steps is None else steps.down(disk)
 
     def happysim_go_live(self, now: Callable[[], int]) -> None:
-        steps = None if self._cache.config.orders_by_hash else SimulatedSteps(self._cache, now)
+        steps = None if self._cache.caches_simulations else SimulatedSteps(self._cache, now)
         object.__setattr__(self, "happysim_steps", steps)
 
     def happysim_delays(self) -> Sequence[int]:
