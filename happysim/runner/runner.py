@@ -32,6 +32,7 @@ from happysim.runner.finished_turns import collect_if_grown, discard_tables, has
 from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.samples import overrun_text
+from happysim.runner.stack_room import with_stack_room
 from happysim.runner.turns import Paused, TurnJob, TurnLimits, WatchedProgress, take_turn
 from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.watchdog import end_with
@@ -144,7 +145,8 @@ class Runner:
         queued.is_preflighted, search = True, queued.search
         try:
             with self.observer.display(queued.title):
-                report = preflight(search.scenario_copy(), search.properties, search.options)
+                scenario = search.scenario_copy()
+                report = with_stack_room(preflight, scenario, search.properties, search.options)
         except KeyboardInterrupt:
             self._interrupt()
         except Exception as error:

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from happysim.kernel.contract import Exploration
 from happysim.runner.finished_turns import collect_if_grown
 from happysim.runner.samples import as_sample
+from happysim.runner.stack_room import with_stack_room
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.outside_reads import ReadObserver
 from happysim.search.checked_search import Progress
@@ -117,7 +118,7 @@ def take_turn(
     earlier_seconds = log.seconds
     try:
         with log.in_force():
-            report = _turn(search, limits, progress, on_overrun, on_pause)
+            report = with_stack_room(_turn, search, limits, progress, on_overrun, on_pause)
     except Pause:
         return Paused(search.scenario, {}, 0, 0, 0, 0.0, complete=False, stopped="turn", log=log)
     return replace(report, seconds=report.seconds + earlier_seconds) if earlier_seconds else report
