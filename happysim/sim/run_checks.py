@@ -107,7 +107,8 @@ class RunChecks(Controls):
     def _after_fault(self) -> None:
         """Check the properties that read the network or the time, after a fault step."""
         checker = self._checker
-        assert checker is not None
+        if checker is None:  # A validation has seen the violation, and takes the remaining steps.
+            return
         has_raised = any(live.raised for live in self.processes.values())
         if checker.violation is None and not has_raised:
             checker.after_fault()

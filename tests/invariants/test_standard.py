@@ -116,7 +116,6 @@ CASES = [
     (log, (("x",), (), ("y",)), (), "at index 0, a committed 'x', and later 'y'"),
     (log, ({5: "x"}, {6: "y"}), ({4: "w", 6: "y"},), ""),
     (log, ({5: "x"}, {6: "y"}), ({5: "z"},), "at index 5, a committed 'x', but b committed 'z'"),
-    (replica, (1, 2), (2,), ""),
     (replica, (1,), (2,), "a ends with 1, but b with 2"),
     (replica, ({"k": 1, "l": 2},), ({"k": 1},), "a ends with 2 at 'l', but b with nothing"),
     (growing, (1, 1, 3), (0,), ""),

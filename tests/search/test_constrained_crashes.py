@@ -145,7 +145,13 @@ def shut_shop(is_timed: bool = False) -> World:
     return shop(timing=Timing(latency=(0, 1)) if is_timed else None)
 
 
-shut_shop_closes = closes_without_a_sale.over(shut_shop)
+@bounded(within=is_shut_after_a_sale)
+def bounded_shop() -> World:
+    return shop()
+
+
+# Under the assumption, no sale has to happen, so the initial state would violate it.
+shut_shop_closes = closes_without_a_sale.over(bounded_shop)
 timed_shop_sells_nothing = nothing_is_sold.over(shut_shop, is_timed=True)
 
 

@@ -28,7 +28,7 @@ from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Gr
 from happysim.search.liveness.labels import Labels
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.liveness.piled_messages import can_pile_up, key_without_piles
-from happysim.search.property_checker import bound
+from happysim.search.property_checker import RULED_OUT, bound
 from happysim.search.run_checker import moves_a_process
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.continuation_rule import ContinuationRule
@@ -189,7 +189,10 @@ class ProductSpace:
         return [offer.choice for offer in owed if self._is_ruled_out(state, offer)]
 
     def _is_ruled_out(self, state: State, offer: Offer) -> bool:
-        return offer.raised is None and not self.rule.allows(self._world_after(state, offer))
+        if offer.raised is not None:
+            return False
+        # Unlike `rule.allows`, this notices a hidden crash; see `constrained_crashes.py`.
+        return self.inside(self._world_after(state, offer)).wrong == RULED_OUT
 
     def _world_after(self, state: State, offer: Offer) -> World:
         if self._keeps_messages and is_ignored(offer.move):
