@@ -211,7 +211,8 @@ def _has_room(rank: Rank, faults: int, listed: Collection[Race]) -> bool:
     """Return whether a race of `rank` may follow so many `faults` and the races `listed`."""
     if rank <= Rank.MISSING:
         return len(listed) < _ORDERS_MAX
-    if any(race.rank is Rank.LATE for race in listed):
+    # A message of the start is overtaken in any run in which its sender is not the first to act.
+    if any(race.rank is Rank.LATE and race.second.sent != 0 for race in listed):
         return False
     return faults + len(listed) < (1 if rank is Rank.MINOR else _NEEDS_MIN)
 
