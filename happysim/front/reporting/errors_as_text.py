@@ -30,6 +30,9 @@ def error_as_text(error: BaseException, suite_place: str = "") -> str:
     if ours and suite_place:
         frames = [frame for frame in frames if owner_of_file(frame.filename) is Owner.USER]
         notes += [] if frames else [f"  at {suite_place}, which makes the suite"]
+    elif ours:  # A suite rejects an argument inside its own code, below the user's call.
+        outside = [frame for frame in frames if owner_of_file(frame.filename) is not Owner.PROTOCOL]
+        frames = outside or frames
     if not frames and not ours:
         return plain("".join(traceback.format_exception(error)).rstrip())
     places = [_place(frame) for frame in (frames[-1:] if ours else frames)]

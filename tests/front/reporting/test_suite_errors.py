@@ -5,6 +5,7 @@ from inspect import signature
 import pytest
 
 from happysim import ScenarioError, check, suites
+from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.invariants.accessors import value_of
 from happysim.suites.implementations.options import OWN_KEYWORDS
 
@@ -122,3 +123,9 @@ def test_a_property_of_a_node_is_an_accessor(project):
     said = project.run("check", "p.py", "--workers", "1", "-x")
     assert said.code == 1
     assert "term 1" in said.out
+
+
+def test_an_unknown_keyword_points_at_the_call():
+    with pytest.raises(ScenarioError) as raised:
+        suites.leader_election(lambda name: None, term="term", leads="leads", speed=2)
+    assert "test_suite_errors.py" in error_as_text(raised.value)
