@@ -318,8 +318,10 @@ def test_without_updates_an_invariant_that_cannot_fail_says_so(strategy):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("strategy", STRATEGIES)
-def test_so_does_one_whose_writes_the_search_never_used_up(strategy):
-    assert vacuity(check(agree(None, writes=1000), **STRATEGIES[strategy]))
+def test_correct_gossip_needs_no_warning_although_its_writes_go_on(strategy):
+    verdict = check(agree(None, writes=1000), **STRATEGIES[strategy])
+    assert not verdict.broken
+    assert not vacuity(verdict)
 
 
 @pytest.mark.parametrize("strategy", sized(["default", "simulated"], STRATEGIES))
