@@ -94,8 +94,8 @@ ROWS = [
     ),
     Row(
         "repairs as novelty",
-        "shipped_inventory",
-        default_on("benchmarks.planted.shipped_inventory", "inventories_converge"),
+        "lost_delta",
+        default_on("benchmarks.planted.lost_delta", "statuses_converge"),
         returning("happysim.search.convergence.sample.ConvergenceSample.novelty_of", 0),
     ),
     Row(
