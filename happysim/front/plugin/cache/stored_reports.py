@@ -13,6 +13,7 @@ from typing import Any
 from happysim.front.plugin.cache.json_values import JsonValues, NotConvertible, name_of_class
 from happysim.runner.worker_searches import Search
 from happysim.search.vacuity.absent_classes import classes_in
+from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario
@@ -32,6 +33,8 @@ class ReportValues(JsonValues):
             return "property", self._parts_of_property(value)
         if isinstance(value, Scenario):
             return "scenario", self._parts_of_scenario(value)
+        if isinstance(value, BoundedProof):  # Its limits are not among its items.
+            return "bounded proof", (value.limits, *value)
         if isinstance(value, type):
             return "class", (name_of_class(value),)
         if callable(value) and parts_of(value) == self._constraint:
@@ -48,6 +51,8 @@ class ReportValues(JsonValues):
                 return replace(prop, scenario=scenario, case_of=prop.case_of or prop)
             case "scenario", (changes, arguments, is_drawn):
                 return self._scenario_with(changes, arguments, is_drawn)
+            case "bounded proof", (limits, *items):
+                return BoundedProof(*items).with_limits(limits)
             case "class", (class_name,):
                 return self._class_named(class_name)
             case "constraint", ():
