@@ -41,7 +41,8 @@ class Stalls:
 
     def __init__(self, space: ProductSpace) -> None:
         goal: Goal = "lasting" if space.stays else "once" if space.asks_at_start else "recurring"
-        self.space, self.dead = space, DeadStates(space.rule, goal, space.labels.duty)
+        self.space = space
+        self.dead = DeadStates(space.rule, goal, space.labels.duty)
         self.dead.duration = longest_declared(space.tables, space.prop.scenario)
         self.suspicion: Suspicion | None = None
 

@@ -530,7 +530,8 @@ class _Run:
                     self.silences.add(delay)
         elif self.is_settled:
             until = now + 1000 * adversary.unit
-            self._cut_at, self._until = now, until
+            self._cut_at = now
+            self._until = until
             adversary.switch_off(1)
             side = [self._chief().name]
             # The guess of the chief may be wrong, so in some probes nobody hears anybody.

@@ -198,8 +198,10 @@ class _Trials:
 
     def _changes_a_pick(self, changed: Schedule) -> bool:
         """Return whether a lie or another fixed pick differs in `changed`."""
+        if not self._fixed_picks:
+            return False
         picks: dict[object, set[str]] = {}
-        for step in changed if self._fixed_picks else ():
+        for step in changed:
             picks.setdefault(identity_of(step), set()).add(step.choosing)
         return any(
             fixed.choosing not in picks.get(identity_of(fixed), {fixed.choosing})
