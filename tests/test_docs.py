@@ -54,7 +54,6 @@ COSTLY = (
     "hypothesis.md",
     "implementations.md",
     "liveness.md",
-    "postgres.md",
     "proofs.md",
     "servers.md",
     "services.md",
@@ -64,7 +63,6 @@ COSTLY = (
     "try.md",
     "tutorial-implementation.md",
 )
-SERVERS = {"servers.md": Redis, "postgres.md": Postgres}
 # These commands find a bug that needs more than a fiftieth of the default budget of 20.
 LONGER = {"check backup.py": ["--budget", "60"]}
 # So does the last proof of the tutorial.
@@ -306,7 +304,7 @@ def namespace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[dict[
 def test_the_examples_of_a_page_run(
     page: Path, tmp_path: Path, namespace: dict[str, object]
 ) -> None:
-    if page.name in SERVERS and (why := unsupported() or missing(SERVERS[page.name])):
+    if page.name == "servers.md" and (why := unsupported() or missing(Redis) or missing(Postgres)):
         pytest.skip(why)
     run_page(page, tmp_path, namespace)
 
