@@ -1,9 +1,32 @@
-"""What pyproject.toml cannot say: the tag of the wheel, which depends on the interpreter."""
+"""What pyproject.toml cannot say: the wheel's copy of the manual, and the wheel's tag."""
 
+import runpy
+import shutil
 import sys
 import sysconfig
+from pathlib import Path
 
 from setuptools import setup
+from setuptools.command.build_py import build_py
+
+ROOT = Path(__file__).resolve().parent
+
+
+class BuildWithManual(build_py):
+    """Also copies the pages and examples that `happysim guide` prints into the package."""
+
+    def run(self) -> None:
+        super().run()
+        if self.editable_mode:  # It reads them from the repository.
+            return
+        manual = runpy.run_path(str(ROOT / "happysim" / "front" / "manual.py"))
+        copies = Path(self.build_lib, "happysim", manual["COPIES"])
+        if copies.exists():  # An earlier build may have left a page that is gone.
+            shutil.rmtree(copies)
+        for file in manual["manual_files"](ROOT):
+            (copies / file.path).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(ROOT / file.path, copies / file.path)
+
 
 # Under PYTHONDONTWRITEBYTECODE, setuptools warns that it skips bytecode, which no wheel has anyway.
 sys.dont_write_bytecode = False
@@ -11,4 +34,7 @@ sys.dont_write_bytecode = False
 # The native library uses the stable ABI of 3.11 (see its Cargo.toml), so one wheel serves every
 # later Python. One without the global lock has no such ABI, and setuptools refuses the tag there.
 is_stable = not sysconfig.get_config_var("Py_GIL_DISABLED")
-setup(options={"bdist_wheel": {"py_limited_api": "cp311"}} if is_stable else {})
+setup(
+    cmdclass={"build_py": BuildWithManual},
+    options={"bdist_wheel": {"py_limited_api": "cp311"}} if is_stable else {},
+)

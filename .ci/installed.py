@@ -1,8 +1,8 @@
 """Test an installed wheel or sdist: `python .ci/installed.py`, with the interpreter that has it.
 
-Checks that every file of this checkout's package was installed, then runs the tests that must pass
-on every platform. They need cloudpickle and pytest-xdist. Further arguments go to pytest. With
-HAPPYSIM_KERNEL=native, it also fails if the native kernel is missing.
+Checks that every file of this checkout's package and manual was installed, then runs the tests that
+must pass on every platform. They need cloudpickle and pytest-xdist. Further arguments go to pytest.
+With HAPPYSIM_KERNEL=native, it also fails if the native kernel is missing.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from importlib.metadata import version
 from pathlib import Path
 
 import happysim
+from happysim.front.manual import manual_files, manual_root
 from happysim.front.plugin.ci import CI_VARIABLES
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -25,6 +26,7 @@ PAGE = "tests/test_docs.py::test_the_examples_of_a_page_run"
 TESTS = (
     f"{PAGE}[docs/tutorial-implementation.md]",
     f"{PAGE}[README.md]",
+    f"{PAGE}[docs/guide.md]",
     "traces",
     "tests/test_docs.py::test_the_tutorial_turns_a_trace_green_and_ends_with_a_passing_pytest",
     f"{PAGE}[docs/programs.md]",
@@ -74,6 +76,9 @@ def main() -> int:
     package = Path(happysim.__file__).parent
     alias = package.with_name("happysimulator")
     problems = [*missing(SOURCE, package), *missing(SOURCE / "alias" / "happysimulator", alias)]
+    for file in manual_files(ROOT):
+        if not (manual_root() / file.path).exists():
+            problems.append(f"not installed: {file.path}")
     if package.resolve() == SOURCE:
         problems.append("happysim is imported from the checkout; install the wheel or the sdist")
     if version("happysim") != happysim.__version__:

@@ -1,14 +1,8 @@
-"""happysim: deterministic model checking and fault injection for protocols in ordinary Python.
+"""Start with the command `happysim guide`, which shows how to write and check a model.
 
-The core checks nodes: `model`, `step` and `worlds` define them, on `content` and `sandbox`; `spec`,
-`search`, `kernel`, `cluster`, `sim` and `smt` check them; `trace` and `front` report and replay;
-`protocols`, `invariants` and `suites` are ready to use. It imports an extension only when a
-scenario or a command needs it: `programs` (unmodified asyncio and threaded code), `histories`
-(history files), `conformance` (logs), `real` (real sockets) and `external` (other languages).
-
-Read first: `model/node.py`, `model/host.py`, `step/process.py`, `worlds/world.py`,
-`spec/property.py`, `search/explore.py`, `kernel/reference.py`, `search/shrinking/shrink.py`,
-`sim/simulation.py` and `trace/replay.py`.
+happysim is a deterministic model checker and fault injector for protocols in ordinary Python.
+`happysim guide --list` lists the pages of its manual and its examples. For one name, ask for its
+own help, as in `help(happysim.World.of)`.
 
 `__init__.pyi` lists the public names. Each is imported when it is first used.
 """

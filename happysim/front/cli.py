@@ -34,6 +34,7 @@ _VERSION: str = sys.modules["happysim"].__version__
 _JSON_COMMANDS = ("check", "replay", "try", "history check", "log")
 # The module of each command in `commands/`, and its summary. Only the one that runs is imported.
 _COMMANDS = {
+    "guide": ("guide", "print the guide to a first model, or any page or example of the manual"),
     "check": ("check", "check properties"),
     "replay": ("replay", "replay saved traces, and search near those that pass"),
     "shrink": ("shrink", "shrink a saved counterexample, and save the result as a new trace"),
@@ -188,7 +189,8 @@ def parser(names: Collection[str] = _COMMANDS, for_help: bool = True) -> argpars
         imported("happysim.front.policy_options").load_policies()
     top = _Parser(
         prog="happysim",
-        description="A deterministic model checker for distributed protocols and asyncio code.",
+        description="Start with `happysim guide`, which shows how to write and check a model. "
+        "happysim is a deterministic model checker for distributed protocols and asyncio code.",
         epilog=EXIT_CODES,
     )
     top.add_argument("--version", action="version", version=f"%(prog)s {_VERSION}")

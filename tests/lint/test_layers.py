@@ -154,7 +154,7 @@ ORDERS = {
     ],
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
-        "options reporting",
+        "manual options reporting",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
         "findings long_checks reproduction saved_runs verification",
         "commands",
