@@ -34,8 +34,8 @@ def external(
 ) -> External:
     """Return a node that runs in a child process, which can be written in any language.
 
-    The process reads events from stdin and writes its replies to stdout, as JSON lines; the manual
-    has the protocol. Use the node like any other::
+    The process reads events from stdin and writes its replies to stdout, as JSON lines.
+    `happysim guide external` has the protocol. Use the node like any other::
 
         World.of(*(external(name, ["./raft", "-terms", "2"]) for name in ("n1", "n2", "n3")))
 

@@ -111,7 +111,8 @@ def add_budget(add: Callable[..., object]) -> None:
         type=_budget,
         metavar="S",
         help="give each search without a strategy or limits of its own about S CPU seconds, after "
-        f"which it passes as sampled; none lifts the budget (default: {SECONDS:g})",
+        "which it passes as sampled; timed models and clusters of programs get twice as much, and "
+        f"none lifts the budget (default: {SECONDS:g}, or a fifth of that without the Rust kernel)",
     )
 
 
@@ -432,5 +433,8 @@ def _taken_by(policy: Callable[..., Policy]) -> list[str]:
 
 
 def _fitting(name: str) -> str:
-    """Return the names of the policies that accept the option `name`, joined by "or"."""
-    return " or ".join(policy for policy in sorted(POLICIES) if name in _taken_by(POLICIES[policy]))
+    """Return the names of the policies that accept the option `name`, as in "a, b or c"."""
+    names = [policy for policy in sorted(POLICIES) if name in _taken_by(POLICIES[policy])]
+    if len(names) <= 2:
+        return " or ".join(names)
+    return f"{', '.join(names[:-1])} or {names[-1]}"

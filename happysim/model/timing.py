@@ -45,7 +45,7 @@ class Timing:
 
     Pass it to `World.of`, as in `timing=Timing(latency=(0, 0.05), drift=0.01)`. Searches then make
     only runs that are possible in time, and handlers may read their clocks. `realise` and `margin`
-    take one too. See :doc:`/leases`.
+    take one too. See `happysim guide leases`.
 
     All times are in seconds, and are exact: pass an int, a `Fraction`, a string such as `"1/3"`, or
     a float, which is read as it is written. A range is `(minimum, maximum)`, with None for no

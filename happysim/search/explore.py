@@ -59,7 +59,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     the results so far.
 
     The report's `worlds`, `generated` and `depth` are what other model checkers call distinct
-    states, states generated and diameter. Before you compare them, read :doc:`/coming-from`.
+    states, states generated and diameter. Before you compare them, read
+    `happysim guide coming-from`.
 
     Args:
         scenario: A `World`, or a function that returns one or a dict of several initial states.

@@ -114,7 +114,7 @@ class Report:
     """The verdicts and statistics of one search. `report[prop]` is the verdict on a property.
 
     `worlds`, `generated` and `depth` are what TLC calls distinct states, states generated and
-    diameter. Before you compare them with another tool, read :doc:`/coming-from`.
+    diameter. Before you compare them with another tool, read `happysim guide coming-from`.
 
     Attributes:
         scenario: The scenario that was searched.

@@ -49,7 +49,10 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
     """Define the command `check`."""
     check.description = (
         "Check properties, and print a shrunk counterexample for each violation. "
-        "Properties of the same scenario share one search."
+        "Properties of the same scenario share one search. "
+        "For example, `happysim check lock.py --save traces` checks all properties of that file, "
+        "and `happysim check lock.py::one_holder` only one. "
+        "`happysim guide results` explains the verdicts."
     )
     check.epilog = EXIT_CODES
     check.usage = "%(prog)s [OPTIONS] [FILE[::PROPERTY] ...]"
@@ -113,7 +116,8 @@ def _add_output(group: Any) -> None:
         "--summary",
         action="store_true",
         help="end with the counts of each file, and list only the properties that failed, are "
-        "inconclusive, or have a mark or a warning; clean samples are only counted",
+        "inconclusive, have a warning, or have one of pytest's marks skip, skipif and xfail; "
+        "clean samples are only counted",
     )
     add(
         "--show",

@@ -63,7 +63,7 @@ def chain(
             and lost, duplicated and reordered messages.
         effort: `"quick"` or `"thorough"`.
         seed: Another seed gives other random runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         options: Options of either class, such as `reads="any"` or `check_seconds=2.0`. The suite
             varies those that are not given. It uses state machines of its own.
 

@@ -80,7 +80,7 @@ def crdt_store(
             default has crashes that lose unsynced writes, partitions, drops and duplicates.
         effort: "quick" or "thorough".
         seed: Another seed gives other random runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         options: Arguments for each store. The suite varies `digests`, unless it is given or `kind`
             has another default. `roll_call` is used only in simulations.
 

@@ -73,7 +73,7 @@ def election(
             lost and duplicated, and simulations add partitions, pauses and clock faults.
         effort: `"quick"`, or `"thorough"` for deeper searches and 15 times as many runs.
         seed: Another seed gives other random runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         options: Arguments for every member. Unless they or the class set `strategy`, the bully,
             ring and randomized strategies are all checked.
 

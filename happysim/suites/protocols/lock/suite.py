@@ -84,7 +84,7 @@ def lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         faults: The fault budgets of each run, as for `suites.raft`. The store is named `store`.
         effort: `"thorough"` makes ten times as many runs as `"quick"`.
         seed: Another seed gives other runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         options: Arguments for every server. The suite chooses the lease to suit their timeouts.
 
     Raises:

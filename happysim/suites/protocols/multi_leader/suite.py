@@ -93,7 +93,7 @@ def multi_leader(
             default has crashes that lose unsynced writes, partitions, drops and duplicates.
         effort: "quick" or "thorough".
         seed: Another seed gives other random runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         options: Arguments for each leader. The suite varies `resolver`, `tree_depth` and `hybrid`,
             unless they are given or `kind` has other defaults for them. `hybrid` and `roll_call`
             are used only in simulations, because a search has no clock.

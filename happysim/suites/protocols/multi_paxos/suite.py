@@ -48,7 +48,7 @@ def multi_paxos(
             lost and duplicated, and simulations add partitions, pauses and clock faults.
         effort: `"quick"`, or `"thorough"` for deeper searches and 15 times as many runs.
         seed: Another seed gives other random runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         commands: Commands for the clients. A `machine` other than `Journal()` needs them.
         options: Arguments for every server. Unless they set `patient`, both modes are checked.
 

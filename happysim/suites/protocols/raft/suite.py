@@ -47,7 +47,7 @@ def raft(
             duplicated messages.
         effort: `"thorough"` makes ten times as many runs as `"quick"`.
         seed: Another seed gives other runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         reads_clock: True leaves out the untimed searches. Prefer `timing`, under which handlers
             may read their clocks in a search too.
         options: Arguments for every server. Each run draws the options of `RaftNode` that are not

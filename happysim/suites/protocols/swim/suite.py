@@ -50,7 +50,7 @@ def swim(
             pauses, and lost, duplicated and reordered messages.
         effort: `"quick"` or `"thorough"`.
         seed: Another seed gives other random runs.
-        timing: Bounds on latency and clocks, for every scenario; see :doc:`/suites`.
+        timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
         options: Options of the class, such as `delegates=1`. The suite varies those that are not
             given, and chooses how members find each other.
 
