@@ -149,7 +149,13 @@ def _second_name(order: Order, run: Run) -> tuple[str, str]:
         return _step_name(order.second, run), run.schedule[order.second - 1].node
     assert order.message is not None
     delivery, sent, _ = order.message
-    return f"{_name(delivery)} (sent by {delivery.source} at {sent})", delivery.node
+    name = _name(delivery)
+    first = run.schedule[order.first - 1]
+    is_namesake = name == _name(first) and delivery.source == first.source
+    if is_namesake and delivery.what != first.what:
+        # The diagram lacks this message, so its name alone would seem to mean the other one.
+        name = clip(unwrapped(delivery.what), _FAULT_MAX, "...")
+    return f"{name} (sent by {delivery.source} at {sent})", delivery.node
 
 
 def _step_name(number: int, run: Run) -> str:

@@ -149,6 +149,31 @@ def test_a_message_that_never_arrives_is_named_by_its_sending() -> None:
     assert lines_of(verdict) == [NEEDS, need]
 
 
+def test_a_message_that_never_arrives_is_distinguished_from_another_of_its_class() -> None:
+    @message
+    class Job:
+        number: int
+
+    class Source(Node):
+        def on_start(self, host):
+            host.send("worker", Job(1))
+            host.send("worker", Job(2))
+
+    class Worker(Node):
+        first: int = 0
+
+        @on(Job)
+        def work(self, host, sender, job):
+            self.first = self.first or job.number
+
+    @always(lambda: World.of(Source("source"), Worker("worker")))
+    def starts_with_one(world):
+        return world["worker"].first != 2
+
+    need = "Job(number=1) (sent by source at 0) not to reach worker before Job from source (1)"
+    assert lines_of(check(starts_with_one, by=bfs())) == [NEEDS, need]
+
+
 def test_a_duplicating_network_is_blamed_for_its_copy() -> None:
     verdict = check(always(pair(network=duplicating()))(is_put_once), by=bfs())
     assert lines_of(verdict) == [NEEDS, "another copy of Put from client to store (2)"]
