@@ -6,7 +6,7 @@ manager proposes its own vote in ballot 0, and a leader may take over with ballo
 
 from itertools import combinations, product
 
-from two_phase_commit import Transaction, transaction
+from two_phase import Transaction, transaction
 
 from happysim import Host, Node, World, action
 from happysim.specifications import refines

@@ -37,8 +37,8 @@ def importable() -> Iterator[None]:
 
 # The module, its scenario with arguments, and TLC's distinct states.
 PUBLISHED = [
-    ("two_phase_commit", "transaction", {}, 34),
-    slow_case("two_phase_commit", "two_phase", {}, 288),
+    ("two_phase", "transaction", {}, 34),
+    slow_case("two_phase", "two_phase", {}, 288),
     slow_case("paxos_commit", "paxos_commit", {}, 1_321_761),
     ("peterson", "lock", {}, 12),
     slow_case("peterson", "peterson", {}, 42),
