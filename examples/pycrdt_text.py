@@ -1,6 +1,6 @@
 """Check a published CRDT library: the text type of pycrdt, the Python binding of Yrs (Yjs).
 
-Run it with `pip install pycrdt` and `happysim check examples/pycrdt_text.py`.
+Run it with `pip install pycrdt` and `happysim check pycrdt_text.py`.
 
 A document lives in Rust, so it cannot be copied or hashed. happysim rebuilds each state by
 repeating the calls that led to it.

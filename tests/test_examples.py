@@ -136,6 +136,10 @@ DISTRIBUTED = {
     ),
 }
 OTHERS = {
+    # These three run in test_examples_to_copy.py.
+    "two_phase_commit.py": "happysim check two_phase_commit.py",
+    "paxos.py": "happysim check paxos.py",
+    "replicated_register.py": "happysim check replicated_register.py",
     "pycrdt_text.py": "happysim check pycrdt_text.py",
     "asyncio_race.py": "python asyncio_race.py",
     "custom_protocol": "pytest custom_protocol",

@@ -1,4 +1,6 @@
-"""Run `pytest` in this folder. It runs these tests, and replays the saved trace in `traces/`.
+"""The tests of `bank.py`.
+
+Run `pytest` in this folder. It runs these tests, and replays the saved trace in `traces/`.
 
 The trace comes from a bug: `Bank.applied` was not durable, so a retry after a crash was applied
 twice. It was saved with `happysim check bank.py --save traces`, and is now a regression test.
