@@ -1,4 +1,4 @@
-"""The JSON lines between the checker and an external node. docs/external.md specifies them."""
+"""The JSON lines between the checker and an external node; see `happysim guide external`."""
 
 from __future__ import annotations
 
