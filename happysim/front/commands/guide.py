@@ -6,7 +6,7 @@ import argparse
 import ast
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 from rich.console import Console
 
@@ -17,6 +17,8 @@ from happysim.front.options import UsageError
 # The website's sidebar, and the marks that say how the tests run a block of code.
 _NOT_FOR_READERS = re.compile(r"\n```\{toctree\}.*?```\n|^ *<!-- (?:no-)?run -->\n", re.S | re.M)
 _LINK_TO_A_FILE = re.compile(r"(?<=\]\()[\w./-]+\.(?:md|py)(?=[#)])")
+# The column of names in a list is wide enough for all but the files of nested examples.
+_NAME_WIDTH = 32
 
 
 def add_arguments(guide: argparse.ArgumentParser) -> None:
@@ -40,15 +42,18 @@ def _guide(options: argparse.Namespace, console: Console) -> int:
     if not any(file.name == "guide" for file in files):
         raise UsageError(f"the manual is missing from {root}; install happysim again")
     if options.list:
-        text = "".join(f"{line}\n" for line in _listing(files))
+        options.stdout.write(_listing(files))
+    elif file := _named(options.name or "guide", files):
+        options.stdout.write(_printed(file))
+    elif inside := _in_folder(options.name, files):
+        options.stdout.write(_listing(inside))
     else:
-        text = _printed(_named(options.name or "guide", files))
-    options.stdout.write(text)
+        raise UsageError(_not_found(options.name, files))
     return 0
 
 
-def _named(name: str, files: Sequence[ManualFile]) -> ManualFile:
-    """Return the file that `name` means. It may lack leading folders and the suffix.
+def _named(name: str, files: Sequence[ManualFile]) -> ManualFile | None:
+    """Return the file that `name` means, if any. It may lack leading folders and the suffix.
 
     If several files match, the one with the fewest folders wins.
     """
@@ -58,7 +63,13 @@ def _named(name: str, files: Sequence[ManualFile]) -> ManualFile:
         endings = (file.path.as_posix(), file.path.with_suffix("").as_posix())
         if any(f"/{_spelling(ending)}".endswith(f"/{wanted}") for ending in endings):
             return file
-    raise UsageError(_not_found(name, files))
+    return None
+
+
+def _in_folder(name: str, files: Sequence[ManualFile]) -> list[ManualFile]:
+    """Return the files below a folder `name`, such as an example that has several."""
+    folder = f"/{_spelling(name).strip('/')}/"
+    return [file for file in files if folder in f"/{_spelling(file.path.as_posix())}"]
 
 
 def _spelling(name: str) -> str:
@@ -92,19 +103,16 @@ def _printed(file: ManualFile) -> str:
     return _LINK_TO_A_FILE.sub(target, _NOT_FOR_READERS.sub("", file.read()))
 
 
-def _listing(files: Sequence[ManualFile]) -> Iterator[str]:
-    """Yield the lines of `--list`."""
-    yield "`happysim guide NAME` prints one of these. `index` has the pages by topic."
-    groups = {
-        "Pages": [file for file in files if file.is_page],
-        "Examples": [file for file in files if not file.is_page],
-    }
-    for title, group in groups.items():
-        yield ""
-        yield f"{title}:"
-        width = max(len(file.name) for file in group if _summary(file))
+def _listing(files: Sequence[ManualFile]) -> str:
+    """Return the names of `files`, with a summary of each."""
+    lines = ["`happysim guide NAME` prints one of these. `index` has the pages by topic."]
+    for title, is_page in (("Pages", True), ("Examples", False)):
+        group = [file for file in files if file.is_page == is_page]
+        if group:
+            lines += ["", f"{title}:"]
         for file in group:
-            yield f"  {file.name:{width}}  {_summary(file)}".rstrip()
+            lines.append(f"  {file.name:{_NAME_WIDTH}}  {_summary(file)}".rstrip())
+    return "\n".join(lines) + "\n"
 
 
 def _summary(file: ManualFile) -> str:

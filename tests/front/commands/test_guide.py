@@ -78,6 +78,12 @@ def test_the_list_names_each_page_and_example_and_each_name_means_its_own_file(g
         assert guide_command._named(file.name, files) == file
 
 
+def test_the_name_of_a_folder_lists_its_files(guide):
+    listed = re.findall(r"^  examples/job_queue/(\S+)", guide("job_queue"), re.MULTILINE)
+    assert listed == ["model.py", "pytest.ini", "service.py", "test_job_queue.py"]
+    assert "examples/paxos.py" in guide("examples")
+
+
 def test_a_link_between_two_pages_of_a_folder_names_that_folder(guide, tmp_path, monkeypatch):
     (tmp_path / "docs" / "details").mkdir(parents=True)
     (tmp_path / "docs" / "guide.md").write_text("# Guide\n")
@@ -92,8 +98,7 @@ def test_each_page_that_the_package_or_the_manual_tells_to_print_exists():
     texts = [path.read_text(encoding="utf-8") for path in paths]
     names = set(re.findall(r"(?:`|: |\$ )happysim guide ([a-z][\w/.-]*\w)", "\n".join(texts)))
     assert names
-    for name in names:
-        guide_command._named(name, files)
+    assert [name for name in names if not guide_command._named(name, files)] == []
 
 
 @pytest.mark.parametrize(
