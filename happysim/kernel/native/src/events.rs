@@ -1,4 +1,4 @@
-//! The order of the events of recorded calls: `happysim/worlds/events.py` says what it is, and finds
+//! The order of the events of recorded calls: `happysim/worlds/client_history/events.py` says what it is, and finds
 //! it too.
 
 use std::collections::HashMap;

@@ -1,5 +1,5 @@
 //! The pending events of programs with their clock zone: `PlainTimeline` of
-//! `happysim/programs/schedulers/timeline.py`, which specifies it and documents the methods.
+//! `happysim/programs/schedulers/search/timeline.py`, which specifies it and documents the methods.
 
 use crate::sorting::Sorting;
 use pyo3::exceptions::PyIndexError;

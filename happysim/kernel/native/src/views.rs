@@ -1,4 +1,4 @@
-//! Making the views of nodes and reading their fields, as `happysim/worlds/view.py` does it: that is
+//! Making the views of nodes and reading their fields, as `happysim/worlds/views/view.py` does it: that is
 //! half of the time of a simple property. And finding what one has said before.
 
 use pyo3::ffi;
@@ -83,7 +83,7 @@ impl FieldReader {
     }
 }
 
-/// As `_descend` of `happysim/spec/remember.py`.
+/// As `_descend` of `happysim/spec/memoization/memoized_property.py`.
 #[pyfunction]
 pub fn descend<'py>(mut at: Bound<'py, PyAny>, worlds: &Bound<'py, PyTuple>) -> PyResult<Bound<'py, PyTuple>> {
     let (py, first) = (at.py(), worlds.get_borrowed_item(0)?);
