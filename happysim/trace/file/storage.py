@@ -204,14 +204,26 @@ def accept(path: Path, trace: Trace, steps: int) -> None:
     _write(path, "".join(lines), may_replace=True)
 
 
+def _make_ignored_folder(folder: Path) -> None:
+    """Create `folder` with a `.gitignore`, or finish that if a full disk has prevented it.
+
+    A folder with files but no `.gitignore` is left alone, because the user has deleted that.
+    """
+    folder.mkdir(parents=True, exist_ok=True)
+    rules = folder / ".gitignore"
+    is_cut_short = rules.exists() and rules.stat().st_size == 0
+    if is_cut_short or not any(folder.iterdir()):
+        rules.write_bytes(b"*\n")
+
+
 def _write(path: Path, text: str, may_replace: bool) -> Path:
     # Write a temporary file and rename it, so that an interruption leaves no partial trace.
     part = path.with_name(f"{path.name}.{os.getpid()}.part")
     try:
-        new = [each for each in path.parents if each.name == _IGNORED and not each.exists()]
+        for folder in reversed(path.parents):
+            if folder.name == _IGNORED:
+                _make_ignored_folder(folder)
         path.parent.mkdir(parents=True, exist_ok=True)
-        for folder in new:
-            (folder / ".gitignore").write_bytes(b"*\n")
         if path.exists() and not may_replace:
             if _text_of(path) == text:
                 return path

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from dataclasses import replace
 from pathlib import Path
@@ -55,6 +56,32 @@ def test_only_the_default_folder_ignores_itself_in_git(tmp_path: Path) -> None:
         save(loads(TEXT), tmp_path / name)
     found = {each.parent.name: each.read_text() for each in tmp_path.rglob(".gitignore")}
     assert found == {TRACE_FOLDER: "*\n"}
+
+
+@pytest.mark.parametrize("creates_file", [False, True])
+def test_the_default_folder_ignores_itself_after_a_full_disk(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, creates_file: bool
+) -> None:
+    def write_to_full_disk(path: Path, data: bytes) -> int:
+        if creates_file:
+            path.touch()
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    folder = tmp_path / TRACE_FOLDER
+    with monkeypatch.context() as patches:
+        patches.setattr(Path, "write_bytes", write_to_full_disk)
+        with pytest.raises(TraceError, match="No space left"):
+            save(loads(TEXT), folder)
+    save(loads(TEXT), folder)
+    assert (folder / ".gitignore").read_text() == "*\n"
+
+
+def test_a_deleted_gitignore_is_not_written_again(tmp_path: Path) -> None:
+    folder = tmp_path / TRACE_FOLDER
+    save(loads(TEXT), folder)
+    (folder / ".gitignore").unlink()
+    save(loads(TEXT), folder)
+    assert not (folder / ".gitignore").exists()
 
 
 def test_a_saved_trace_is_found_by_its_property_and_its_content(tmp_path: Path) -> None:
