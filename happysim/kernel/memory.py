@@ -13,7 +13,7 @@ import os
 import re
 import sys
 
-from happysim.kernel import cgroups, windows_memory
+from happysim.kernel import cgroups, macos_memory, windows_memory
 
 try:
     import resource
@@ -25,14 +25,40 @@ _STATM = "/proc/self/statm"
 _ADDRESS_SPACE, _RESIDENT, _DATA = 0, 1, 5
 # The default memory budget, as a share of what this process can have.
 _SHARE = 0.7
+# The mean size of one of Python's small objects, in bytes. It is on the low side, because an
+# estimate that is too high would stop a search for no reason.
+_BLOCK_BYTES = 48
+
+# The peak at the last `release_garbage`. It says nothing about the memory that is used since.
+_stale_peak_mib = 0.0
 
 
 def used_mib() -> float:
-    """Return this process's memory use: current if available, otherwise the peak, otherwise 0."""
+    """Return the memory that this process uses now, or an estimate if the system does not say."""
     if sys.platform == "win32":
         return windows_memory.resident_mib()
-    if (resident := _own_mib(_RESIDENT)) is not None:
-        return resident
+    if sys.platform == "darwin":
+        used = macos_memory.footprint_mib()
+    else:
+        used = _own_mib(_RESIDENT)
+    if used is None:
+        return _estimated_mib()
+    return used
+
+
+def _estimated_mib() -> float:
+    """Return the peak if it is recent, and otherwise the size of Python's small objects.
+
+    The latter omits the native kernel's tables. So a search may exceed its limit, but only up to a
+    peak that the process has had before.
+    """
+    peak = _peak_mib()
+    if peak > _stale_peak_mib:
+        return peak
+    return sys.getallocatedblocks() * _BLOCK_BYTES / 2**20
+
+
+def _peak_mib() -> float:
     if resource is None:
         return 0.0
     # In KiB, but on macOS in bytes.
@@ -76,7 +102,9 @@ def shared_spare_mib() -> float:
 
 def release_garbage() -> None:
     """Collect garbage, and return free memory to the system, so that it does not count as used."""
+    global _stale_peak_mib  # noqa: PLW0603 - it belongs to the process
     gc.collect()
+    _stale_peak_mib = _peak_mib()
     if sys.platform == "linux" and (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)):
         trim(ctypes.c_size_t(0))
 
