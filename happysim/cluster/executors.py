@@ -11,11 +11,11 @@ from typing import Any
 
 from happysim.cluster.executor_workers import History, Workers
 from happysim.errors import ScenarioError
+from happysim.sandbox.installation import install_command
 from happysim.sandbox.outside_reads import record_read
 
 # By the address of a scheduler, or by the `id` of an executor, which need not be hashable.
 _HISTORIES: dict[str | int, History] = {}
-INSTALL = "install happysim with the `cluster` extra: pip install 'PATH_TO_THE_CLONE[cluster]'"
 
 
 def check_executor(executor: Any, workers: int | None = None) -> None:
@@ -39,7 +39,8 @@ def _dask() -> Any:
     try:
         import distributed  # noqa: PLC0415
     except ImportError:
-        raise ScenarioError(f"Dask is not installed; {INSTALL}") from None
+        command = install_command("dask[distributed]")
+        raise ScenarioError(f"Dask is not installed: {command}") from None
     return distributed
 
 

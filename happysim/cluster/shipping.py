@@ -24,8 +24,8 @@ from types import CodeType, FunctionType, ModuleType, NoneType
 from typing import Any, ForwardRef, NamedTuple
 
 from happysim.cluster.errors import ClusterError
-from happysim.cluster.executors import INSTALL
 from happysim.sandbox.annotations import annotations_of
+from happysim.sandbox.installation import install_command
 from happysim.sandbox.loaded_sources import loaded_sources
 
 _CACHED: Any = type(cache(len))
@@ -47,7 +47,8 @@ def packed(job: Any, without: Any) -> bytes:
     try:
         import cloudpickle  # noqa: PLC0415
     except ImportError:
-        raise ClusterError(f"sending runs to workers needs cloudpickle; {INSTALL}") from None
+        command = install_command("cloudpickle")
+        raise ClusterError(f"sending runs to workers needs cloudpickle: {command}") from None
 
     class Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         def reducer_override(self, value: Any) -> Any:

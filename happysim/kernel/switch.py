@@ -53,8 +53,9 @@ def native() -> tuple[Any, str]:
         return None, f"the native kernel is not built: {error}"
     if built.CONTRACT == contract.VERSION:
         return built, ""
-    stale = "the native kernel was built for another version of happysim; reinstall happysim"
-    warnings.warn(f"{stale}. Until then searches use the reference kernel", stacklevel=4)
+    stale = "the native kernel was built for another version of happysim"
+    advice = "`happysim doctor` says how to rebuild it"
+    warnings.warn(f"{stale}; {advice}. Until then searches use the reference kernel", stacklevel=4)
     return None, stale
 
 

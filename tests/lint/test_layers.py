@@ -91,7 +91,8 @@ ARROWS = {
 # Inside these layers, each module or sub-package imports only those in earlier rows.
 ORDERS = {
     "sandbox": [
-        "annotations function_marks itertools_state own_definitions panics windows_handles",
+        "annotations function_marks installation itertools_state own_definitions panics "
+        "windows_handles",
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
         "log_text other_tools ownership poll_listeners today uninterrupted",
         "exits lazy_imports loaded_sources name_uses",

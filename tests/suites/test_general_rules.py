@@ -223,7 +223,7 @@ def test_an_http_request_without_h11_is_an_error(monkeypatch):
         request=lambda operation: HttpRequest("GET", "/"),
         nodes=1,
     )
-    with pytest.raises(HappysimError, match="pip install h11"):
+    with pytest.raises(HappysimError, match=r"the package h11: .* h11"):
         check(made["linearizable[1_nodes]"])
 
 

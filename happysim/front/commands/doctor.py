@@ -23,6 +23,7 @@ from happysim.programs.server import ENGINES
 from happysim.programs.server_engine import Engine
 from happysim.programs.servers.virtual_clock import unsupported
 from happysim.sandbox.cpython import NEWEST_PYTHON
+from happysim.sandbox.installation import install_command, rebuild_command
 
 # What each package is needed for. The required ones are always installed with happysim.
 _NEEDED = {
@@ -38,11 +39,6 @@ _OPTIONAL = {
     "uvicorn": "the explorer",
 }
 _MODULES = {"z3-solver": "z3", "python-calamine": "python_calamine"}
-# Reinstall from the source folder, because the PyPI package of this name is unrelated.
-_RUST = (
-    "install Rust (https://rustup.rs), then reinstall happysim from its source folder: "
-    "`pip install --force-reinstall FOLDER`"
-)
 
 
 @dataclass(frozen=True)
@@ -134,9 +130,11 @@ def _kernel() -> Fact:
             "kernel", f"{used}{chosen}; native is built, interface version {built.CONTRACT}"
         )
     cargo = "" if shutil.which("cargo") else " (cargo is not on the PATH)"
-    return Fact(
-        "kernel", f"{used}; {why_not}{cargo}", f"searches are about 5 times slower; {_RUST}"
+    advice = (
+        "searches are about 5 times slower; install Rust (https://rustup.rs), then build happysim "
+        f"again: {rebuild_command()}"
     )
+    return Fact("kernel", f"{used}; {why_not}{cargo}", advice)
 
 
 def _processors() -> Fact:
@@ -159,14 +157,13 @@ def _memory() -> Fact:
 
 def _package(name: str, why: str, optional: bool) -> Fact:
     found = version_of(name)
-    command = f"{sys.executable} -m pip install {name}"
     if not found:
-        return Fact(name, f"not installed ({why})", command, optional)
+        return Fact(name, f"not installed ({why})", install_command(name), optional)
     try:
         importlib.import_module(_MODULES.get(name, name))
     except Exception as error:  # A missing shared library raises Z3Exception or OSError.
         failure = f"{found}, but it fails to load: {type(error).__name__}: {error}"
-        return Fact(name, failure, f"{sys.executable} -m pip install --upgrade {name}", optional)
+        return Fact(name, failure, install_command(name, upgrade=True), optional)
     return Fact(name, f"{found} ({why})")
 
 

@@ -15,6 +15,7 @@ from happysim.front.discovery.property_files import cases_in, import_file, parse
 from happysim.front.options import UsageError, positive
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.web.explorer_model import ExplorerModel, Subject, properties_over
+from happysim.sandbox.installation import install_command
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
@@ -79,7 +80,7 @@ def _serve(options: argparse.Namespace, console: Console, bound: Trace | None) -
     except ModuleNotFoundError as error:
         raise UsageError(
             f"`happysim explore` needs starlette and uvicorn ({error.name} is missing): "
-            "pip install starlette uvicorn"
+            + install_command("starlette", "uvicorn")
         ) from None
     explored = ExplorerModel(subject, options.save, options.seconds, bound)
     explored.look("", None, 0)  # Report errors here, not in the browser.

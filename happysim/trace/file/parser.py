@@ -291,7 +291,7 @@ class _Parser:
         if version not in VERSIONS:
             raise self.fail(
                 f"version {version!r:.20} of the format; this happysim reads versions "
-                f"{' and '.join(VERSIONS)}; install a newer one"
+                f"{' and '.join(VERSIONS)}; install a newer one from its repository"
             )
 
     def is_past_headers(self) -> bool:

@@ -16,6 +16,7 @@ from typing import Any
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
+from happysim.sandbox.installation import install_command
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
 from happysim.trace.render.time_axis import TimeAxis
@@ -70,7 +71,7 @@ def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> No
         matplotlib.use("Agg")
         from matplotlib import pyplot  # noqa: PLC0415 - optional
     except ImportError:
-        raise PlotError("a plot needs matplotlib: pip install matplotlib") from None
+        raise PlotError(f"a plot needs matplotlib: {install_command('matplotlib')}") from None
     axis = axis_of(run)
     made = timeline(run, axis.place)
     height = _INCHES_AROUND + _INCHES_A_LANE * (len(made.lanes) + _ROW * _rows(made))

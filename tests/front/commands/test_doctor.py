@@ -10,6 +10,7 @@ import pytest
 from happysim.front.cli import main
 from happysim.front.commands import doctor
 from happysim.kernel import switch
+from happysim.sandbox.installation import install_command, rebuild_command
 from tests.support.project import LOCK, Project
 
 
@@ -59,9 +60,9 @@ def test_a_missing_component_comes_with_installation_advice(
     output = capsys.readouterr().out
     assert "the native kernel is not built" in output
     assert "to do: searches are about 5 times slower; install Rust" in output
-    assert "`pip install --force-reinstall FOLDER`" in output
-    assert "-m pip install rich" in output
-    assert "-m pip install z3-solver" not in output
+    assert rebuild_command() in output
+    assert install_command("rich") in output
+    assert install_command("z3-solver") not in output
 
 
 def test_a_package_that_fails_to_load_is_a_problem(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -250,7 +250,7 @@ def test_without_its_packages_the_command_says_what_to_install(
     monkeypatch.delitem(sys.modules, "happysim.front.web.explorer_server", raising=False)
     monkeypatch.setitem(sys.modules, "uvicorn", None)
     said = lock.run("explore", "properties/lock.py::unfenced")
-    assert (said.code, "pip install starlette uvicorn" in said.err) == (2, True)
+    assert (said.code, " starlette uvicorn" in said.err) == (2, True)
 
 
 # -- access checks ---------------------------------------------------------------------------------

@@ -110,7 +110,7 @@ def test_a_plot_that_cannot_be_drawn_says_why(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "matplotlib", None)
-    with pytest.raises(PlotError, match="pip install matplotlib"):
+    with pytest.raises(PlotError, match=r"needs matplotlib: .* matplotlib"):
         plot(run(), tmp_path / "p.png")
     monkeypatch.undo()
     pytest.importorskip("matplotlib", reason="matplotlib is not installed")

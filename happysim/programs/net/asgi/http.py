@@ -12,6 +12,7 @@ from happysim.programs.errors import ProgramError
 from happysim.programs.net import tls
 from happysim.programs.net.asgi.websocket import ASGI, Message, WebSocket
 from happysim.programs.net.endpoint import HIGH_WATER
+from happysim.sandbox.installation import install_command
 from happysim.sandbox.panics import exception_or_panic
 
 _BAD_REQUEST = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
@@ -23,7 +24,8 @@ def parser() -> Any:
     try:
         return importlib.import_module("h11")
     except ImportError:
-        raise ProgramError("parsing HTTP requires the package h11: pip install h11") from None
+        command = install_command("h11")
+        raise ProgramError(f"parsing HTTP requires the package h11: {command}") from None
 
 
 def _tokens(headers: Any, name: bytes) -> list[bytes]:

@@ -6,6 +6,8 @@ import asyncio
 import importlib
 from typing import Any
 
+from happysim.sandbox.installation import install_command
+
 ASGI = {"version": "3.0", "spec_version": "2.3"}
 Message = dict[str, Any]
 # Close codes, from RFC 6455.
@@ -34,9 +36,8 @@ class WebSocket:
         try:
             wsproto = importlib.import_module("wsproto")
         except ImportError:
-            connection.loop.reject(
-                "receives a WebSocket request", "that needs `pip install wsproto`"
-            )
+            command = install_command("wsproto")
+            connection.loop.reject("receives a WebSocket request", f"that needs `{command}`")
         self.connection, self.scope, self.events = connection, scope, wsproto.events
         self.framing = wsproto.WSConnection(wsproto.ConnectionType.SERVER)
         self.received = asyncio.Queue[Message]()
