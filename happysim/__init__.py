@@ -9,7 +9,7 @@ own help, as in `help(happysim.World.of)`.
 
 import sys
 
-from happysim._lazy import PublicNames
+from happysim._lazy import MissingModules, PublicNames
 from happysim._moved import MovedModules
 from happysim.sandbox.other_tools import RealImports
 
@@ -18,3 +18,4 @@ __version__ = "0.9.0"
 sys.modules[__name__].__class__ = PublicNames
 # First, or a file in a moved package would be loaded a second time under its old name.
 sys.meta_path[:0] = MovedModules(), RealImports()
+sys.meta_path.append(MissingModules())

@@ -11,6 +11,9 @@ import importlib
 import sys
 from functools import cached_property
 from importlib.util import find_spec
+from itertools import islice
+from opcode import opname
+from traceback import walk_stack
 from types import FunctionType, ModuleType
 from typing import Any
 
@@ -22,13 +25,32 @@ from happysim.sandbox.own_definitions import record_definitions
 _OBJECTS_OF_IMPORTS = 1_000_000
 
 
-class Package(ModuleType):
+class Topic(ModuleType):
+    """A module that answers a name that it does not have with what to write instead."""
+
+    def __getattr__(self, name: str) -> Any:
+        __tracebackhide__ = True
+        problem = f"module {self.__name__!r} has no attribute {name!r}"
+        # `hasattr` and `getattr` only ask, and must stay cheap.
+        instruction = "" if name.startswith("_") else _asking_instruction()
+        if instruction == "IMPORT_FROM":
+            # Python would replace the text of an `AttributeError`.
+            problem = f"cannot import name {name!r} from {self.__name__!r}"
+            text = _answer("missing_name", self.__name__, name, problem, True)
+            raise ImportError(text, name=self.__name__)
+        if instruction in ("LOAD_ATTR", "LOAD_METHOD"):
+            problem = _answer("missing_name", self.__name__, name, problem, False)
+        raise AttributeError(problem)
+
+
+class Package(Topic):
     """A package whose submodules are imported when they are first accessed."""
 
     def __getattr__(self, name: str) -> Any:
+        __tracebackhide__ = True
         module = f"{self.__name__}.{name}"
         if name.startswith("_") or find_spec(module) is None:
-            raise AttributeError(f"module {self.__name__!r} has no attribute {name!r}")
+            return super().__getattr__(name)
         return imported(module)
 
     def __setattr__(self, name: str, value: object) -> None:
@@ -37,6 +59,8 @@ class Package(ModuleType):
             record_definitions(value)
         if type(value) is ModuleType and hasattr(value, "__path__"):
             value.__class__ = Package
+        elif type(value) is ModuleType and self.__name__ == "happysim" and "__all__" in vars(value):
+            value.__class__ = Topic
         super().__setattr__(name, value)
 
 
@@ -44,6 +68,7 @@ class PublicNames(Package):
     """A package with a stub file `__init__.pyi` that imports its public names."""
 
     def __getattr__(self, name: str) -> Any:
+        __tracebackhide__ = True
         if name == "__all__":
             return list(self._homes)
         if name.startswith("_") or name not in self._homes:
@@ -84,6 +109,33 @@ class PublicNames(Package):
             elif isinstance(each, ast.Assign):
                 names = ast.literal_eval(each.value)
         return {name: homes[name] for name in names}
+
+
+class MissingModules:
+    """The last hook of `sys.meta_path`: it answers `import happysim.x` if there is no `x`."""
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> None:
+        __tracebackhide__ = True
+        if not name.startswith("happysim.") or "._" in name:
+            return
+        # `importlib.util.find_spec` only asks, and `from happysim import x` goes on to `Topic`.
+        callers = [frame.f_code.co_name for frame, _ in islice(walk_stack(sys._getframe(1)), 5)]
+        if callers[1:2] == ["_find_and_load_unlocked"] and "_handle_fromlist" not in callers:
+            raise ModuleNotFoundError(_answer("missing_module", name), name=name)
+
+
+def _asking_instruction() -> str:
+    """Return the name of the instruction that the nearest frame outside this module is running."""
+    frame = sys._getframe()
+    while frame.f_globals is globals() and frame.f_back is not None:
+        frame = frame.f_back
+    return opname[frame.f_code.co_code[frame.f_lasti]]
+
+
+def _answer(function: str, *arguments: object) -> str:
+    """Call a `function` of `_wrong_imports`, which reads files, outside any sandbox."""
+    text: str = sandboxed(None, getattr(imported("happysim._wrong_imports"), function), *arguments)
+    return text
 
 
 def imported(module: str) -> ModuleType:

@@ -77,6 +77,10 @@ class ScenarioError(HappysimError):
     """A world, a scenario or an option is invalid."""
 
 
+class CallError(ScenarioError, TypeError):
+    """A function or a class was called with arguments that it does not take, or without one."""
+
+
 class ScheduleError(HappysimError):
     """A step of a schedule is not enabled in the state that the schedule has reached."""
 

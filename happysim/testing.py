@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable
 from importlib import import_module
 
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.front.verification import members_of, verify_alone, weakest
 from happysim.spec.policy import Policy
@@ -17,6 +18,7 @@ from happysim.worlds.world import World
 __all__ = ["verify"]
 
 
+@explained_with("verify(prop), or verify(prop.over(scenario)) for another scenario", is_setup=True)
 def verify(  # noqa: PLR0913 - each is a keyword
     prop: Property | type | Suite,
     *,

@@ -10,6 +10,8 @@ from happysim.content.foreign_words import FOREIGN_WORDS
 
 # The ratio of `difflib` from which a name looks misspelled, as "sned" does beside "send".
 _LIKENESS = 0.75
+# The same for a word of another tool. There are so many that some are close by chance.
+_FOREIGN_LIKENESS = 0.85
 # A longer list of names hides the one that the reader needs.
 _MOST_LISTED = 16
 # The most names that are offered because they share a word with the wrong one.
@@ -31,7 +33,7 @@ def advice(wrong: str, known: Iterable[str] | Mapping[str, str], form: str = "{}
         known = {name: form.format(name) for name in known}
     if likely := likely_names(wrong, known):
         return f"did you mean {' or '.join(known[name] for name in likely)}?"
-    public = [text for name, text in known.items() if not name.startswith("_")]
+    public = [text for name, text in known.items() if not _is_private(name)]
     if 0 < len(public) <= _MOST_LISTED:
         return f"choose from {', '.join(public)}"
     return ""
@@ -51,14 +53,14 @@ def likely_names(wrong: str, known: Iterable[str]) -> list[str]:
     These are tried in turn: the name itself, another style of it, our word for what other tools
     call `wrong`, a near spelling, and the same for each word of `wrong`.
     """
-    names = sorted(name for name in known if wrong.startswith("_") or not name.startswith("_"))
+    names = sorted(name for name in known if _is_private(wrong) or not _is_private(name))
     if wrong in names:
         return [wrong]
     if same := _synonyms(wrong, names):
         return same
     if near := misspelled(wrong, names):
         return [near]
-    foreign = misspelled(wrong, _foreign_words_for(names))
+    foreign = misspelled(wrong, _foreign_words_for(names), _FOREIGN_LIKENESS)
     if foreign:
         return _synonyms(foreign, names)
     related = [name for word in reversed(_words(wrong)) for name in _synonyms(word, names)]
@@ -87,6 +89,10 @@ def _synonyms(wrong: str, names: list[str]) -> list[str]:
 def _foreign_words_for(names: list[str]) -> Iterator[str]:
     for name in names:
         yield from FOREIGN_WORDS.get(_identifier(name), "").split()
+
+
+def _is_private(name: str) -> bool:
+    return name.startswith("_")
 
 
 def _identifier(name: str) -> str:

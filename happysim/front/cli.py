@@ -14,7 +14,7 @@ import io
 import os
 import sys
 from collections.abc import Collection, Sequence
-from typing import NoReturn
+from typing import Any, NoReturn
 
 from happysim._lazy import imported
 from happysim.front.discovery.import_path import SettingsError, add_pythonpath
@@ -23,6 +23,7 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import Document, reserved_stdout
 from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import ResultStatus
+from happysim.front.wrong_commands import with_help_as_option, wrong_arguments, wrong_command
 from happysim.sandbox import exits
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.intercept import log_clocks
@@ -74,9 +75,12 @@ def _main(arguments: Sequence[str] | None) -> int:
     words = sys.argv[1:] if arguments is None else list(arguments)
     if sys.platform == "win32":
         words = [path for word in words for path in _expanded(word)]
+    words = with_help_as_option(words, _COMMANDS)
     wants_help = any(each.startswith(("-h", "--h")) for each in words)
     top = parser([each for each in words if each in _COMMANDS][:1], wants_help)
     try:
+        if problem := wrong_command(words, _COMMANDS):
+            top.error(problem)
         options = top.parse_args(words)
     except _BadUsage as error:
         if "--json" in words:
@@ -114,6 +118,14 @@ class _BadUsage(SystemExit):
 
 
 class _Parser(argparse.ArgumentParser):
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """Reject unknown arguments here, because only a command's parser knows its options."""
+        options, unknown = super().parse_known_args(args, namespace)
+        if unknown:
+            self.usage = "%(prog)s ...; see `%(prog)s --help`"  # The whole would bury the error.
+            self.error(wrong_arguments(unknown, self._option_string_actions))
+        return options, unknown
+
     def error(self, message: str) -> NoReturn:
         try:
             super().error(message)

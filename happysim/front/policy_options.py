@@ -141,6 +141,7 @@ def add_search(command: argparse.ArgumentParser) -> None:
     add("--max-depth", type=count, metavar="N", help="depth bound; the initial state has depth 1")
     add(
         "--max-worlds",
+        "--max-states",
         type=count,
         metavar="N",
         help="stop after N distinct states; undecided properties are Unknown",

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
@@ -20,6 +21,7 @@ from happysim.worlds.world import World
 Entries = tuple[tuple[Any, Any], ...]
 
 
+@explained
 def agreement(
     scenario: ScenarioLike,
     *,
@@ -70,6 +72,7 @@ def agreement(
     return make_property(agreement, scenario, arguments, witness, past, read=read)
 
 
+@explained
 def logs_agree(
     scenario: ScenarioLike,
     *,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.invariants.accessors import Accessor, make_property, shown
 from happysim.invariants.subjects import Subjects
 from happysim.model.node import Node
@@ -14,6 +15,7 @@ from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
 
+@explained
 def single_leader_per_term(
     scenario: ScenarioLike,
     *,
@@ -67,6 +69,7 @@ def single_leader_per_term(
     return make_property(single_leader_per_term, scenario, arguments, witness, led, read=read)
 
 
+@explained
 def mutual_exclusion(
     scenario: ScenarioLike, *, holds: Accessor, of: type[Node] | None = None, **arguments: Any
 ) -> Property:

@@ -15,6 +15,7 @@ from copy import deepcopy
 from typing import Any, Literal, NamedTuple
 
 from happysim.content.freeze import Frozen, freeze_plain
+from happysim.content.wrong_calls import explained
 from happysim.errors import HappysimError, ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.consensus import Entries, by_index, with_new_entries
@@ -32,6 +33,7 @@ Quorum = Literal["majority"] | int | Callable[[frozenset[str]], bool]
 _NAME = "committed_on_quorum"
 
 
+@explained
 def committed_on_quorum(
     scenario: ScenarioLike,
     *,

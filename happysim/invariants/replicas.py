@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, same, shown
 from happysim.invariants.subjects import Subjects
@@ -28,6 +29,7 @@ from happysim.worlds.world import World
 _ValueHistory = tuple[Any, ...]
 
 
+@explained
 def converges(
     scenario: ScenarioLike,
     *,
@@ -157,6 +159,7 @@ def _difference(one: tuple[str, Any], other: tuple[str, Any]) -> str:
     return f"{first} ends with {shown(mine)}, but {second} with {shown(theirs)}"
 
 
+@explained
 def monotonic(
     scenario: ScenarioLike,
     field: Accessor,

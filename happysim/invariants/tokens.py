@@ -7,6 +7,7 @@ from dataclasses import fields, is_dataclass
 from itertools import combinations
 from typing import Any, NamedTuple
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import HappysimError, ScenarioError
 from happysim.invariants.accessors import (
     Accessor,
@@ -58,6 +59,7 @@ class _Held(NamedTuple):
 _Record = tuple[Any, tuple[Any, ...]]
 
 
+@explained
 def fencing_monotonic(
     scenario: ScenarioLike,
     *,

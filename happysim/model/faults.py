@@ -9,6 +9,7 @@ from functools import cached_property
 from typing import Any
 
 from happysim.content.as_code import print_as_code
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGET_OF, BUDGETS, Kind
 from happysim.model.disk import LIES_KEPT, Atlas
@@ -25,6 +26,8 @@ DISK_BUDGETS = {
 NAMED_BUDGETS = frozenset(
     {*DISK_BUDGETS, "fills", "frees", "partial_sends", "cuts", "mends", "resets"}
 )
+# The budgets that can be limited to some nodes, with the keyword that names them.
+_NARROWED_BY = {"crashes": "crashable", "drops": "droppable", "partitions": "splits"}
 # `Scenario.fault_limits`, while the function of a scenario runs.
 FAULT_LIMITS: ContextVar[tuple[tuple[str, int], ...]] = ContextVar("FAULT_LIMITS", default=())
 
@@ -34,6 +37,15 @@ def budget_text(name: str, budget: float) -> str:
     return f"Faults({name}={'unlimited' if budget == unlimited else int(budget)})"
 
 
+def _budget_advice(name: str, wrong: object) -> str:
+    """Return what to write instead of the value `wrong` for the budget `name`."""
+    if isinstance(wrong, float) and 0 < wrong < 1:
+        return f"it is a count in one run, not a probability, so write {name}=1"
+    if isinstance(wrong, str | list | tuple | set) and name in _NARROWED_BY:
+        return f"write {name}=1, and name the nodes in {_NARROWED_BY[name]}="
+    return f"write {name}=1 to allow one in each run"
+
+
 def _check_names(field: str, names: object) -> None:
     if not isinstance(names, tuple | list):
         raise ScenarioError(
@@ -41,6 +53,7 @@ def _check_names(field: str, names: object) -> None:
         )
 
 
+@explained_with(is_setup=True)
 @dataclass(frozen=True)
 class Faults:
     """Fault injection for a search: how many times each fault may occur in one run.
@@ -189,7 +202,7 @@ class Faults:
         if not (budget == unlimited or (whole and budget >= 0)):
             raise ScenarioError(
                 f"Faults({name}={budget!r}): a budget is a whole number of at least 0, or "
-                "happysim.unlimited"
+                f"happysim.unlimited; {_budget_advice(name, budget)}"
             )
 
     def at_most(self, limits: tuple[tuple[str, int], ...]) -> Faults:

@@ -8,6 +8,7 @@ from dataclasses import field
 from typing import Any, ClassVar, TypeVar, get_origin, overload
 
 from happysim.content.freeze import freeze, thaw
+from happysim.content.wrong_calls import explained
 from happysim.errors import ProtocolError
 from happysim.sandbox.annotations import annotations_of
 
@@ -26,6 +27,7 @@ def durable(default: _T) -> _T: ...
 def durable(*, factory: Callable[[], _T]) -> _T: ...
 
 
+@explained
 def durable(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISSING) -> Any:
     """Declare a field of a node that survives a crash: `term: int = durable(0)`.
 
@@ -53,6 +55,7 @@ def ghost(default: _T) -> _T: ...
 def ghost(*, factory: Callable[[], _T]) -> _T: ...
 
 
+@explained
 def ghost(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISSING) -> Any:
     """Declare a ghost (history) variable, which only properties read: `votes: int = ghost(0)`.
 
@@ -111,8 +114,38 @@ def copy_mutable_defaults(cls: type) -> None:
         )
     for name in _declared(cls):
         default = cls.__dict__.get(name)
+        if default is durable or default is ghost:
+            raise ProtocolError(
+                f"{cls.__name__}.{name}: {default.__name__} lacks its initial value; write "
+                f"`{name}: int = {default.__name__}(0)`"
+            )
         if _is_mutable(default):
             setattr(cls, name, field(default_factory=_copier(default)))
+
+
+def reject_wrong_fields(cls: type) -> None:
+    """Raise an error with the remedy, if it is known why `dataclass` has rejected `cls`."""
+    for name, value in vars(cls).items():
+        if isinstance(value, dataclasses.Field) and name not in annotations_of(cls):
+            raise _WrongField(
+                f"{cls.__name__}.{name} is a field without a type; write `{name}: int = ...`"
+            ) from None
+    has_default = ""
+    for declared in dataclasses.fields(cls):
+        if declared.kw_only or not declared.init:
+            continue
+        if declared.default is not dataclasses.MISSING or callable(declared.default_factory):
+            has_default = declared.name
+        elif has_default:
+            raise _WrongField(
+                f"{cls.__name__}.{declared.name} has no default, but follows {has_default}, which "
+                "has one; give it a default, or put the line `_: dataclasses.KW_ONLY` above it and "
+                "pass it by keyword"
+            ) from None
+
+
+class _WrongField(ProtocolError, TypeError):
+    """A class declares a field in a way that no dataclass can."""
 
 
 def _declared(cls: type) -> set[str]:

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from traceback import walk_stack
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
 
+from happysim.content.wrong_calls import explained, explained_with
 from happysim.errors import ProtocolError
 from happysim.model.actions import Action, declare
 from happysim.model.foreign import Foreign
@@ -51,6 +52,7 @@ class _On:
     handler is reported as a violation.
     """
 
+    @explained_with("@on(SomeMessage), and test any condition inside the handler")
     def __call__(self, *messages: type) -> Callable[[_OnMessage], _OnMessage]:
         """Handle these message classes: `handler(self, host, sender, message)`."""
         for kind in messages:
@@ -63,6 +65,7 @@ class _On:
             raise ProtocolError("@on() needs a message class; write @on(SomeMessage)")
         return _marker("message", messages)
 
+    @explained_with('@on.timer("name"), and start the timer with host.set_timer("name", seconds)')
     def timer(self, *names: str) -> Callable[[_OnTimer], _OnTimer]:
         """Handle the timers called `names`: `handler(self, host)`.
 
@@ -99,6 +102,7 @@ def action(
 ) -> Callable[[_F], _F]: ...
 
 
+@explained
 def action(method: Any = None, *, when: Any = None, over: Any = None) -> Any:
     """Mark a method of a node as a guarded action, which can run whenever it is enabled.
 

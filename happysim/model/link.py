@@ -11,6 +11,7 @@ from dataclasses import dataclass, fields, replace
 from math import isfinite
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.latency import (
     NS_PER_S,
@@ -26,6 +27,7 @@ from happysim.model.latency import (
 _PROBABILITIES = ("loss", "duplicate", "reorder", "corrupt")
 
 
+@explained
 @dataclass(frozen=True)
 class Link:
     """One direction of a connection between two nodes in a simulation. A search ignores links.
@@ -189,6 +191,7 @@ def mobile_4g_network(name: str = "4g") -> Link:
     )
 
 
+@explained
 def lossy_network(rate: float, name: str = "lossy") -> Link:
     """Return a `local_network` link that loses each message with probability `rate`."""
     return local_network(name).with_(loss=rate)

@@ -6,12 +6,14 @@ from dataclasses import dataclass
 from typing import Any, TypeVar, dataclass_transform
 
 from happysim.content.freeze import Frozen, freeze, freeze_plain
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import FreezeError, ProtocolError
 
 _C = TypeVar("_C", bound=type[Any])
 
 
 @dataclass_transform(frozen_default=True)
+@explained_with("@message without parentheses; a message is always frozen")
 def message(cls: _C) -> _C:
     """Turn a class into a message: a frozen dataclass that nodes can send.
 

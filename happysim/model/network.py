@@ -18,6 +18,7 @@ from bisect import bisect_left
 from collections.abc import Mapping
 from typing import Any, NamedTuple, Protocol, TypeGuard
 
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 
 Inbox = tuple[Any, ...]
@@ -229,6 +230,7 @@ def reject_tcp(delivery: Delivery, what: str, instead: str) -> None:
         raise ScenarioError(f"{what} does not support a tcp() network; {instead}")
 
 
+@explained_with(is_setup=True)
 def unordered() -> Delivery:
     """Return the default delivery model, in which any message in flight can arrive next.
 
@@ -238,6 +240,7 @@ def unordered() -> Delivery:
     return _UNORDERED
 
 
+@explained_with(is_setup=True)
 def ordered() -> Delivery:
     """Return a FIFO delivery model: messages from one sender to one receiver arrive in order.
 
@@ -249,6 +252,7 @@ def ordered() -> Delivery:
     return _ORDERED
 
 
+@explained_with(is_setup=True)
 def tcp() -> Delivery:
     """Return a delivery model of TCP connections, each in order and without holes or copies.
 
@@ -267,6 +271,7 @@ def tcp() -> Delivery:
     return _TCP
 
 
+@explained_with(is_setup=True)
 def duplicating() -> Delivery:
     """Return an at-least-once delivery model: a sent message can arrive any number of times.
 
@@ -276,6 +281,7 @@ def duplicating() -> Delivery:
     return _DUPLICATING
 
 
+@explained_with(is_setup=True)
 def causal() -> Delivery:
     """Return a causal delivery model: no message overtakes one that happened before it.
 

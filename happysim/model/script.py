@@ -25,6 +25,7 @@ from typing import Any, ClassVar, TypeVarTuple
 from happysim.content.as_code import call_code
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.stable_set import listed_in_order
+from happysim.content.wrong_calls import explained
 from happysim.errors import ProtocolError
 from happysim.model.awaited import Awaited
 from happysim.model.latency import NS_PER_S
@@ -211,6 +212,7 @@ class Response:
     value: Any
 
 
+@explained
 class Script:
     """A client written as a generator, which yields requests and receives the responses.
 

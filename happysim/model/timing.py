@@ -30,6 +30,7 @@ from dataclasses import dataclass, field, fields
 from fractions import Fraction
 from typing import Any
 
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.link import Link
@@ -39,6 +40,7 @@ Seconds = int | float | str | Fraction
 Range = tuple[Seconds, Seconds | None]
 
 
+@explained_with(is_setup=True)
 @dataclass(frozen=True)
 class Timing:
     """Bounds on message latency, clock drift and timers.

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from itertools import permutations
 from typing import TypeVar
 
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.model.link import LOOPBACK, Link, local_network
 from happysim.model.network import Delivery, is_delivery, unordered
@@ -21,6 +22,7 @@ _Member = TypeVar("_Member", bound=Node | Script)
 _LOCAL = local_network()
 
 
+@explained_with(is_setup=True)
 class Network:
     """A network topology: a default `Link`, and specific links between some of the nodes.
 

@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
+from happysim.content.wrong_calls import check_keywords, explained_with
 from happysim.errors import FreezeError, HappysimError
 from happysim.model.note import Note, NoteKind, info
 from happysim.sandbox.watchdog import Watchdog
@@ -41,6 +42,7 @@ _FIRST_LIMITS = frozenset({"seconds", "memory_mib", "within", "assuming"})
 Group = tuple[Scenario, list[Property]]
 
 
+@explained_with("check(prop), or check(prop.over(scenario)) for another scenario", is_setup=True)
 @checking()
 def check(
     prop: Property | type | Suite,
@@ -74,6 +76,8 @@ def check(
         ProtocolError: If a node uses happysim incorrectly.
         PropertyError: If the property raises or returns an invalid value.
     """
+    if options:
+        check_keywords("check", options, check, explore)
     # These keywords need the runner. Without them, one property is just one call of `explore`.
     keywords = {
         "duration": duration,

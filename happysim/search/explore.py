@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from happysim.content.wrong_calls import explained_with
 from happysim.search.checked_search import Progress
 from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import validated_bounds, with_history_variables, with_lost_bounds
@@ -32,6 +33,7 @@ from happysim.spec.scenario import Bounds, Scenario, scenario_of
 from happysim.worlds.world import World
 
 
+@explained_with(is_setup=True)
 @checking()  # It intercepts clocks and I/O for the sandbox, and handles Ctrl-C.
 def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     scenario: Scenario | World | Callable[..., Any],

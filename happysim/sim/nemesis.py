@@ -11,7 +11,9 @@ from typing import Any
 from happysim.content.as_code import print_as_code
 from happysim.content.prng import Random
 from happysim.content.random_streams import floats
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
+from happysim.model.faults import Faults
 from happysim.model.latency import exponential
 from happysim.model.program_node import is_program
 from happysim.sim.faults import End, Fault, FaultTarget, aimed
@@ -63,6 +65,7 @@ class Randomly:
             raise ScenarioError("randomly(every=0): give a mean time between faults, in seconds")
 
 
+@explained
 def at(seconds: float, fault: Fault, lasting: float | None = None) -> At | Randomly:
     """Schedule a fault at a fixed virtual time: `at(5.0, Crash("n1"), lasting=2.0)`.
 
@@ -82,6 +85,7 @@ def at(seconds: float, fault: Fault, lasting: float | None = None) -> At | Rando
     return At(seconds, fault, lasting)
 
 
+@explained
 def randomly(
     fault: Fault,
     *,
@@ -117,6 +121,11 @@ def plans_of(faults: object, until: float = float("inf")) -> tuple[At | Randomly
 
     Raises `ScenarioError` if it is not an iterable of plans, or a fault starts after the end.
     """
+    if isinstance(faults, Faults):
+        raise ScenarioError(
+            "faults=Faults(...) is for World.of, and limits a search; a simulation takes times, as "
+            'in faults=[at(1.0, Crash("a"))] or faults=[randomly(Crash(), every=5)]'
+        )
     # Make a tuple, because a generator can be iterated only once.
     plans = tuple(faults) if isinstance(faults, Iterable) else (faults,)
     for plan in plans:

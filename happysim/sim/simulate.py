@@ -6,6 +6,7 @@ import sys
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.sim.nemesis import At, Randomly, plans_of
@@ -18,6 +19,7 @@ from happysim.spec.scenario import Scenario, scenario_of
 from happysim.worlds.world import World
 
 
+@explained
 @patched()
 @children_stopped()
 def simulate(

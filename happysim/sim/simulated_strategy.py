@@ -9,6 +9,7 @@ from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
 from happysim.content.prng import Random
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.sim.faults.beginnings import may_inject
 from happysim.sim.liveness import check_core
@@ -112,6 +113,7 @@ def drawn_seed(seed: int, number: int) -> int:
 
 
 @register_policy
+@explained
 def simulated(  # noqa: PLR0913 - each is a keyword that a user sets alone
     seed: int = 0,
     runs: int = 1,

@@ -33,6 +33,7 @@ from contextlib import nullcontext
 from typing import Any, ClassVar
 
 from happysim.content.garbage_collection import no_collection, rare_collection
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.choice import Choice
 from happysim.model.link import Link
@@ -65,6 +66,7 @@ from happysim.worlds.world import World
 _GC_THRESHOLD = 20_000
 
 
+@explained
 class Simulation(RunChecks):
     """A deterministic simulation of a world in virtual time, driven step by step by a test.
 

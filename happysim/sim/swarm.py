@@ -20,6 +20,7 @@ from happysim.cluster.executors import check_executor
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.content.prng import Random
+from happysim.content.wrong_calls import explained
 from happysim.errors import HandlerRaised, ScenarioError
 from happysim.model.declared import Declared
 from happysim.model.latency import Latency, lognormal, uniform_latency
@@ -314,6 +315,7 @@ def _link_transform(
 
 
 @register_policy
+@explained
 def swarm(  # noqa: PLR0913 - each is a keyword that a user sets alone
     seed: int = 0,
     runs: int = 100,

@@ -8,7 +8,8 @@ from dataclasses import replace
 from types import FunctionType
 from typing import Any, Never, TypeVar
 
-from happysim.errors import ScenarioError
+from happysim.content.wrong_calls import explained_with
+from happysim.errors import CallError, ScenarioError
 from happysim.model.node import Node
 from happysim.sandbox.function_marks import HANDLES
 from happysim.spec.declarations.call_sites import applies_decorator, discards_result
@@ -21,6 +22,7 @@ from happysim.worlds.world import World
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 
+@explained_with(is_setup=True)
 def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
     *_positional: Never,
     by: Policy | None = None,
@@ -62,7 +64,7 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
             violation there is not reported. Simulations cannot obey it, and say so in a note.
     """
     if _positional:
-        raise TypeError(
+        raise CallError(
             "@bounded needs parentheses, and takes its options by keyword; write "
             "@bounded(within=lambda world: ...) or @bounded(max_depth=20)"
         )

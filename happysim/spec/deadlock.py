@@ -8,6 +8,7 @@ from typing import Any
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
+from happysim.content.wrong_calls import explained
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
 from happysim.model.waiting.text import value_text
@@ -35,6 +36,7 @@ _MESSAGES_MAX = 5
 _HAS_DONE: FunctionMark[bool] = FunctionMark("happysim_has_done", default=False)
 
 
+@explained
 def no_deadlock(
     scenario: ScenarioLike,
     name: str = "",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.frontier import Frontiers
@@ -14,6 +15,7 @@ from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.worlds.world import World
 
 
+@explained
 def linearizable(
     scenario: ScenarioLike,
     object: SequentialObject | StateMachine,

@@ -241,6 +241,11 @@ class Property(Traits):
     # -- for users and pytest --------------------------------------------------------------------
 
     def __call__(self, *worlds: World) -> Any:
+        if worlds and callable(worlds[0]):
+            raise PropertyError(
+                f"{self.name} is a whole property, not a decorator; assign it to a variable, as in "
+                "`ends = no_deadlock(scenario)`, and give each function only one such decorator"
+            )
         self.prepare()
         return self.function(*worlds)
 
@@ -302,6 +307,11 @@ def check_property(prop: object) -> Property:
             raise PropertyError(
                 f'{prop!r} is not one property; pass a member, as in suite["name[scenario]"], or '
                 "check all of them with check(suite)"
+            )
+        if isinstance(prop, list | tuple):
+            raise PropertyError(
+                f"a {type(prop).__name__} is not a property; check several at once with "
+                "explore(scenario, *properties)"
             )
         raise PropertyError(
             f"a {type(prop).__name__} is not a property; decorate the function with "

@@ -7,8 +7,9 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.sandbox.annotations import signature
-from happysim.spec.declarations.call_sites import warn_if_dropped
+from happysim.spec.declarations.call_sites import caller_of, warn_if_dropped
 from happysim.spec.identity.failed_check import reason_of_part
 from happysim.spec.liveness.fairness import Liveness
 from happysim.spec.property import (
@@ -36,7 +37,8 @@ def _decorator(
         liveness = Liveness.of(**{name: arguments.pop(name) for name in ours})
     made = scenario_of(scenario, arguments)
     # Only if the user calls the decorator: `no_deadlock` and others return a complete property.
-    warn_if_dropped(sys._getframe(2), "this declares no property; is an `@` missing?")
+    caller = caller_of(sys._getframe(1))
+    warn_if_dropped(caller, "this declares no property; is an `@` missing?")
 
     def stated(function: Callable[..., Any]) -> Property:
         marks = getattr(function, "pytestmark", [])
@@ -45,6 +47,7 @@ def _decorator(
     return stated
 
 
+@explained
 def always(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
@@ -66,6 +69,7 @@ def always(
     return _decorator(Sort.ALWAYS, scenario, arguments)
 
 
+@explained
 def step_always(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World, World], Answer]], Property]:
@@ -78,6 +82,7 @@ def step_always(
     return _decorator(Sort.STEP_ALWAYS, scenario, arguments)
 
 
+@explained
 def reachable(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], bool | None]], Property]:
@@ -94,6 +99,7 @@ def reachable(
     return _decorator(Sort.REACHABLE, scenario, arguments)
 
 
+@explained
 def quiescent(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
@@ -116,6 +122,7 @@ def quiescent(
     return _decorator(Sort.QUIESCENT, scenario, arguments)
 
 
+@explained
 def eventually(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
@@ -143,6 +150,7 @@ def eventually(
     return _decorator(Sort.EVENTUALLY, scenario, arguments)
 
 
+@explained
 def monitor(scenario: ScenarioLike, **arguments: Any) -> Callable[[type], Property]:
     """Declare a stateful property (a runtime monitor), written as a class.
 
@@ -177,6 +185,7 @@ def monitor(scenario: ScenarioLike, **arguments: Any) -> Callable[[type], Proper
     return watching
 
 
+@explained
 def together(
     scenario: ScenarioLike, *props: Property, name: str = "", **arguments: Any
 ) -> Property:
@@ -224,6 +233,7 @@ def together(
     return Property(props[0].sort, made, hold_together, name)
 
 
+@explained
 def must_break(prop: Property | type) -> Property:
     """Return a copy of `prop` that is expected to be violated.
 

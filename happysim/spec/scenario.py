@@ -10,6 +10,7 @@ from functools import cached_property
 from types import CodeType
 from typing import Any
 
+from happysim.content.wrong_calls import keyword_advice, keywords_of
 from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.faults import FAULT_LIMITS
@@ -271,9 +272,18 @@ class Scenario:
             (declared.bind_partial if more_may_come else declared.bind)(**dict(self.arguments))
         except TypeError as error:
             raise ScenarioError(
-                f"{self}: wrong arguments for the scenario: {error}; pass them to the property, "
-                "as in @always(scenario, key=value), or give them defaults"
+                f"{self}: wrong arguments for the scenario: {error}; {self._advice_on_arguments()}"
             ) from None
+
+    def _advice_on_arguments(self) -> str:
+        known = keywords_of(self.function)
+        for name, _ in self.arguments:
+            if name not in known:
+                remedy = f"remove it, or give {self.function.__name__} a parameter `{name}`"
+                return keyword_advice(name, known, is_setup=True) or remedy
+        return (
+            "pass them to the property, as in @always(scenario, key=value), or give them defaults"
+        )
 
     @cached_property
     def is_drawn(self) -> bool:
@@ -392,6 +402,11 @@ def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Sce
 
         given.__qualname__ = "world"
         return Scenario(given)
+    if isinstance(getattr(what, "scenario", None), Scenario):
+        raise ScenarioError(
+            f"{what!r} is a property, where its scenario is expected; pass the scenario first, as "
+            "in explore(scenario, prop), or write check(prop)"
+        )
     if callable(what):
         if not hasattr(what, "__qualname__"):
             raise ScenarioError(
@@ -404,7 +419,8 @@ def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Sce
             made.check_arguments(more_may_come=True)
         return made
     raise ScenarioError(
-        f"a scenario is a function that returns a World, not a {type(what).__name__}"
+        f"a scenario is a function that returns a World, not a {type(what).__name__}; pass the "
+        "function itself, as in @always(cluster) for `def cluster(): return World.of(...)`"
     )
 
 

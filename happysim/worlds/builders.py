@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from happysim.worlds.tables.tables import Tables
 
 # Enough for a scenario that reaches `World.of` through several helpers.
-_FRAMES_MAX = 10
+_FRAMES_MAX = 11
 _BUILDERS: WeakKeyDictionary[Tables, tuple[CodeType, ...]] = WeakKeyDictionary()
 
 

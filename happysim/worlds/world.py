@@ -43,6 +43,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any
 
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import HandlerRaised, NoClock, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.faults import Faults
@@ -63,7 +64,7 @@ from happysim.worlds.step_lookup import (
     repeated_steps,
 )
 from happysim.worlds.tables.rows import Move, is_ignored
-from happysim.worlds.world_parts import Log
+from happysim.worlds.world_parts import WORLD_USAGE, Log
 from happysim.worlds.world_queries import WorldQueries
 from happysim.worlds.world_value import WorldValue
 
@@ -92,6 +93,7 @@ class World(WorldQueries, WorldValue):
     __slots__ = ()
 
     @classmethod
+    @explained_with(WORLD_USAGE, is_setup=True)
     def of(
         cls,
         *processes: Node | Script,

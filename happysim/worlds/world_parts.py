@@ -6,9 +6,9 @@ A property's result is cached by the parts that it read, so every read goes thro
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from typing import Any, Protocol
+from typing import Any, Never, Protocol
 
-from happysim.errors import SearchRestart
+from happysim.errors import CallError, SearchRestart
 from happysim.model.program_node import members_of
 from happysim.step.local_step import NodeState, ScriptState
 from happysim.step.script_process import ScriptProcess
@@ -16,6 +16,8 @@ from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.tables.past_updater import PastUpdater
 from happysim.worlds.tables.rows import Cell
 from happysim.worlds.tables.tables import Tables
+
+WORLD_USAGE = 'World.of(Server("a"), Server("b"), faults=Faults(crashes=1))'
 
 
 class IgnoredNotUsedUp(SearchRestart):
@@ -45,17 +47,22 @@ class WorldParts:
 
     def __init__(
         self,
-        tables: Tables,
-        cells: tuple[int, ...],
+        tables: Tables | None = None,
+        cells: tuple[int, ...] = (),
         ledger: int = 0,
         history_number: int = 0,
         reads: Log | None = None,
+        *_nodes: Never,
+        **_options: Never,
     ) -> None:
         """For the engine: create a world from the numbers that its parts have in `tables`.
 
         `cells` has one per process, for its local state and inbox, and `ledger` is that of the
         fault state. `reads` logs which parts are read.
         """
+        # Not `explained`, because a search makes a world for each step.
+        if not isinstance(tables, Tables):
+            raise CallError(f"a World is made by World.of; write {WORLD_USAGE}")
         self.tables = tables
         self.cells = cells
         self.ledger = ledger

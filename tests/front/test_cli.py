@@ -278,7 +278,7 @@ def test_a_scenario_may_name_a_policy_of_its_own(project: Project) -> None:
 
 MAGIC = "happysim trace 2"
 WRONG = {
-    "no such file": ("check nope.py", r"nope\.py: there is no such file or folder$"),
+    "no such file": ("check nope.py", r"nope\.py: there is no such file or folder; did you"),
     "one colon": ("check p.py:small", r"no such file or folder; write FILE::PROPERTY"),
     "no such property": ("check p.py::tiny", r"p\.py: no property 'tiny' there; it has small$"),
     "a folder's property": ("check .::small", r"name one property of one file: FILE::PROPERTY"),
@@ -295,7 +295,7 @@ WRONG = {
     "no world": ("check world.py", r"counting_not\(\) returned a NoneType, not a World; end"),
     "scenario raises": ("check zero.py", r"Error: .*\n  at zero\.py:\d+, in s\n +return 1 / 0"),
     "not a message": ("check send.py", r"B\.go on a, host\.send: .*\n  at send\.py:\d+, in go\n"),
-    "wrong command": ("chekc p.py", r"invalid choice: 'chekc' \(choose from .*check"),
+    "wrong command": ("chekc p.py", r"'chekc' is not a command; did you mean `happysim check`"),
     "no command": ("", r"usage: happysim .*\n(.*\n)+ +check +check properties\n"),
     "no count": ("check p.py --max-worlds 0", r"'0' is not a whole number of at least 1"),
     "negative": ("check p.py --max-depth -3", r"'-3' is not a whole number of at least 1"),

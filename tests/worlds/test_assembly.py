@@ -9,6 +9,8 @@ from happysim.errors import ScenarioError
 from happysim.worlds.assembly import SHARED_TIMING, require_timer
 from tests.support.nodes import Counter
 
+CREATE = 'create each node with its name, as in Counter("a")'
+FIRST = 'it is the first argument, as in Counter("n1")'
 NAMES = "traces identify nodes by name"
 ONCE = 'list each symmetric node once: symmetric=("n1", "n2", "n3")'
 
@@ -32,11 +34,11 @@ def error_of(*processes, **options):
     ("processes", "text"),
     [
         ((), "World.of() has no nodes; pass at least one"),
-        ((Counter,), "World.of takes nodes and client scripts, not Counter"),
+        ((Counter,), f"World.of takes nodes and client scripts, not Counter; {CREATE}"),
         (([],), "World.of takes nodes and client scripts, not list; write World.of(*nodes)"),
-        ((Counter(""),), "a node's name must be a printable string, not ''"),
-        ((Counter(1),), "a node's name must be a printable string, not 1"),
-        ((Counter("a\n"),), "a node's name must be a printable string, not 'a\\n'"),
+        ((Counter(""),), f"a node's name must be a printable string, not ''; {FIRST}"),
+        ((Counter(1),), f"a node's name must be a printable string, not 1; {FIRST}"),
+        ((Counter("a\n"),), f"a node's name must be a printable string, not 'a\\n'; {FIRST}"),
         ((Counter("a~1"),), f"the name 'a~1' contains a space, '|' or '~'; {NAMES}"),
         ((Counter("a"), Counter("a")), f"the name 'a' is used twice; {NAMES}"),
     ],
@@ -52,11 +54,11 @@ def test_invalid_processes_are_rejected(processes, text):
         ({"timing": 1}, "World.of(timing=1): write timing=Timing(latency=(0, 0.05))"),
         (
             {"faults": Faults(crashes=1, crashable=("c",))},
-            "Faults(crashable=...): 'c' is not a node of this world",
+            "Faults(crashable=...): 'c' is not a node of this world; choose from 'a', 'b'",
         ),
         (
             {"faults": Faults(drops=1, droppable=("x",))},
-            "Faults(droppable=...): 'x' is not a node of this world",
+            "Faults(droppable=...): 'x' is not a node of this world; choose from 'a', 'b', 'c'",
         ),
         ({"symmetric": "ab"}, f"World.of(symmetric=...): 'ab' is not a node of this world; {ONCE}"),
         (

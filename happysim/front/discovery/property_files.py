@@ -14,11 +14,13 @@ from functools import cache, partial
 from pathlib import Path
 from types import FunctionType, ModuleType
 
+from happysim.content.wrong_names import misspelled
 from happysim.errors import HappysimError, ScenarioError
 from happysim.front.discovery.marks import Expectation, expectation_of
 from happysim.front.discovery.property_cases import cases_of, fixtures_of
 from happysim.front.discovery.source_files import DECORATORS, FOLDER, files_of
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.setup_mistakes import summary_of
 from happysim.sandbox import exits
 from happysim.sandbox.intercept import log_clocks
 from happysim.sandbox.panics import exception_or_panic
@@ -46,14 +48,23 @@ def parse_target(text: str) -> Target:
     path_text, separator, name = text.partition("::")
     path = Path(path_text)
     if not path.exists():
-        before = path_text.partition(":")[0]
-        hint = "; write FILE::PROPERTY for one property" if Path(before).is_file() else ""
-        if path_text == FOLDER:
-            hint = f"; name a file with properties, or put them in the folder `{FOLDER}`"
-        raise CollectError(f"{path_text}: there is no such file or folder{hint}")
+        raise CollectError(f"{path_text}: there is no such file or folder{_hint_on(path_text)}")
     if separator and (path.is_dir() or not name):
         raise CollectError(f"{text}: name one property of one file: FILE::PROPERTY")
     return Target(path, name or None)
+
+
+def _hint_on(missing: str) -> str:
+    """Return the end of the error for the path `missing`, with what to write instead, or ""."""
+    if missing == FOLDER:
+        return f"; name a file with properties, or put them in the folder `{FOLDER}`"
+    one_property = "; write FILE::PROPERTY for one property"
+    if Path(missing.partition(":")[0]).is_file():
+        return one_property
+    path = Path(missing)
+    if stem := misspelled(path.stem, [file.stem for file in path.parent.glob("*.py")]):
+        return f"; did you mean {path.with_name(f'{stem}.py').as_posix()}?"
+    return one_property if missing.isidentifier() else ""
 
 
 # -- importing and collecting --------------------------------------------------------------------
@@ -86,9 +97,10 @@ def import_file(path: Path, root: Path) -> ModuleType:
         raise CollectError(f"{short_path(path)}: {error}") from error
     except (exception_or_panic(), SystemExit) as error:
         missing = isinstance(error, ModuleNotFoundError)
+        missing = missing and not str(getattr(error, "name", "")).startswith("happysim.")
         hint = "; install it, or add its folder to PYTHONPATH" if missing else ""
         raise CollectError(
-            f"{short_path(path)}: cannot be imported: {type(error).__name__}: {error}{hint}"
+            f"{short_path(path)}: cannot be imported: {summary_of(error)}{hint}"
         ) from error
 
 

@@ -6,8 +6,10 @@ import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
+from happysim.content import wrong_calls
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
+from happysim.front.reporting.setup_mistakes import summary_of
 from happysim.kernel.switch import KernelError
 from happysim.sandbox.ownership import Owner, owner_of_file
 
@@ -23,7 +25,7 @@ def error_as_text(error: BaseException, suite_place: str = "") -> str:
     """
     notes = [f"  {note}" for note in getattr(error, "__notes__", ())]
     ours = isinstance(error, HappysimError | KernelError)
-    message = str(error) if ours else f"{type(error).__name__}: {error}"
+    message = str(error) if ours else summary_of(error)
     # If a property raised or an import failed, the user's frames are in the cause.
     frames = _own_frames(error.__cause__) if ours and error.__cause__ else []
     frames = frames or _own_frames(error)
@@ -62,7 +64,8 @@ def _place(frame: traceback.FrameSummary) -> str:
 
 def _own_frames(error: BaseException) -> list[traceback.FrameSummary]:
     """Return the user's frames: those that happysim called, without library frames."""
-    frames = traceback.extract_tb(error.__traceback__)
+    stack = traceback.extract_tb(error.__traceback__)
+    frames = [frame for frame in stack if frame.filename != wrong_calls.__file__]
     owners = [owner_of_file(frame.filename) for frame in frames]
     first = owners.index(Owner.ENGINE) if Owner.ENGINE in owners else 0
     hidden = Owner.ENGINE, Owner.PYTHON, Owner.GENERATED

@@ -15,9 +15,9 @@ election forever. The timer must still fire only if a `strongly_fair` rule names
 from __future__ import annotations
 
 from collections.abc import Iterator
-from difflib import get_close_matches
 from typing import NamedTuple
 
+from happysim.content.wrong_names import misspelled
 from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
 from happysim.model.message_class import declared_class
@@ -308,6 +308,6 @@ def _check(rule: Fairness, tables: Tables, name: str) -> None:
     for named, known, sort in ((rule.steps, steps, what), (rule.awaits, classes, "message")):
         for each in named or ():
             if each not in known:
-                like = get_close_matches(each, sorted(known), 1, cutoff=0)
-                advice = f"; the nearest is {like[0]!r}" if like else ""
+                like = misspelled(each, known, likeness=0)
+                advice = f"; the nearest is {like!r}" if like else ""
                 raise PropertyError(f"{name}: {rule}: the scenario has no {sort} {each!r}{advice}")

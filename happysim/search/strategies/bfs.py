@@ -10,6 +10,7 @@ from tempfile import TemporaryFile
 from typing import Any
 
 from happysim.cluster.executors import check_executor
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import CheckpointError, ScenarioError
 from happysim.kernel.contract import BadCheckpoint, Exploration, Plan
 from happysim.kernel.switch import kernel
@@ -218,6 +219,7 @@ def _with_disk(plan: Plan, disk: str, spill_mib: float | None) -> Plan:
 
 
 @register_policy
+@explained_with(is_setup=True)
 def bfs(  # noqa: PLR0913 - each is a keyword that a user sets alone
     memory: Memory = "exact",
     disk: str | Path | None = None,

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from happysim.content.prng import Random
+from happysim.content.wrong_calls import explained_with
 from happysim.model.program_runs import Guide
 from happysim.search.programs.strand_schedulers import StrandDelays
 from happysim.search.runs.random_runs import (
@@ -107,6 +108,7 @@ def _delivered(step: Enabled) -> _Message | None:
 
 
 @register_policy
+@explained_with(is_setup=True)
 def delays(
     seed: int = 1, runs: int = 1000, depth: int = 3, steps: int = 100, *, workers: int | None = None
 ) -> Delays:

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, ClassVar
 
+from happysim.content.wrong_calls import explained_with
 from happysim.kernel.contract import Exploration, Plan
 from happysim.search.checked_search import TablePolicy
 from happysim.search.exhaustive import Exhaustive, Memory, check_storage
@@ -64,6 +65,7 @@ def _deepening(search: Exhaustive, plan: Plan) -> tuple[Exploration, dict[Proper
 
 
 @register_policy
+@explained_with(is_setup=True)
 def dfs(memory: Memory = "exact", deepening: bool = False, reduce: bool = False) -> Dfs:
     """Return the exhaustive depth-first search strategy.
 

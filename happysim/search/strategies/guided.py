@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Announcements, CheckedSearch, Progress, TablePolicy
@@ -151,6 +152,7 @@ def _undecided(prop: Property, runs: GuidedSearch, stopped: str) -> Unknown:
 
 
 @register_policy
+@explained_with(is_setup=True)
 def guided(
     seed: int = 1,
     runs: int | None = None,

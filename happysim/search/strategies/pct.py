@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from happysim.content.prng import Random
+from happysim.content.wrong_calls import explained_with
 from happysim.model.program_runs import Guide
 from happysim.search.programs.strand_schedulers import StrandPriorities
 from happysim.search.runs.random_runs import (
@@ -91,6 +92,7 @@ class Priorities(Picker):
 
 
 @register_policy
+@explained_with(is_setup=True)
 def pct(
     seed: int = 1, runs: int = 1000, depth: int = 3, steps: int = 100, *, workers: int | None = None
 ) -> Pct:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, fields, replace
 from typing import Any, ClassVar
 
 from happysim.cluster.executors import check_executor
+from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.interleaved.interleaving import Interleaving
@@ -112,6 +113,7 @@ class Portfolio(Bfs):
 
 
 @register_policy
+@explained_with(is_setup=True)
 def portfolio(
     seconds: float | None = None,
     seed: int = 1,

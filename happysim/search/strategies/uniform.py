@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from happysim.content.prng import Random
+from happysim.content.wrong_calls import explained_with
 from happysim.search.runs.random_runs import (
     RandomRuns,
     check_arguments,
@@ -41,6 +42,7 @@ class _EquallyLikely(Picker):
 
 
 @register_policy
+@explained_with(is_setup=True)
 def uniform(
     seed: int = 1, runs: int = 1000, steps: int = 100, *, workers: int | None = None
 ) -> Uniform:

@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import ast
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from difflib import get_close_matches
 from functools import cache
 from types import FunctionType
 
+from happysim.content.wrong_names import misspelled
 from happysim.model.node import Node
 from happysim.model.note import Note, vacuous
 from happysim.sandbox.cpython import names_in
@@ -101,7 +101,7 @@ def _meant(
         for each, other in known.items()
         if each not in vars(base) and (other is None or other.__code__.co_argcount == count)
     ]
-    return "".join(get_close_matches(name.lower(), fitting, 1, _ALIKE))
+    return misspelled(name, fitting, _ALIKE)
 
 
 def _family(kind: type) -> list[type]:

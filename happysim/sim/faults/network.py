@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from happysim.content.prng import Random
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.fault_steps import links_across, links_across_ring, links_text
 from happysim.model.link import Link
@@ -60,6 +61,7 @@ class OfRoute:
         return not (self.source in names and self.target in names)
 
 
+@explained
 @dataclass(frozen=True)
 class Clog(OfRoute):
     """Delay the messages on one link until the fault ends, and then release them in order.
@@ -169,6 +171,7 @@ class Cut:
         return links_text(self.pairs())
 
 
+@explained
 @dataclass(frozen=True)
 class Partition(Cut):
     """Network partition: drop the messages between sides, as in `Partition(["n1"], ["n2", "n3"])`.
@@ -403,6 +406,7 @@ class _ActiveSwizzle:
             self._open(name)
 
 
+@explained
 @dataclass(frozen=True)
 class Degrade:
     """Give one link other latency, loss, duplication, reordering or bandwidth until the fault ends.

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from happysim.content.prng import Random
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
 from happysim.sim.faults import Amount, End, Fault, FaultTarget, OfNode, exactly, hold_node
@@ -21,6 +22,7 @@ from happysim.sim.runtime.node import LiveNode
 # -- crashes and pauses --------------------------------------------------------------------------
 
 
+@explained
 @dataclass(frozen=True)
 class Crash(OfNode):
     """Crash a node, which loses all fields that are not durable. It restarts when the fault ends.
@@ -61,6 +63,7 @@ class Crash(OfNode):
         return hold_node(live, lambda: simulation.restart(self.node), is_plain=True)
 
 
+@explained
 @dataclass(frozen=True)
 class Pause(OfNode):
     """Pause a node until the fault ends, as a GC pause or a suspended virtual machine does.
@@ -96,6 +99,7 @@ def _shift_clock(simulation: FaultTarget, node: str, jump_ns: int, wall: bool) -
         simulation.turn_clock(node, jump_ns=jump_ns)
 
 
+@explained
 @dataclass(frozen=True)
 class Skew(OfNode):
     """Clock skew: offset a node's clock until the fault ends.
@@ -119,6 +123,7 @@ class Skew(OfNode):
         return lambda: _shift_clock(simulation, self.node, -jump, self.wall)
 
 
+@explained
 @dataclass(frozen=True)
 class Drift(OfNode):
     """Clock drift: make a node's clock, and so its timers, run fast or slow until the fault ends.
@@ -188,6 +193,7 @@ class FreezeClock(OfNode):
 # -- slowness ------------------------------------------------------------------------------------
 
 
+@explained
 @dataclass(frozen=True)
 class Slow(OfNode):
     """Make every handler of a node take longer, until the fault ends.

@@ -13,13 +13,16 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 
 _MAY_DROP = frozenset(dis.opmap[name] for name in ("POP_TOP", "STORE_FAST", "LOAD_ATTR"))
 
+# The modules whose decorators stand between a public function and its caller.
+_WRAPPERS = ("contextlib", "happysim.content.wrong_calls")
+
 _ENDS_EXPRESSION = ("POP_TOP", "STORE_", "RETURN_", "LIST_APPEND")
 
 
 def caller_of(frame: FrameType) -> FrameType | None:
-    """Return the frame that called the function of `frame`, skipping `contextlib` wrappers."""
+    """Return the frame that called the function of `frame`, skipping the `_WRAPPERS`."""
     caller = frame.f_back
-    while caller is not None and caller.f_globals.get("__name__") == "contextlib":
+    while caller is not None and caller.f_globals.get("__name__") in _WRAPPERS:
         caller = caller.f_back
     return caller
 

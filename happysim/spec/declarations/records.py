@@ -23,7 +23,11 @@ from happysim.spec.declarations.call_sites import is_operand, is_ours, warn_if_d
 _PACKAGE = Path(__file__).parents[2]
 # Only these folders create properties for the user. Those that other parts of happysim create are
 # internal, and are not recorded.
-_DECLARING = tuple(f"{_PACKAGE / name}{os.sep}" for name in ("spec", "invariants"))
+_DECLARING = (
+    f"{_PACKAGE / 'spec'}{os.sep}",
+    f"{_PACKAGE / 'invariants'}{os.sep}",
+    str(_PACKAGE / "content" / "wrong_calls.py"),
+)
 _HELPERS = (Owner.ENGINE, Owner.PYTHON)
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import wraps
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.spec.failure_kinds import GOAL
 from happysim.spec.liveness.fairness import Fair, Liveness, View
 from happysim.spec.liveness.recovery_search import RECOVERY, RecoverySearch
@@ -16,6 +17,7 @@ from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.world import World
 
 
+@explained
 def leads_to(
     scenario: ScenarioLike,
     when: Callable[[World], bool],
@@ -46,6 +48,7 @@ def leads_to(
     return lambda function: replace(stated(function), liveness=liveness)
 
 
+@explained
 def eventually_always(
     scenario: ScenarioLike, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:
@@ -71,6 +74,7 @@ def eventually_always(
     return staying
 
 
+@explained
 def every_call_is_answered(
     scenario: ScenarioLike,
     name: str = "",
@@ -121,6 +125,7 @@ def every_call_is_answered(
     return replace(eventually(scenario, **arguments)(answered), liveness=liveness)
 
 
+@explained
 def recovers(
     scenario: ScenarioLike, *, calm_worlds: int = 2000, **arguments: Any
 ) -> Callable[[Callable[[World], Answer]], Property]:

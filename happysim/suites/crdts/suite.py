@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial, wraps
 from typing import Any, Literal, ParamSpec
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.adoption.adopted import Saved
 from happysim.sandbox.annotations import signature
@@ -111,6 +112,7 @@ class CrdtSuite(Suite):
         return nodes_after_runs(self._case.make, 2 * size * operations).map(copies)
 
 
+@explained
 @_marking_defaults
 def state_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     kind: Callable[[Any], Any],
@@ -164,6 +166,7 @@ def state_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     return CrdtSuite(definition, [*of_merge, *_CONSISTENCY])
 
 
+@explained
 @_marking_defaults
 def op_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
     kind: Callable[[Any], Any],

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from difflib import get_close_matches
 from enum import Enum
 from math import inf
 from typing import TypedDict
 
+from happysim.content.wrong_names import likely_names
 from happysim.errors import ScenarioError
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery, causal, is_delivery, reject_causal
@@ -60,7 +60,7 @@ def environment_of(suite: str, given: Options) -> Environment:
     """Return the environment for the options `given` to `suite`, or raise `ScenarioError`."""
     title, network = f"suites.{suite}", given.get("network")
     for name in sorted(given.keys() - Options.__annotations__.keys()):
-        raise ScenarioError(f"{title}: there is no keyword {name}=; {_advice_on(name)}")
+        raise ScenarioError(f"{title}: there is no keyword {name}=; {_advice_on(suite, name)}")
     env = Environment(
         suite,
         given.get("nodes"),
@@ -83,15 +83,15 @@ def environment_of(suite: str, given: Options) -> Environment:
     return env
 
 
-def _advice_on(keyword: str) -> str:
-    """Return what to do instead of passing the unknown `keyword`."""
-    if owners := [suite for suite, keywords in OWN_KEYWORDS.items() if keyword in keywords.split()]:
+def _advice_on(suite: str, keyword: str) -> str:
+    """Return what to do instead of passing the unknown `keyword` to `suite`."""
+    if owners := [other for other, keywords in OWN_KEYWORDS.items() if keyword in keywords.split()]:
         return f"remove it, because it is only for {' and '.join(owners)}"
     advice = (
         "give options of your servers in the factory, as in "
         "`lambda name, peers: Server(name, peers, ...)`"
     )
-    close = get_close_matches(keyword, Options.__annotations__, 1)
+    close = likely_names(keyword, [*Options.__annotations__, *OWN_KEYWORDS.get(suite, "").split()])
     return f"did you mean {close[0]}=? If not, {advice}" if close else advice
 
 

@@ -9,6 +9,7 @@ from itertools import repeat
 from math import inf
 from typing import Any, Unpack
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.invariants import agreement, logs_agree, single_leader_per_term
 from happysim.invariants.accessors import Accessor, Accessors, check_accessor, shown
@@ -41,6 +42,7 @@ from happysim.suites.suite import Check, Suite
 from happysim.worlds.world import World
 
 
+@explained
 def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
     factory: Factory,
     *,
@@ -173,6 +175,7 @@ def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
     return requiring_work(suite_for(tested, spec), evidence)
 
 
+@explained
 def consensus(
     factory: Factory,
     *,
@@ -216,6 +219,7 @@ def consensus(
     return requiring_work(suite_for(tested, spec), [Sometimes("decisions", has_decided)])
 
 
+@explained
 def leader_election(
     factory: Factory,
     *,
@@ -271,6 +275,7 @@ def leader_election(
     return requiring_work(suite_for(tested, spec), founders.evidence)
 
 
+@explained
 def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets alone
     factory: Factory,
     *,
@@ -339,6 +344,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
     return requiring_work(suite, [Sometimes("successful calls", interface.has_success, 0)])
 
 
+@explained
 def fenced_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
     factory: Factory,
     *,

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from inspect import Parameter
 from typing import Any, Generic, TypeVar
 
+from happysim.content.wrong_names import likely_names
 from happysim.errors import ScenarioError
 from happysim.model.network import tcp
 from happysim.sandbox.annotations import signature
@@ -13,6 +14,7 @@ from happysim.suites.protocols.environment import Environment
 
 _T = TypeVar("_T")
 # By the suite of a shipped protocol: the suite for other implementations of it.
+_OF_EVERY_SUITE = ("nodes", "faults", "effort", "seed")
 _FOR_ANY = {
     "raft": "replicated_log",
     "multi_paxos": "replicated_log",
@@ -121,10 +123,11 @@ def check_options(
         if not any(name in role.given for role in roles):
             classes = " or ".join(role.kind.__name__ for role in roles)
             known = [e for role in roles for e in role.known]
-            raise ScenarioError(
-                f"suites.{suite}: {name}= is not an option of {classes}; the options are "
-                f"{', '.join(e for e in dict.fromkeys(known) if e not in reserved)}"
-            )
+            known = [option for option in dict.fromkeys(known) if option not in reserved]
+            remedy = f"the options are {', '.join(known)}"
+            if likely := likely_names(name, [*_OF_EVERY_SUITE, *known]):
+                remedy = f"did you mean {likely[0]}=? If not, {remedy}"
+            raise ScenarioError(f"suites.{suite}: {name}= is not an option of {classes}; {remedy}")
 
 
 def _reject_tcp(env: Environment, network: object) -> None:

@@ -1,11 +1,11 @@
 """The invariants of `server_lock`. They read the contenders only through two accessors."""
 
 from collections.abc import Callable, Iterable, Sequence
-from difflib import get_close_matches
 from itertools import pairwise, permutations
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from happysim.content.wrong_names import misspelled
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, make_property, shown
 from happysim.invariants.subjects import Subjects
@@ -291,7 +291,7 @@ def _similar_name(error: BaseException | None) -> str:
     if not isinstance(error, AttributeError) or not error.name:
         return ""
     names = [name for name in dir(error.obj) if name != error.name]
-    return "".join(get_close_matches(error.name, names, 1, _LIKENESS))
+    return misspelled(error.name, names, _LIKENESS)
 
 
 def _count(program: Any, name: str) -> int:

@@ -5,6 +5,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, Never
 
+from happysim.content.wrong_calls import keyword_advice, keywords_of
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, check_accessor, follow, unwrapped
 from happysim.programs.program import Program
@@ -87,7 +88,7 @@ def server_lock(  # noqa: PLR0913 - each is a keyword that a user sets alone
         ScenarioError: If an argument is invalid.
     """
     for keyword in unknown:
-        advice = _ADVICE.get(keyword, "see help(suites.server_lock) for its keywords")
+        advice = _ADVICE.get(keyword) or keyword_advice(keyword, keywords_of(server_lock))
         raise ScenarioError(f"{TITLE} takes no {keyword}=: {advice}")
     environment = Environment("server_lock", None, None, effort, seed)
     servers = servers_in(server)

@@ -20,6 +20,7 @@ from types import CodeType, FunctionType, MethodType
 from typing import TypeGuard
 
 from happysim.content.describe import digest
+from happysim.content.wrong_calls import unexplained
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import closure_of
 from happysim.sandbox.ownership import Owner, owner_of_file
@@ -68,6 +69,7 @@ def _outline(value: object, depth: int) -> str:
 
 
 def _name_and_parts(value: object) -> tuple[str, list[object]]:
+    value = unexplained(value)
     if isinstance(value, Property):
         return value.sort.value, [value.function, value.liveness.when]
     if isinstance(value, tuple | frozenset):

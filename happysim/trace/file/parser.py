@@ -6,9 +6,9 @@ import ast
 import re
 from contextlib import suppress
 from dataclasses import replace
-from difflib import get_close_matches
 from typing import Any
 
+from happysim.content.wrong_names import misspelled
 from happysim.model.choice import Choice, Kind
 from happysim.model.program_form import ON_LINKS
 from happysim.model.raised import AfterRaise
@@ -100,8 +100,8 @@ def _bad_header_message(line: str) -> str:
         return said
     if name in _HEADERS:
         return f"the header `{name}` is given twice; remove one"
-    if similar := get_close_matches(name, _HEADERS, n=1):
-        return f"{said}; did you mean `{similar[0]}: ...`?"
+    if similar := misspelled(name, _HEADERS):
+        return f"{said}; did you mean `{similar}: ...`?"
     return f"{said}; remove the line, or upgrade happysim if a newer one has written it"
 
 
