@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from unittest import mock
 
 import suite_pages
-from sphinx.ext.napoleon import GoogleDocstring
 
 import happysim
 from happysim.front.cli import parser
@@ -30,13 +29,14 @@ if TYPE_CHECKING:
 TOPICS = {
     "Nodes and clients": "model content external",
     "States and histories": "worlds",
-    "Networks": "model.network model.link model.latency model.topology",
+    "Networks": "model.network model.link model.latency model.topology model.tcp",
     "Faults": "model.choice model.faults model.byzantine model.disk "
     "sim.faults sim.nemesis sim.runtime",
     "Properties": "spec",
     "Sequential specifications": "spec.objects spec.queue_and_lock spec.nondeterministic",
     "Consistency checkers": "spec.linearizability spec.consistency spec.transactions histories",
-    "Searching and verdicts": "search front trace spec.verdict spec.report spec.policy",
+    "Searching and verdicts": "search front trace testing "
+    "spec.verdict spec.report spec.policy spec.bounded_proof",
     "Simulation": "sim",
     "Programs": "programs model.service_messages",
     "Proofs and timing": "smt",
@@ -50,9 +50,12 @@ PROTOCOLS = (
 # Modules that are imported by their own path. Each gets a page.
 MODULES = [
     "clients",
+    "faults",
     "invariants",
     "logs",
+    "networks",
     "notes",
+    "objects",
     "proofs",
     "rpc",
     "sans_io",
@@ -95,18 +98,10 @@ def without_private_constructor(
 def write_pages(folder: Path) -> None:
     """Replace the contents of `folder` by the generated pages."""
     bodies = {title: [".. currentmodule:: happysim"] for title in TOPICS}
-    listed: set[int] = set()
-    for name, home in homes().items():
-        if not home.startswith("protocols."):
-            listed.add(id(getattr(happysim, name)))
-            bodies[topic_of(home)].append(entry(happysim, name))
     for path in MODULES:
-        module = importlib.import_module(f"happysim.{path}")
-        # Several protocols export the same classes. Each is listed on the first page only.
-        names = [name for name in public_names(module) if id(getattr(module, name)) not in listed]
-        listed.update(id(getattr(module, name)) for name in names)
-        entries = [entry(module, name) for name in names]
-        bodies[module.__name__] = [f".. automodule:: {module.__name__}", *entries]
+        bodies[f"happysim.{path}"] = [f".. automodule:: happysim.{path}", *links_to_top(path)]
+    for title, module, name in listed_names():
+        bodies[title].append(entry(module, name))
     files = {title: title.lower().replace(" ", "-").replace(".", "-") for title in bodies}
     contents = ".. toctree::\n   :maxdepth: 1\n\n" + "\n".join(f"   {f}" for f in files.values())
     pages = {files[title]: [heading(title), *body] for title, body in bodies.items()}
@@ -120,6 +115,34 @@ def write_pages(folder: Path) -> None:
     folder.mkdir()
     for name, parts in pages.items():
         (folder / f"{name}.rst").write_text("\n\n".join(parts) + "\n", encoding="utf-8")
+
+
+def listed_names() -> Iterator[tuple[str, ModuleType, str]]:
+    """Yield each name of the reference, after the title of its page and the module that has it."""
+    listed: set[int] = set()
+    for name, home in homes().items():
+        if not home.startswith("protocols."):
+            listed.add(id(getattr(happysim, name)))
+            yield topic_of(home), happysim, name
+    for path in MODULES:
+        module = importlib.import_module(f"happysim.{path}")
+        # Several protocols export the same classes. Each is listed on the first page only.
+        names = [name for name in public_names(module) if id(getattr(module, name)) not in listed]
+        listed.update(id(getattr(module, name)) for name in names)
+        for name in names:
+            yield module.__name__, module, name
+
+
+def links_to_top(path: str) -> Iterator[str]:
+    """Yield a paragraph on the names of the module `path` that are listed with the top level."""
+    module = importlib.import_module(f"happysim.{path}")
+    links = [
+        f":obj:`~happysim.{name}`"
+        for name in public_names(module)
+        if getattr(happysim, name, None) is getattr(module, name)
+    ]
+    if links and not path.startswith("protocols."):
+        yield f"It has these names, which ``happysim`` has too: {', '.join(links)}."
 
 
 def homes() -> dict[str, str]:
@@ -171,6 +194,8 @@ def entry(module: ModuleType, name: str) -> str:
     if inspect.isroutine(value):
         return f".. autofunction:: {name}"
     if type(value).__module__.startswith("happysim."):
+        from sphinx.ext.napoleon import GoogleDocstring  # noqa: PLC0415 - tests lack Sphinx
+
         # An object such as `on` is documented by its class.
         return f".. data:: {name}\n\n" + textwrap.indent(
             str(GoogleDocstring(inspect.getdoc(value))), "   "

@@ -9,22 +9,54 @@ import pkgutil
 import re
 from dataclasses import dataclass
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 
 import happysim
 from happysim import faults, networks, objects
 from happysim._moved import new_paths
+from happysim.front.policy_options import load_policies
 from happysim.spec.policy import POLICIES
 
 PACKAGE = Path(happysim.__file__).parent
 
 
-@pytest.mark.parametrize("topic", [faults, networks, objects], ids=lambda topic: topic.__name__)
-def test_a_topic_has_the_same_objects_as_the_top_level(topic) -> None:
-    only_in_topic = {"FaultTarget", "Reset", "Restore", "causal", "tcp", "Disconnected", "HalfOpen"}
-    for name in set(topic.__all__) - only_in_topic:
-        assert getattr(topic, name) is getattr(happysim, name)
+def topics() -> list[ModuleType]:
+    """Return the modules beside `happysim` itself from which users import."""
+    names = [path.stem for path in PACKAGE.glob("[!_]*.py") if path.stem != "errors"]
+    names += ["invariants", "suites"]
+    return [importlib.import_module(f"happysim.{name}") for name in names]
+
+
+def test_the_top_level_has_all_names_of_a_topic_or_none() -> None:
+    for topic in topics():
+        shared = [
+            name
+            for name in topic.__all__
+            if name in happysim.__all__ and getattr(topic, name) is getattr(happysim, name)
+        ]
+        assert shared in ([], topic.__all__), topic.__name__
+
+
+def test_the_top_level_has_every_search_strategy() -> None:
+    load_policies()
+    ours = {name for name, make in POLICIES.items() if make.__module__.startswith("happysim.")}
+    assert {"bfs", "state_sets"} <= ours <= {*happysim.__all__}
+
+
+def test_the_reference_has_every_public_name(monkeypatch) -> None:
+    monkeypatch.syspath_prepend(PACKAGE.parent / "docs")
+    pages = importlib.import_module("reference_pages")
+    listed = {(name, id(getattr(module, name))) for _, module, name in pages.listed_names()}
+    missing = [
+        f"{module.__name__}.{name}"
+        for module in (happysim, *topics())
+        for name in module.__all__
+        if (name, id(getattr(module, name))) not in listed
+    ]
+    assert not missing
+    assert {topic.__name__.removeprefix("happysim.") for topic in topics()} <= {*pages.MODULES}
 
 
 @pytest.mark.parametrize(
