@@ -60,10 +60,10 @@ class Frontier:
             return Outlook.ENDING
         if not self._points:
             return Outlook.UNCLEAR
+        if self.only_counts:
+            return Outlook.UNCLEAR
         now = self._points[-1]
         before = self._span_before(now)
-        if self._only_counts(now, before):
-            return Outlook.UNCLEAR
         ratio, ratio_before = now.waiting / now.expanded, before.waiting / before.expanded
         if ratio < min(_RATIO_MAX, _FALL * ratio_before):
             return Outlook.ENDING
@@ -83,9 +83,19 @@ class Frontier:
         power, power_before = self._powers()
         return power < min(_PEAK_POWER, power_before - _PEAK_FALL)
 
-    def _only_counts(self, now: _Point, before: _Point) -> bool:
-        """Return whether the states grow steadily and polynomially, as unbounded counters do."""
-        if now.depth < _DEEP or now.calls == before.calls:
+    @property
+    def is_deep(self) -> bool:
+        """Whether the search has many levels, which it can afford only if they grow slowly."""
+        return bool(self._points) and self._points[-1].depth >= _DEEP
+
+    @property
+    def only_counts(self) -> bool:
+        """Whether the states grow steadily and polynomially, as unbounded counters do."""
+        if not self.is_deep:
+            return False
+        now = self._points[-1]
+        before = self._span_before(now)
+        if now.calls == before.calls:
             return False
         power, power_before = self._powers()
         return before.waiting < _WAITING_MIN or power > power_before - _POWER_FALL

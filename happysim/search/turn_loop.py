@@ -43,6 +43,9 @@ _PATIENCE = 2.0
 _TICK_SECONDS = 0.01
 # The part of the default budget after which a breadth-first search is seldom first to find a bug.
 SMALL_PART = 1 / 64
+# The part of the default budget for a long greedy run. That takes two counters to about 4,000,
+# which is further than a breadth-first search gets with all of it.
+_LONG_RUN_PART = 1 / 32
 
 # Searches, and yields whenever it can pause.
 Turns = Generator[None, None, None]
@@ -202,9 +205,17 @@ class TurnLoop(ABC):
     @cached_property
     def growth(self) -> RunGrowth:
         """How far the fields of the scenario's nodes grow."""
+        return self._greedy_growth(None)
+
+    @cached_property
+    def long_growth(self) -> RunGrowth:
+        """The same in a long run. It is costly, and needs a budget."""
+        return self._greedy_growth(int(_LONG_RUN_PART * self.bounds.budget.limit))
+
+    def _greedy_growth(self, long_work: int | None) -> RunGrowth:
         from happysim.search.state_sets import endless_growth  # noqa: PLC0415 - for a quick start
 
-        return endless_growth.growth_of(self._context)
+        return endless_growth.growth_of(self._context, long_work=long_work)
 
     def may_save_work(self) -> bool:
         """Return whether a sample will do, so that searches for a proof may give up early."""
@@ -222,7 +233,7 @@ class TurnLoop(ABC):
             return True
         if work < self._next_test * self.bounds.budget.limit:
             return False
-        self._next_test *= 4  # `is_endless` is costly.
+        self._next_test *= 2  # `is_endless` is costly.
         return is_endless()
 
     def wants_runs(self) -> bool:

@@ -17,6 +17,8 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
 from happysim.kernel.contract import Exploration, Plan
+from happysim.kernel.memory import release_garbage
+from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.exhaustive import EXTERNAL_STOPS, Exhaustive
 from happysim.search.guided.episode import Limits
@@ -43,12 +45,18 @@ from happysim.spec.verdict import Verdict
 # Once the search has used a small part of the default budget, it also pauses to ask for more each
 # time it has grown by this part.
 _GROWTH_PER_DECISION = 1 / 32
+# The part of the default budget that a deep search gets although it is endless. It finds bugs at
+# high counts, which runs miss. Its states then take about 120 MiB.
+_DEEP_PART = 1 / 8
 # The least that the default budget counts for a unit of `Spent.work`. So the runs lose no work if
 # a search that has stopped is charged this much for the turns that it leaves out.
 _SPARE_PRICE = 1 / 4
 # A state costs this many others if `recovers` searches from it. So the search for dead states gets
 # its first turn after only `_FEW` of them.
 _RECOVERY_STATE, _FEW = 4, 64
+
+_STOPPED_FOR_MESSAGES = info("the breadth-first search stopped early, because messages pile up")
+_STOPPED_FOR_FIELD = info("the breadth-first search stopped early, because a field grows too far")
 
 
 @dataclass
@@ -90,6 +98,8 @@ class Interleaving(TurnLoop):
         self.search_work = 0
         # What it would have done since it has stopped.
         self.spare_work = 0
+        # Why it has stopped, if that is because it cannot end.
+        self.stop_note: Note | None = None
         self.is_decided = False
 
     @cached_property
@@ -153,15 +163,34 @@ class Interleaving(TurnLoop):
         may_drop_piles = search.reduced is not None and frontier.outlook is Outlook.ENDING
         reached = self.passes.meter.states
         if not may_drop_piles and messages_pile_up(search.scenario, self.bounds.within, reached):
-            return True
-        # A field that keeps growing needs further levels, and those do not get smaller.
+            self.stop_note = _STOPPED_FOR_MESSAGES
+        elif self.needs_too_many_levels() or self.grows_forever():
+            self.stop_note = _STOPPED_FOR_FIELD
+        return self.stop_note is not None
+
+    def needs_too_many_levels(self) -> bool:
+        """Return whether a field grows for more levels than the search could afford."""
+        # Further levels do not get smaller.
         levels = self.growth.longest - self.explored.depth
         work = levels * self.search_work * self.explored.waiting / self.explored.worlds
         return bool(work > BUDGETS_TO_END[Outlook.ENDING] * self.bounds.budget.limit)
 
+    def grows_forever(self) -> bool:
+        """Return whether a field has no limit in sight, and the search has had its share."""
+        frontier = self.passes.frontier
+        if frontier.is_deep and self.search_work < _DEEP_PART * self.bounds.budget.limit:
+            return False
+        # A greedy run ignores the order of messages, and sees an assumption one node at a time.
+        is_unordered = self.search.tables.network.kind in ("unordered", "duplicating")
+        is_run_real = is_unordered and self.bounds.within is None
+        if not (is_run_real or frontier.only_counts):
+            return False
+        return bool(self.growth.goes_on and self.long_growth.goes_on)
+
     def turns_without_search(self) -> Turns:
         """Stop the search, and give the others the turns that they would have had beside it."""
         self.passes.stop()
+        release_garbage()
         work_done = self.spent.work
         while self.undecided():
             grown = (math.ceil(count * (1 + _GROWTH_PER_DECISION)) for count in self.spent)
@@ -326,7 +355,7 @@ class Interleaving(TurnLoop):
             report = replace(report, stopped="done")
         elif self.stopped == "interrupt" and report.stopped not in EXTERNAL_STOPS:
             report = report.stopped_by("interrupt")
-        verdicts = joined_verdicts(report, self.found, self.bounds, self.samplers)
+        verdicts = joined_verdicts(report, self.found, self.bounds, self.samplers, self.stop_note)
         finders = [sampler for sampler in self.samplers if sampler.found]
         if self.is_decided and finders:
             report = finders[0].report()

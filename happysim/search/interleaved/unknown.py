@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from happysim.model.note import info
+from happysim.model.note import Note, info
 from happysim.sandbox.watchdog import cause_of
 from happysim.search.runs.sampler import Sampler
 from happysim.spec.property import Property, Sort
@@ -16,12 +16,17 @@ from happysim.spec.verdict import Unknown, Verdict
 
 
 def joined_verdicts(
-    report: Report, found: Mapping[Property, Verdict], bounds: Bounds, samplers: Sequence[Sampler]
+    report: Report,
+    found: Mapping[Property, Verdict],
+    bounds: Bounds,
+    samplers: Sequence[Sampler],
+    stop_note: Note | None = None,
 ) -> dict[Property, Verdict]:
     """Return the verdicts of the search's `report`, with those that other searches have `found`.
 
     If both have a run, the search's is preferred, because it is shortest. If a limit has left a
-    property undecided, its verdict says what the search and the `samplers` have covered.
+    property undecided, its verdict says what the search and the `samplers` have covered. It also gets
+    the `stop_note`, which says why the search has stopped before the others.
     """
     verdicts = dict(report.verdicts)
     for prop, verdict in report.verdicts.items():
@@ -32,7 +37,10 @@ def joined_verdicts(
         elif report.stopped == "done":
             verdicts[prop] = Unknown(prop, reason=OTHERS_DECIDED)
         elif isinstance(verdict, Unknown) and report.stopped in STOPPED:
-            verdicts[prop] = with_coverage_text(verdict, report, bounds, samplers)
+            covered = with_coverage_text(verdict, report, bounds, samplers)
+            if stop_note is not None:
+                covered = replace(covered, notes=(*covered.notes, stop_note))
+            verdicts[prop] = covered
     return verdicts
 
 

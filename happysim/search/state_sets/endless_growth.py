@@ -3,10 +3,14 @@
 Each process in turn takes a step that makes one of its fields larger than ever, or else the step to
 its least visited local state. The scenario seems infinite if new states keep turning up. The
 breadth-first search, the prover and the advice on a sample all use this one answer.
+
+Before the breadth-first search is given up for such a field, a *long run* confirms the answer. It
+goes far beyond the other, so it sees the end of a counter with a high limit.
 """
 
 from __future__ import annotations
 
+import sys
 from collections import Counter, deque
 from collections.abc import Iterable
 from typing import NamedTuple
@@ -52,10 +56,22 @@ class RunGrowth(NamedTuple):
 
 
 class GreedyRun:
-    """A run from `start` inside `region`. If `only` is given, no other quantity counts."""
+    """A run from `start` inside `region`. If `only` is given, no other quantity counts.
 
-    def __init__(self, region: Region, start: World, only: Quantity | None = None) -> None:
+    If `long_work` is given, it is a long run, which only that much work limits. It also answers
+    each message only once, so that on an unordered network it is a real run.
+    """
+
+    def __init__(
+        self,
+        region: Region,
+        start: World,
+        only: Quantity | None = None,
+        long_work: int | None = None,
+    ) -> None:
         self._only = only
+        self._is_long = long_work is not None
+        self._work_max = max(_WORK_MAX, long_work or 0)
         self._region = region
         self._graph = region.graph
         faults = self._graph.tables.faults
@@ -72,8 +88,9 @@ class GreedyRun:
 
     def _seems_endless(self) -> bool:
         """Make the run, and return whether it still reaches new local states after many rounds."""
-        idle_rounds, work_max = 0, self._graph.work + _WORK_MAX
-        for _ in range(_ROUNDS):
+        idle_rounds = 0
+        work_max = self._graph.work + self._work_max
+        for _ in range(sys.maxsize if self._is_long else _ROUNDS):
             if self._graph.work > work_max:
                 break
             seen_before = len(self._seen)
@@ -103,7 +120,10 @@ class GreedyRun:
                 if step.after == NONE or self._region.exit_of(slot, step.after):
                     continue
                 if step.after == state:
-                    self._post(step.sends)
+                    if self._is_long and message != NONE and step.sends:
+                        sideways.append((message, step))
+                    else:
+                        self._post(step.sends)
                 elif self._new_records(slot, step.after):
                     self._take(slot, message, step)
                     return
@@ -140,10 +160,12 @@ class GreedyRun:
                 inbox.appendleft(message)
 
 
-def growth_of(search: CheckedSearch, only: Quantity | None = None) -> RunGrowth:
+def growth_of(
+    search: CheckedSearch, only: Quantity | None = None, long_work: int | None = None
+) -> RunGrowth:
     """Return how the fields grow, or `only` one quantity, in a run of `search` that heads for that.
 
-    It is a guess, for which any network is taken to be unordered.
+    It is a guess, for which any network is taken to be unordered. See `GreedyRun` for `long_work`.
     """
     tables = search.tables
     if tables.has_programs or tables.externals or search.bounds.coverage:
@@ -156,6 +178,6 @@ def growth_of(search: CheckedSearch, only: Quantity | None = None) -> RunGrowth:
     try:
         with declining_hangs():
             region = Region(LocalGraph(search, [start]), constraint, None)
-            return GreedyRun(region, start, only).growth()
+            return GreedyRun(region, start, only, long_work).growth()
     except Declined:
         return RunGrowth()
