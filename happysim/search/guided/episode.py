@@ -16,6 +16,7 @@ from happysim.search.guided.caps import Cap
 from happysim.search.guided.checker import GuidedChecker, Novelty
 from happysim.search.guided.flooding import FloodingRuns
 from happysim.search.guided.model import PLAIN, STYLES, Model, Patience
+from happysim.search.guided.new_kinds import NewKinds, Streak
 from happysim.search.guided.redeliveries import RedeliveryRuns
 from happysim.search.guided.runs import GuidedRuns
 from happysim.search.liveness.monitor_state import MonitorState
@@ -77,7 +78,8 @@ class Hit(NamedTuple):
 class Run(NamedTuple):
     """What one guided run adds to a `Tally`, and its new `hits`, each with its property's index.
 
-    `quiet_runs` is None for a flooding or a capped run, which cannot say that nothing is new.
+    `quiet_runs` and `streak` are None for a flooding or a capped run, which cannot say that nothing
+    is new.
     """
 
     steps: int
@@ -92,6 +94,7 @@ class Run(NamedTuple):
     # The total size of the local states on which it called handlers.
     values_read: int = 0
     answers: Answers | None = None
+    streak: Streak | None = None
 
 
 @dataclass
@@ -99,6 +102,7 @@ class Tally:
     """The totals of some guided runs. `work` estimates their cost; see `search/runs/work.py`.
 
     `quiet_runs` is the number of runs in a row that found nothing new, in the last run's episode.
+    `streak` is that of the longest episode, because each one first finds the known states again.
     """
 
     runs: int = 0
@@ -108,6 +112,7 @@ class Tally:
     depth: int = 0
     quiet_runs: int = 0
     surcharge: int = 0
+    streak: Streak = field(default_factory=Streak)
 
     def add(self, run: Run) -> None:
         """Count `run`."""
@@ -118,6 +123,8 @@ class Tally:
         self.surcharge += run.surcharge
         self.depth = max(self.depth, run.depth)
         self.quiet_runs = self.quiet_runs if run.quiet_runs is None else run.quiet_runs
+        if run.streak is not None and run.streak.runs > self.streak.runs:
+            self.streak = run.streak
 
     def has_reached(self, limits: Limits) -> bool:
         """Return whether these runs have used up one of the `limits`."""
@@ -164,6 +171,8 @@ class Episode:
             if plan.may_guess and number % _EXACT_EVERY < _EXACT_EVERY - 1:
                 self.model.ignore_clocks()
             setup = self.model.setup
+            self._new_kinds = NewKinds(self.model.values, setup.has_crashes)
+            self.model.new_kinds = self._new_kinds
             kind: type[GuidedRuns] = GuidedRuns
             if setup.redelivers:
                 kind = RedeliveryRuns
@@ -210,6 +219,7 @@ class Episode:
         steps, calls, checks, _ = self._counts = now
         calls += self.model.idle_ticks.calls if self.model.idle_ticks else 0
         quiet_runs = tally.quiet_runs + 1 if now[1:] == before[1:] else 0
+        streak = self._new_kinds.end_run(now[3] - before[3])
         tables.surcharges.add_checks(checks - before[2], evaluations)
         run = Run(
             steps - tally.steps,
@@ -222,6 +232,7 @@ class Episode:
             tables.surcharges.total - charged,
             self.model.values_read - values_read,
             self.model.checker.convergence.new_answers(),
+            None if self.model.setup.floods else streak,
         )
         tally.add(run)
         if self._recorder is not None:

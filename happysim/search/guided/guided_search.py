@@ -148,11 +148,14 @@ class GuidedSearch:
 
     @property
     def outlook(self) -> str:
-        """A phrase for the verdict that says whether the runs were still finding new states."""
+        """A phrase for the verdict that says whether the runs still found new kinds of state."""
         tally = self.tally
-        if tally.quiet_runs < max(1, min(_QUIET_RUNS, tally.runs // 2)):
-            return "new states were still turning up"
-        return f"no new kind of state in the last {count_of(tally.quiet_runs, 'guided run')}"
+        if _is_saturated(tally.runs, tally.quiet_runs):
+            return f"no new kind of state in the last {count_of(tally.quiet_runs, 'guided run')}"
+        if _is_saturated(tally.streak.runs, tally.streak.quiet_runs):
+            runs = count_of(tally.streak.quiet_runs, "guided run")
+            return f"hardly any new kind of state in the last {runs}"
+        return "new states were still turning up"
 
     @property
     def explored(self) -> Exploration:
@@ -299,7 +302,7 @@ class GuidedSearch:
             episode.work_max = _CAPPED_WORK
             for run in self._within_limits(self._made_here(episode)):
                 # A lack of new states below a cap says nothing about the whole scenario.
-                yield run._replace(stale_steps=0, quiet_runs=None)
+                yield run._replace(stale_steps=0, quiet_runs=None, streak=None)
             del episode
             gc.collect()  # Its tables are cyclic, and collections are rare.
 
@@ -405,6 +408,10 @@ class GuidedSearch:
         verdict = search.verdict(prop, Finding(0, run.wrong), run.schedule, start)
         verdict = found_after(verdict, self.runs, Unit.RUNS)
         return replace(verdict, notes=(origin(f"found in guided run {self.runs:,}"),))
+
+
+def _is_saturated(runs: int, quiet_runs: int) -> bool:
+    return quiet_runs >= max(1, min(_QUIET_RUNS, runs // 2))
 
 
 def explored_by(tally: Tally, limits: Limits) -> Exploration:

@@ -17,6 +17,7 @@ from happysim.search.guided.caps import Cap
 from happysim.search.guided.checker import GuidedChecker, State
 from happysim.search.guided.columns import Columns
 from happysim.search.guided.idle_ticks import IdleTicks
+from happysim.search.guided.new_kinds import NewKinds
 from happysim.search.guided.values import Numbers, Values
 from happysim.search.vacuity.reached import Path
 from happysim.spec.property import Property
@@ -112,7 +113,8 @@ class Model:
     it, because coverage needs them. `patience` is given if the property has `patient` rules.
     `style` is one of `STYLES`, and `cap` hides some timers and actions. `admits` is as in `Plan`.
 
-    `values_read` is the total size of the local states for which `outcomes` was called.
+    `values_read` is the total size of the local states for which `outcomes` was called. If
+    `new_kinds` is set, it gets each new local state.
     """
 
     def __init__(
@@ -133,6 +135,7 @@ class Model:
         self.tables = tables = checker.tables
         self.found: dict[Property, tuple[int, tuple[Choice, ...]]] = {}
         self.values = Values(tables.names)
+        self.new_kinds: NewKinds | None = None
         self._classes, self._events = Numbers(), Numbers()
         # The steps by their numbers.
         self.steps: list[Effect | Choice] = []
@@ -348,6 +351,8 @@ class Model:
         value = self.tables.states[slot].values[state]
         kind = process.at(value).kind if process.upgrades else process.kind
         layout, content = self._columns.split(kind, value)
+        if self.new_kinds is not None:
+            self.new_kinds.add_state(layout, content)
         return layout, value.status == local_step.UP, content
 
     def message(self, number: int) -> tuple[int, int, int, Frozen, int]:

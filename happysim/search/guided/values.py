@@ -181,22 +181,23 @@ class Values:
         return order + self._leaning(values[one], values[other]) if order == CONFLICT else order
 
     def _measure(self, number: int) -> int | None:
-        """Return the size of a value: itself, its length, or the first size in a record."""
-        return self._size(self.numbers.by_number[number])
+        """Return the `size` of the value with this `number`."""
+        return self.size(self.numbers.by_number[number])
 
-    def _size(self, value: Any) -> int | None:
+    def size(self, value: Any) -> int | None:
+        """Return the size of a frozen value: itself, its length, or the first size in a record."""
         category = self.category(value)
         if category == ATOM:
             return max(-_LARGEST, min(value, _LARGEST)) if type(value) is int else None
         if category == RECORD or (category == TUPLE and self._is_ballot(value)):
-            return next((size for size in map(self._size, value[1:]) if size is not None), None)
+            return next((size for size in map(self.size, value[1:]) if size is not None), None)
         return (len(value) - 1) // (2 if category == DICT else 1)
 
     def _leaning(self, one: Any, other: Any) -> int:
         if self._shared_category(one, other) in (LIST, TUPLE, RECORD):
             pairs = zip(one[1:], other[1:], strict=False)
             return next((self._leaning(a, b) for a, b in pairs if a != b), EQUAL)
-        mine, theirs = self._size(one), self._size(other)
+        mine, theirs = self.size(one), self.size(other)
         return EQUAL if mine is None or theirs is None else order_of(mine, theirs)
 
     def _shared_category(self, one: Any, other: Any) -> int:
@@ -230,7 +231,7 @@ class Values:
 
     def _order_atoms(self, one: Any, other: Any, by_text: bool) -> int:
         if type(one) is int is type(other):
-            return order_of(self._size(one), self._size(other))
+            return order_of(self.size(one), self.size(other))
         if int in (type(one), type(other)) or self.category(one) or self.category(other):
             return CONFLICT
         mine, theirs = (e.text if by_text else e.truth for e in map(self.atom, (one, other)))

@@ -25,8 +25,8 @@ def joined_verdicts(
     """Return the verdicts of the search's `report`, with those that other searches have `found`.
 
     If both have a run, the search's is preferred, because it is shortest. If a limit has left a
-    property undecided, its verdict says what the search and the `samplers` have covered. It also gets
-    the `stop_note`, which says why the search has stopped before the others.
+    property undecided, its verdict says what the search and the `samplers` have covered. It also
+    gets the `stop_note`, which says why the search has stopped before the others.
     """
     verdicts = dict(report.verdicts)
     for prop, verdict in report.verdicts.items():

@@ -15,6 +15,7 @@ from happysim.search.guided import batches
 from happysim.search.guided.batches import Batch, Slices, whole_episode
 from happysim.search.guided.episode import Hit, Limits, Plan, Run, Tally
 from happysim.search.guided.guided_search import GuidedSearch, Options, explored_by
+from happysim.search.guided.new_kinds import Streak
 from happysim.spec.scenario import Bounds
 from tests.support.kernels import one_kernel
 from tests.support.nodes import chain
@@ -105,6 +106,13 @@ def test_a_search_is_saturated_if_half_of_its_runs_saw_nothing_new(runs, quiet_r
     saturated = f"no new kind of state in the last {quiet_runs:,} guided runs"
     saturated = saturated.replace(" 1 guided runs", " 1 guided run")
     assert search.outlook == (saturated if is_saturated else "new states were still turning up")
+
+
+def test_a_later_episode_that_finds_the_known_states_again_shows_nothing_new():
+    search = search_of()
+    for streak in Streak(9000, 8000), Streak(1, 0), None:
+        search.tally.add(run_of()._replace(streak=streak))
+    assert search.outlook == "hardly any new kind of state in the last 8,000 guided runs"
 
 
 def test_the_first_state_of_a_run_is_not_a_step():

@@ -26,6 +26,7 @@ from happysim.proofs import bounded_proof_of
 from happysim.runner.samples import as_sample
 from happysim.search import turn_loop
 from happysim.search.interleaved.passes import Passes
+from happysim.search.state_sets import endless_growth
 from happysim.search.state_sets.prover import Prover
 from happysim.search.turn_loop import TurnLoop
 from happysim.spec.budget import Budget, budget_sample_of
@@ -117,6 +118,32 @@ def test_fields_that_keep_growing_stop_the_search_without_any_message(network, s
     assert not budget_sample_of(verdict).may_be_finite
     assert verdict.reason.endswith("; a field keeps growing")
     assert stops
+
+
+@pytest.fixture
+def short_greedy_runs(monkeypatch):
+    """Scale the greedy runs down to the small budgets of these tests."""
+    monkeypatch.setattr(endless_growth, "_ROUNDS", 40)
+    monkeypatch.setattr(endless_growth, "_WORK_MAX", 20_000)
+
+
+@pytest.mark.parametrize("names", ["ab", "abc"])
+@pytest.mark.usefixtures("short_greedy_runs")
+def test_a_search_stops_although_it_is_deeper_than_the_greedy_run(names, monkeypatch):
+    prop = counting(Counter, names, None)
+    early = searched(prop)
+    assert any("stopped early, because a field grows" in note for note in early[prop].notes)
+    monkeypatch.setattr(TurnLoop, "may_save_work", lambda loop: False)
+    whole = searched(prop)
+    assert 2 * early.worlds < whole.worlds
+    assert not any("stopped early" in note for note in whole[prop].notes)
+
+
+@pytest.mark.usefixtures("short_greedy_runs")
+def test_a_counter_whose_limit_only_the_long_run_sees_keeps_its_proof(stops):
+    prop = counting(Counter, "ab", 80)
+    assert searched(prop)[prop].exhaustive
+    assert not stops
 
 
 @pytest.mark.parametrize("most", [slow_case(None), 60])

@@ -77,3 +77,29 @@ def test_the_run_has_a_limit_on_its_work():
     growth = growth_in(Picker("a"))
     assert growth.goes_on
     assert growth.longest < 200
+
+
+class AsksOnce(Node):
+    has_asked: bool = False
+    grants: int = 0
+
+    @action(when=lambda self: not self.has_asked)
+    def acquire(self, host):
+        self.has_asked = True
+        host.send("server", Acquire())
+
+    @on(Grant)
+    def count(self, host, sender, grant):
+        self.grants += 1
+
+
+class Stateless(Node):
+    @on(Acquire)
+    def grant(self, host, sender, request):
+        host.send(sender, Grant())
+
+
+def test_a_long_run_answers_each_message_only_once():
+    prop = always(lambda: World.of(AsksOnce("client"), Stateless("server")))(lambda world: True)
+    growth = growth_of(CheckedSearch(prop.scenario, [], Bounds()), long_work=1)
+    assert (growth.goes_on, growth.largest) == (False, 1)

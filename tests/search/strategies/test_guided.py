@@ -10,6 +10,7 @@ import pytest
 from benchmarks.planted.deep_bugs import BUGS
 from happysim import (
     DeterminismError,
+    Faults,
     Node,
     PropertyError,
     ScenarioError,
@@ -17,6 +18,7 @@ from happysim import (
     action,
     always,
     check,
+    durable,
     explore,
     guided,
     monitor,
@@ -42,6 +44,14 @@ from tests.support.kernels import needs_native, one_kernel
 from tests.support.tables import slow_case
 
 pytestmark = one_kernel
+
+
+class Counter(Node):
+    count: int = durable(0)
+
+    @action
+    def add(self, host):
+        self.count += 1
 
 
 def below(limit, **arguments):
@@ -193,12 +203,21 @@ def test_bad_arguments_are_rejected(bad):
 
 
 def test_unknown_says_whether_new_states_were_still_turning_up():
-    endless = explore(dials, prop := below(2000), by=guided(runs=200))
+    endless = explore(dials, prop := below(2000), by=guided(runs=4))
     assert str(endless[prop]) == (
-        f"Unknown (no violation in 200 guided runs of up to {endless.depth - 1} steps; "
+        f"Unknown (no violation in 4 guided runs of up to {endless.depth - 1} steps; "
         "new states were still turning up)"
     )
     assert "no new kind of state in the last 2,000" in str(check(below(9, most=2), by=guided()))
+
+
+@pytest.mark.parametrize("crashes", [0, 1])
+def test_higher_counts_are_not_new_kinds_of_state(crashes):
+    def counters():
+        return World.of(Counter("a"), Counter("b"), faults=Faults(crashes=crashes))
+
+    verdict = check(always(counters)(lambda world: True), by=guided(runs=1000))
+    assert "hardly any new kind of state in the last" in str(verdict)
 
 
 @pytest.mark.slow
