@@ -19,7 +19,7 @@ _TOLERANCE = 1 / 8
 
 
 class Streak(NamedTuple):
-    """An episode has made so many `runs`, of which the last `quiet_runs` saw hardly any new kind."""
+    """The `runs` of an episode, of which the last `quiet_runs` saw hardly any new kind."""
 
     runs: int = 0
     quiet_runs: int = 0
