@@ -62,6 +62,7 @@ def verify(  # noqa: PLR0913 - each is a keyword
     Raises:
         AssertionError: With the shrunk counterexample, or with the reason why the check is
             inconclusive.
+        HappysimError: If a handler misuses the API, or the property itself raises.
     """
     __tracebackhide__ = True
     if budget is not None and not (isinstance(budget, int | float) and budget > 0):

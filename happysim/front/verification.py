@@ -114,6 +114,9 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
         write(joined(texts))
         raise KeyboardInterrupt
     texts += ["\n".join(verdict_lines([row], screen, False)) for row in rows]
+    for failure in violations.values():
+        if error := error_behind(failure.verdict):
+            raise type(error)(joined(texts))
     return Verified([verdict_with_notes(*each) for each in reports.items()], joined(texts))
 
 

@@ -132,6 +132,11 @@ def declare(name: str, method: Any, when: Any, over: Any) -> Action:
             f"{where}: when={when!r:.60} is not a function; write when=lambda self: ..."
         )
     if over is None:
+        if when is not None and not _takes_only_node(when):
+            raise ProtocolError(
+                f"{where}: its guard must take only the node, because it gets no host; write "
+                "when=lambda self: ..."
+            )
         return Action(name, when)
     arity = _arity(method)
     if not arity:
@@ -155,6 +160,11 @@ def declare(name: str, method: Any, when: Any, over: Any) -> Action:
     except (TypeError, ProtocolError) as error:
         raise ProtocolError(f"{where}: {error}") from None
     return Action(name, when, None, constant, arity, takes_values)
+
+
+def _takes_only_node(guard: Callable[..., object]) -> bool:
+    # A decorator may supply the other arguments.
+    return hasattr(guard, "__wrapped__") or accepts(guard, 1)
 
 
 def _with_arguments(steps: Iterable[str]) -> tuple[tuple[str, tuple[Any, ...]], ...]:

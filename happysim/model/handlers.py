@@ -7,11 +7,12 @@ import sys
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from traceback import walk_stack
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
+from types import FunctionType, UnionType
+from typing import TYPE_CHECKING, Any, ClassVar, NoReturn, TypeVar, overload
 
 from happysim.content.wrong_calls import explained, explained_with
 from happysim.errors import ProtocolError
-from happysim.model.actions import Action, declare
+from happysim.model.actions import Action, accepts, declare
 from happysim.model.foreign import Foreign
 from happysim.model.host_ping import HostPing
 from happysim.model.tcp.notices import Disconnected, PeerClosed
@@ -57,10 +58,7 @@ class _On:
         """Handle these message classes: `handler(self, host, sender, message)`."""
         for kind in messages:
             if not (isinstance(kind, type) and dataclasses.is_dataclass(kind)):
-                shown = getattr(kind, "__name__", repr(kind))
-                raise ProtocolError(
-                    f"@on({shown}): not a message class; decorate the class with @message first"
-                )
+                raise _not_a_message_class(kind)
         if not messages:
             raise ProtocolError("@on() needs a message class; write @on(SomeMessage)")
         return _marker("message", messages)
@@ -81,6 +79,35 @@ class _On:
         The method is called as `handler(self, host, sender, copy)`, with a copy of what was sent.
         """
         return _marker("message", (Foreign,))(method)
+
+    if not TYPE_CHECKING:  # Type checkers would accept any name.
+
+        def __getattr__(self, name: str) -> NoReturn:
+            raise AttributeError(
+                f"there is no @on.{name}; write @on(SomeMessage) for a message, "
+                '@on.timer("name") for a timer, and `def on_start(self, host)` without a decorator '
+                "for the start and each restart"
+            )
+
+
+def _not_a_message_class(given: object) -> ProtocolError:
+    """Return the error for `@on(given)`."""
+    if isinstance(given, str):
+        return ProtocolError(
+            f"@on({given!r}): it takes the class of a message, as in @on(SomeMessage); for a "
+            f"timer, write @on.timer({given!r})"
+        )
+    if isinstance(given, FunctionType):
+        return ProtocolError(f"@on on {given.__qualname__} lacks its class; write @on(SomeMessage)")
+    if isinstance(given, list | tuple | set | UnionType):
+        return ProtocolError("@on takes several classes one by one; write @on(First, Second)")
+    if dataclasses.is_dataclass(given):
+        name = type(given).__name__
+        return ProtocolError(f"@on({given!r}): it takes the class itself; write @on({name})")
+    shown = getattr(given, "__name__", repr(given))
+    return ProtocolError(
+        f"@on({shown}): not a message class; decorate the class with @message first"
+    )
 
 
 on = _On()
@@ -134,7 +161,15 @@ def action(method: Any = None, *, when: Any = None, over: Any = None) -> Any:
         declared = declare(getattr(function, "__name__", ""), function, when, over)
         return _marker("action", (declared,))(function)
 
-    return mark if method is None else mark(method)
+    if method is None:
+        return mark
+    is_lambda = getattr(method, "__name__", "") == "<lambda>"
+    if not callable(method) or (is_lambda and not accepts(method, 2) and over is None):
+        raise ProtocolError(
+            "@action takes only keywords; write @action, @action(when=lambda self: ...) or "
+            "@action(over=[...]). An action has the name of its method"
+        )
+    return mark(method)
 
 
 def _marker(kind: str, what: tuple[Any, ...]) -> Callable[[_F], _F]:

@@ -69,6 +69,11 @@ def timer_with_data(site: Site, name: str, data: Any, where: str) -> str:
 
 def check_timer(site: Site, name: str, where: str) -> None:
     """Raise `ProtocolError` if the node at `site` has no handler for the timer `name`."""
+    if not isinstance(name, str):
+        raise ProtocolError(
+            f"{where}: it takes the name of a timer first, not a {type(name).__name__}; write "
+            'host.set_timer("name", seconds=1), and handle it with @on.timer("name")'
+        )
     if name not in site.timers:
         known = ", ".join(map(repr, site.timers)) or "none"
         raise ProtocolError(

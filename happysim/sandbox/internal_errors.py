@@ -64,7 +64,8 @@ def raise_if_internal(error: BaseException) -> None:
 def instruction_at(trace: TracebackType) -> str:
     """Return the name of the bytecode instruction at which the frame of `trace` raised."""
     names = (dis.opname[each] for each in trace.tb_frame.f_code.co_code[trace.tb_lasti :: -2])
-    return next(name for name in names if name != "CACHE")
+    # The frame of a compiled extension may have no instructions.
+    return next((name for name in names if name != "CACHE"), "")
 
 
 def _accident(error: BaseException, is_wrapped: bool) -> TracebackType | None:

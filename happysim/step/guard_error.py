@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from happysim.errors import ProtocolError
 from happysim.model.actions import Action
+from happysim.model.node import Node
 from happysim.sandbox.internal_errors import raise_if_internal
+from happysim.step.usage.exceptions import missing_on_node
 
 
 class GuardError(ProtocolError):
@@ -20,9 +22,17 @@ class GuardError(ProtocolError):
         """
         raise_if_internal(error)
         said = f"{type(error).__name__}: {error}"
-        if declared.over is None:
+        if problem := _missing_name(error):
+            made = cls(f"{where}: in its guard, {problem}")
+        elif declared.over is None:
             made = cls(f"{where}: its guard raised {said}; a guard should only read fields")
         else:
             made = cls(f"{where}: its over= or its guard raised {said}")
         made.action = declared.name
         return made
+
+
+def _missing_name(error: BaseException) -> str:
+    if isinstance(error, AttributeError) and isinstance(error.obj, Node):
+        return missing_on_node(error.obj.__class__, error.name or "", has_host=False)
+    return ""

@@ -20,7 +20,7 @@ from happysim.sandbox.panics import exception_or_panic
 from happysim.step.announcements import MomentLog
 from happysim.step.guards import action_arguments
 from happysim.step.handler_result import Picks, reject_result
-from happysim.step.local_step import Event, NodeState, raised_by
+from happysim.step.local_step import Event, NodeState, raised_in_handler
 from happysim.step.node_setup import NodeSetup
 
 
@@ -99,13 +99,13 @@ def call_handler(
             return Stopped.NOTHING_TO_CHOOSE
         raise
     except (exception_or_panic(), SystemExit) as error:
-        failure = raised_by(sandbox.where, error, getattr(process.kind, name))
+        failure = raised_in_handler(sandbox.where, error, process.kind, name)
 
     host._closed = True
     if host._no_clock is not None:  # The handler has caught this error.
         raise host._no_clock
     if result is not None:
-        reject_result(result, sandbox.where)
+        reject_result(result, sandbox.where, getattr(process.kind, name))
     return failure
 
 

@@ -6,13 +6,17 @@ each `choose`. Each other outcome needs another run, whose *picks* say which opt
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
+import ast
+import inspect
+from collections.abc import Coroutine, Generator
 from typing import NamedTuple, NoReturn
 
 from happysim.content.freeze import Frozen
 from happysim.errors import ProtocolError
 from happysim.model.host import UNNAMED
 from happysim.step.local_step import Outcome
+from happysim.step.usage.declarations import users_function
+from happysim.step.usage.source import at_definition, at_line, nodes_of
 
 # For each `choose` of a handler, in order, the index of the option that it returns.
 Picks = tuple[int, ...]
@@ -44,11 +48,33 @@ def other_picks(options: list[list[Frozen]], picks: Picks, fixed: int) -> list[P
     ]
 
 
-def reject_result(result: object, where: str) -> NoReturn:
-    """Raise `ProtocolError` because the handler `where` returned `result` instead of None."""
+def reject_result(result: object, where: str, handler: object = None) -> NoReturn:
+    """Raise `ProtocolError` because `handler`, described by `where`, has returned `result`."""
     if isinstance(result, Coroutine):
         result.close()
-    raise ProtocolError(
-        f"{where} returned a {type(result).__name__}; a handler must return None, "
-        "and cannot be a generator or a coroutine"
+    error = ProtocolError(
+        f"{where} returned a {type(result).__name__}; a handler must return None. "
+        f"{_instead_of_returning(result)}"
+    )
+    function = users_function(handler)
+    if function is None:
+        raise error
+    code = getattr(inspect.unwrap(function), "__code__", function.__code__)
+    exits = [node for node in nodes_of(code) if isinstance(node, ast.Return) and node.value]
+    if len(exits) == 1:
+        raise at_line(error, code, exits[0].lineno)
+    raise at_definition(error, code)
+
+
+def _instead_of_returning(result: object) -> str:
+    if isinstance(result, Generator):
+        return (
+            "It cannot be a generator: to send, call host.send(to, message), and to wait, make it "
+            "`async def` and write `await host.sleep(seconds)` or `await host.call(to, request)`"
+        )
+    if isinstance(result, Coroutine):
+        return "To wait for a coroutine, make the handler `async def` and write `await`"
+    return (
+        "To answer a node, call host.reply(message), and to answer a client, host.respond(value). "
+        "Only a @remote method answers with `return`"
     )

@@ -14,13 +14,14 @@ from typing import Any, NamedTuple
 from happysim.content.freeze import Frozen
 from happysim.model.disk import BadRecord, DiskFault, Image, Sync
 from happysim.model.faults import DISK_BUDGETS
+from happysim.model.node import Node
 from happysim.model.raised import Line, Place, Raised, error_stack
 from happysim.model.script import Operation, Response
 from happysim.model.tcp.calls import ConnectionCall
-from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.watchdog import end_if_out_of_memory
+from happysim.step.usage.exceptions import raise_if_misuse
 
 # A node is FAILING if its handler did not catch `DiskFull`. Its only next step is a crash.
 NEW, UP, FAILING, DOWN = "new", "up", "failing", "down"
@@ -149,10 +150,24 @@ _SHIM_MODULE = "happysim.programs.shims.install"
 _OWNERSHIP = Ownership()
 
 
-def raised_by(where: str, error: BaseException, handler: Any = None) -> Raised:
+def raised_by(where: str, error: BaseException) -> Raised:
     """Return `described(...)` as a violation. Raises `InternalError` for a bug of happysim."""
     raise_if_internal(error)
-    return described(where, error, handler)
+    return described(where, error)
+
+
+def raised_in_script(name: str, error: BaseException) -> Raised:
+    """Like `raised_by`, for the script `name`. Raises `ProtocolError` for a misuse of the API."""
+    raise_if_internal(error)
+    raise_if_misuse(f"script {name}", error)
+    return described(f"script {name}", error)
+
+
+def raised_in_handler(where: str, error: BaseException, kind: type[Node], name: str) -> Raised:
+    """Like `raised_in_script`, for the handler `name` of the class `kind`."""
+    raise_if_internal(error)
+    raise_if_misuse(where, error, kind, name)
+    return described(where, error, getattr(kind, name))
 
 
 def described(where: str, error: BaseException, handler: Any = None) -> Raised:
@@ -170,9 +185,6 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
-        is_of_timer = any(kind == "timer" for kind, _ in HANDLES.of(handler))
-        if is_of_timer and code.co_argcount == 3:
-            advice = "; without seconds=, the second argument of set_timer is the delay, not data"
     place = getattr(error, "happysim_place", None)
     if place is None:
         stack = error_stack("traceback", error, _OWNERSHIP)

@@ -7,6 +7,8 @@ from typing import Any
 from happysim.content.freeze import Frozen, can_freeze, freeze, freeze_attributes
 from happysim.errors import ProtocolError
 from happysim.model.node import Node
+from happysim.step.usage.declarations import assignment_of
+from happysim.step.usage.source import at_line
 
 
 def freeze_fields(
@@ -46,10 +48,13 @@ def _check_names(kind: type[Node], values: dict[str, Any], name: str, where: str
     if values.get("name") != name:
         raise ProtocolError(f"{where}: a node's name ({name!r}) cannot be changed")
     for extra in sorted(set(values) - {"name", *kind.happysim_fields}):
-        raise ProtocolError(
+        error = ProtocolError(
             f"{where}: {name}.{extra} is not a declared field of {kind.__name__}; "
             f"declare it in the class with a type: `{extra}: ... = ...`"
         )
+        if assignment := assignment_of(kind, extra):
+            raise at_line(error, *assignment)
+        raise error
     for missing in sorted(set(kind.happysim_fields) - set(values)):
         raise ProtocolError(
             f"{where}: {name}.{missing} was deleted, or an `__init__` did not set it; set it to "

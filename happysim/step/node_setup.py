@@ -19,6 +19,7 @@ from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.call_limit import limited
 from happysim.step.node_disk import NodeDisk
 from happysim.step.node_fields import freeze_fields
+from happysim.step.usage.declarations import check_class
 
 _T = TypeVar("_T")
 # A handler's first runs are all checked for determinism, then one in `CHECKED_EVERY`.
@@ -49,6 +50,7 @@ class NodeSetup:
     call_seconds: float | None = None
 
     def __post_init__(self) -> None:
+        check_class(self.kind)
         # Intercept clocks, randomness and I/O, even if the class has imported such a function.
         watch()
         rebind_from(self.kind)

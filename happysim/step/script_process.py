@@ -36,7 +36,15 @@ from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
-from happysim.step.local_step import ADVICE, Event, Outcome, ScriptState, raised_by, response_parts
+from happysim.step.local_step import (
+    ADVICE,
+    Event,
+    Outcome,
+    ScriptState,
+    raised_in_script,
+    response_parts,
+)
+from happysim.step.usage.exceptions import raise_if_misuse
 
 _TIMED_OUT = freeze(TimedOut())
 _INVOKE, _CHOOSE = Event("invoke"), Event("act", CHOOSE)
@@ -150,6 +158,7 @@ class ScriptProcess:
         except HappysimError:
             raise
         except (exception_or_panic(), SystemExit) as error:
+            raise_if_misuse(f"script {self.name}", error)
             raise ProtocolError(f"{where}: raised {type(error).__name__}: {error}") from error
         if self._content(step) != self._content(again):
             raise DeterminismError(f"{where}: its requests differ in two identical runs; {ADVICE}")
@@ -269,7 +278,7 @@ class ScriptProcess:
         except HappysimError:
             raise
         except (exception_or_panic(), SystemExit) as error:
-            return Outcome(None, sends, raised=raised_by(f"script {self.name}", error))
+            return Outcome(None, sends, raised=raised_in_script(self.name, error))
         if isinstance(asked, Request | Post):
             self._sent(asked, number)  # report an invalid request as an error of this step
         return Outcome(ScriptState(answers, False), (*sends, *map(self._sent, posted)), records)

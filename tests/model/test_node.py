@@ -195,7 +195,7 @@ def field_hidden_by_a_view(field: str) -> None:
         (two_for_a_timer, ["Twice", "one", "two", "tick", "keep one"]),
         (name_declared_again, ["Named.name", "remove it"]),
         (lambda: on(int), ["@on(int)", "@message"]),
-        (lambda: on(Ping()), ["@on(", "@message"]),
+        (lambda: on(Ping()), ["@on(", "write @on(Ping)"]),
         (on, ["@on()", "@on(SomeMessage)"]),
         (on.timer, ["@on.timer("]),
         (lambda: on.timer(3), ["@on.timer("]),

@@ -169,7 +169,7 @@ def test_data_without_a_delay_is_rejected_with_advice() -> None:
         World.of(Wrong("n"))
 
 
-def test_a_number_without_a_delay_is_the_delay_and_the_violation_says_so() -> None:
+def test_a_number_without_a_delay_is_the_delay_and_the_error_says_so() -> None:
     class Numbered(Node):
         def on_start(self, host: Host) -> None:
             host.set_timer("t", 7)
@@ -177,8 +177,8 @@ def test_a_number_without_a_delay_is_the_delay_and_the_violation_says_so() -> No
         @on.timer("t")
         def ring(self, host: Host, job: int) -> None: ...
 
-    verdict = check(always(World.of(Numbered("n")))(lambda world: True))
-    assert "the second argument of set_timer is the delay" in verdict.reason
+    with pytest.raises(ProtocolError, match="the second argument of set_timer is the delay"):
+        check(always(World.of(Numbered("n")))(lambda world: True))
 
 
 class Peer(Node):

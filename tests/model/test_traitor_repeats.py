@@ -90,7 +90,7 @@ class Announcer(Node):
     @action(when=lambda self: len(self.marks) < 7)
     def announce(self, host):
         self.marks += "x"
-        host.broadcast(Vote(len(self.marks)))
+        host.broadcast(Vote(len(self.marks)), to=["u"])
 
 
 class Listener(Ticker):

@@ -162,7 +162,7 @@ def of_clients(world):
         (lock, lambda world: True, r"returned True; return the nodes .*Lock\('lock', \.\.\.\)"),
         (lock, lambda world: Lock("other"), "return the nodes"),
         (lock, lambda world: [Lock("lock"), Lock("lock")], "return the nodes"),
-        (lock, lambda world: world["a"].nothing, "raised AttributeError"),
+        (lock, lambda world: world["a"].nothing, "has no field 'nothing'"),
         (ring, of_clients, "starts with messages or timers"),
         (World.of(Lock("lock"), faults=Faults(crashes=1)), as_lock, "has clients, programs or"),
         (World.of(Chooses("lock")), as_lock, "chooses in on_start"),

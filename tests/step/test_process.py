@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
@@ -252,7 +251,7 @@ def generator(node: Any, host: Host) -> Any:
         (keep_host, ["n.value", "Host"]),
         (keep_self, ["n.value", "Actor", "name"]),
         (lambda node, host: 3, ["returned a int", "must return None"]),
-        (generator, ["returned a generator", "coroutine"]),
+        (generator, ["returned a generator", "`async def`"]),
         (lambda node, host: host.send("z", Ping()), ["host.send", "no node 'z'", "it has n"]),
         (
             lambda node, host: host.send("n", Stranger()),
@@ -335,7 +334,7 @@ def test_a_guard_that_raises_is_named() -> None:
 
     with pytest.raises(ProtocolError) as refused:
         World.of(Guarded("n")).choices()
-    for part in ("Guarded.act on n", "guard raised AttributeError", "should only read fields"):
+    for part in ("Guarded.act on n", "in its guard", "no field or method 'nothing'"):
         assert part in str(refused.value)
 
 
@@ -476,7 +475,8 @@ def test_a_handler_that_takes_other_arguments_is_named_by_its_own_line() -> None
         @on.timer("lease")
         def expire(self, host: Host, job: int) -> None: ...
 
-    (verdict,) = explore(lambda: World.of(Late("n"))).verdicts.values()
-    assert re.search(r"'job'.* \(test_process.py, line \d+, in expire\)", str(verdict.reason))
-    with pytest.raises(HandlerRaised, match=r"'job'.* \(test_process.py, line \d+, in expire\)"):
+    located = r"takes \(self, host, job\).*\nat .*test_process.py:\d+, in expire"
+    with pytest.raises(ProtocolError, match=located):
+        explore(lambda: World.of(Late("n")))
+    with pytest.raises(ProtocolError, match=located):
         simulate(lambda: World.of(Late("n")), until=2)

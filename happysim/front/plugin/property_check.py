@@ -7,6 +7,7 @@ from typing import Protocol
 
 import pytest
 
+from happysim.errors import HappysimError
 from happysim.front.plugin.cache.switch import note_why_searched
 from happysim.front.plugin.keys import (
     CACHED,
@@ -27,6 +28,7 @@ from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import (
     ResultStatus,
+    error_behind,
     result_of,
 )
 from happysim.front.reporting.rows import Row, all_runs, row_of
@@ -39,7 +41,14 @@ _SUITE_HAS_FAILED = "not checked: its suite has failed; --happysim-full checks i
 
 
 class PropertyFailure(AssertionError):
-    """A property failed. The message is the text for the user."""
+    """A property failed. The message is the text for the user.
+
+    `error` is set if a usage error has ended its check.
+    """
+
+    def __init__(self, message: str, error: HappysimError | None = None) -> None:
+        super().__init__(message)
+        self.error = error
 
 
 class CheckedTest(PropertyTest, Protocol):
@@ -94,7 +103,7 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
         if queued.cached is not None:
             queued.cached.remove_pass()
         why = searches.growth_of(item) if verdict.unknown else ""
-        raise PropertyFailure(text or _described(row, report, reporter, why))
+        raise PropertyFailure(text or _described(row, report, reporter, why), error_behind(verdict))
     is_witness = isinstance(verdict, Holds) and verdict.schedule is not None
     if is_witness and item.config.getoption("happysim_witnesses"):
         assert isinstance(verdict, Holds)

@@ -61,6 +61,7 @@ def verify_in_test(
     running: RunningTest, properties: list[Property], options: Mapping[str, Any]
 ) -> Verified:
     """Check `properties` for a call in a `running` test. `options` are the keywords of `verify`."""
+    __tracebackhide__ = True
     test = running.item
     members = [_member(test, prop, running.counts) for prop in properties]
     if isinstance(host := host_of(test.config), VerifyHost):
@@ -70,6 +71,7 @@ def verify_in_test(
             return Verified([Holds(prop) for prop in properties])
     searches = SharedSearches(test.session, members, options)
     verdicts, failures = [], []
+    error = None
     with closing(searches.runner):
         for member in members:
             row: dict[str, Any] = {"outcome": "failed", "happysim_row": ""}
@@ -79,6 +81,7 @@ def verify_in_test(
                 row["outcome"] = "passed"
             except PropertyFailure as failure:
                 failures.append(str(failure))
+                error = error or failure.error
             except pytest.skip.Exception:
                 if not member.was_spared:
                     raise
@@ -94,6 +97,8 @@ def verify_in_test(
                 for name, value in member.user_properties
                 if name in ("outcome", "proved_while", CACHED)
             ]
+    if error is not None:
+        raise type(error)(joined(failures))
     return Verified(verdicts, joined(failures))
 
 

@@ -23,6 +23,7 @@ from happysim.content.plain_text import plain
 from happysim.content.styled_text import clip
 from happysim.front.reporting.aftermath import with_aftermath
 from happysim.front.reporting.explanations import explanation_of
+from happysim.front.reporting.results import error_behind, verdict_text
 from happysim.model.external_control import children_stopped
 from happysim.model.message_class import unwrapped
 from happysim.model.raised import raised_in
@@ -135,6 +136,8 @@ class _Picture:
     ) -> None:
         self.verdict = verdict
         self.ending = "broken" if verdict.broken else "reached"
+        if error_behind(verdict) is not None:
+            self.ending = "error"
         self._render = render
         self._look = look
 
@@ -144,6 +147,8 @@ class _Picture:
             run = replace(run, wrong=reason or verdict.reason)
         self.length = len(run.schedule)
         self.explanation = explanation_of(verdict, run)
+        if self.ending == "error":  # That it needs no fault and no race is not worth a line.
+            self.explanation = replace(self.explanation, is_replayed=False)
         run = with_aftermath(run, verdict)
 
         self.has_programs = run.world.tables.has_programs
@@ -200,7 +205,7 @@ class _Picture:
     def _title(self) -> str:
         verdict = self.verdict
         # The reason is printed in full below the run.
-        heading = replace(verdict, reason="") if isinstance(verdict, Broken) else verdict
+        heading = verdict_text(verdict, has_reason=False)
         start = f", from the initial state {verdict.start!r}" if verdict.start else ""
         return f"{verdict.of.name}: {heading}{start}"
 

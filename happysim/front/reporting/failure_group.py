@@ -168,7 +168,7 @@ class FailureGroup:
             lines = min(max(lines, _SUITE_LINES - _DIAGRAM_LINES_MIN), DIAGRAM_LINES_MAX)
             spare = 0 if self.is_suite else max(room - _LINES_EACH - lines, 0)
             # Callers print an error, with its place, below the diagram.
-            reason = "see the error below" if error_behind(found) else ""
+            reason = "see below" if error_behind(found) else ""
             shown = self.reporter.shown(
                 found, failure.place, failure.origin, lines=lines, spare=spare, reason=reason
             )

@@ -15,6 +15,7 @@ from happysim.content.styled_text import clip
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.counterexamples import drawing
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.results import error_behind, verdict_text
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.suite_errors import with_suite_advice
@@ -190,7 +191,8 @@ class Reporter:
         if key not in self._announced:
             self._announced.add(key)
             steps = count_of(len(verdict.schedule or ()), "step")
-            self.write(self.screen.wrapped(f"{prop.name}: violated in {steps}; {then}", 0, "red"))
+            what = "violated" if error_behind(verdict) is None else "an error"
+            self.write(self.screen.wrapped(f"{prop.name}: {what} in {steps}; {then}", 0, "red"))
         if self.is_slow and key not in self._explained:
             self._explained.add(key)
             for line in self._explanation(verdict):
@@ -281,7 +283,7 @@ class Reporter:
         elif drawn := self._drawn(draw):
             lines = [drawn]
         else:
-            lines = [*screen.wrapped(f"{verdict.of.name}: {verdict}", 0, "red")]
+            lines = [*screen.wrapped(f"{verdict.of.name}: {verdict_text(verdict)}", 0, "red")]
             remedy = "; `happysim show TRACE` draws it" if path else ""
             lines += screen.wrapped(f"not drawn: interrupted{remedy}")
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
@@ -318,7 +320,7 @@ class Reporter:
         return Shown(verdict, text, path, "" if path else saved, is_drawn=False, command=command)
 
     def _saved(self, verdict: Broken | Holds, origin: Origin | None, found: str = "") -> Saved:
-        if self.folder is None:
+        if self.folder is None or error_behind(verdict) is not None:
             return Saved()
         save = partial(saved_trace, verdict, self.folder, origin or Origin(), found)
         new = save() if verdict.holds else self.attempt(save) or Saved(None, _UNSAVED)

@@ -6,6 +6,7 @@ import enum
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
+from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED
 from happysim.model.note import NoteKind
@@ -85,6 +86,18 @@ def error_behind(verdict: Verdict) -> HappysimError | None:
     return (verdict.of.scenario.errors or {}).get(verdict.reason)
 
 
+def verdict_text(verdict: Verdict, has_reason: bool = True) -> str:
+    """Return the text of `verdict`. A run to an error is not called `Broken`: it shows no bug."""
+    if not isinstance(verdict, Broken):
+        return str(verdict)
+    if error_behind(verdict) is None:
+        return str(verdict if has_reason else replace(verdict, reason=""))
+    steps = len(verdict.schedule or ())
+    where = count_of(steps, "step") if steps else "the initial state"
+    reason = f": {verdict.reason}" if has_reason else ""
+    return f"Error (in {where}){reason}"
+
+
 def raised_in(report: Report) -> Broken | None:
     """Return the first exception of a handler, if any. It affects all properties of a scenario."""
     found = next((v for p, v in report.verdicts.items() if p.sort is Sort.NO_RAISE), None)
@@ -113,7 +126,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         if isinstance(verdict, Broken):
             caught = error_behind(verdict) is None
             status = ResultStatus.PASSED if caught else ResultStatus.FAILED
-            line = f"caught: {verdict}" if caught else str(verdict)
+            line = f"caught: {verdict}" if caught else verdict_text(verdict)
             return PropertyResult(prop, verdict, status, line)
         if raised is not None:
             what = "" if is_deadlock(raised.reason) else " a handler raises"
@@ -122,7 +135,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         status = ResultStatus.UNDECIDED if isinstance(verdict, Unknown) else ResultStatus.FAILED
         return PropertyResult(prop, verdict, status, f"should be broken, but: {verdict}")
     if (broken := verdict if isinstance(verdict, Broken) else raised) is not None:
-        return PropertyResult(prop, broken, ResultStatus.FAILED, str(broken))
+        return PropertyResult(prop, broken, ResultStatus.FAILED, verdict_text(broken))
     if isinstance(verdict, Unknown):
         passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
         passes |= budget_sample_of(verdict) is not None and not is_vacuous_sample(verdict, report)

@@ -12,6 +12,7 @@ from happysim.front.reporting.results import (
     ResultStatus,
     is_clean_sample,
     is_vacuous_sample,
+    verdict_text,
 )
 from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.state_growth import proved_bound_in, shown_proof
@@ -223,7 +224,7 @@ def first_line_of(reason: str) -> str:
 def headline_of(verdict: Verdict) -> str:
     """Return `verdict` without its reason and its assumptions."""
     if isinstance(verdict, Broken):
-        return "Broken" if verdict.schedule is None else str(replace(verdict, reason=""))
+        return "Broken" if verdict.schedule is None else verdict_text(verdict, has_reason=False)
     if not isinstance(verdict, Holds):
         return "Unknown"
     bounds = verdict.bounds if len(verdict.bounds) <= _BOUNDS_MAX else "bounds"

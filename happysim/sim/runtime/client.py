@@ -31,7 +31,7 @@ from happysim.sim.runtime.node import Observer, StepDetails
 from happysim.sim.runtime.route import Route
 from happysim.sim.runtime.sockets import Sockets
 from happysim.sim.runtime.values import stable
-from happysim.step.local_step import ScriptState, raised_by
+from happysim.step.local_step import ScriptState, raised_in_script
 from happysim.step.script_process import ScriptProcess
 
 # A call is a retry if its request and result are those of one of this many calls before it.
@@ -126,7 +126,7 @@ class LiveClient:
         except HappysimError:
             raise
         except (exception_or_panic(), SystemExit) as error:
-            self.raised = raised_by(f"script {self.name}", error)
+            self.raised = raised_in_script(self.name, error)
             self.event_queue.stopped = True
             return False
         for each in self.script.posted:

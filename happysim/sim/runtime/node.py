@@ -38,7 +38,8 @@ from happysim.sim.runtime.sockets import Sockets
 from happysim.sim.runtime.stable_fields import FieldsWithSets
 from happysim.step.announcements import STOP, Announced, announced
 from happysim.step.guard_error import GuardError
-from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event, NodeState, raised_by
+from happysim.step.handler_result import reject_result
+from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event, NodeState, raised_in_handler
 from happysim.step.node_fields import check_fields, freeze_fields
 from happysim.step.process import NodeProcess, unknown_message
 
@@ -233,7 +234,7 @@ class LiveNode:
             host.is_open = False
             live.calls = calls = live.calls + 1
             if result is not None or calls == live._audit_at:
-                live._audit(result)
+                live._audit(result, live.kind.happysim_handlers.receives.get(kind, ""))
             fields = live._stable_fields
             if fields is not None:
                 stabilise = fields.stabilise
@@ -284,15 +285,13 @@ class LiveNode:
             try:
                 result = call(host)
             except (exception_or_panic(), SystemExit) as error:
-                # The handlers of a connected object's timers all have one function name.
-                timers = self.kind.happysim_handlers.timers if kind is _FIRE else {}
-                self._handle_exception(error, timers.get(what, call.__name__))
+                self._handle_exception(error, self._name_of(kind, what, call))
                 result = None
             # As in `receive`.
             host.is_open = False
             self.calls = calls = self.calls + 1
             if result is not None or calls == self._audit_at:
-                self._audit(result)
+                self._audit(result, self._name_of(kind, what, call))
             fields = self._stable_fields
             if fields is not None:
                 stabilise = fields.stabilise
@@ -302,6 +301,12 @@ class LiveNode:
             raise
         if self.guards or host.is_slow or self.observe is not None:
             self._finish_step(kind, "", what, None)
+
+    def _name_of(self, kind: Kind, what: str, call: Callable[[Any], Any]) -> str:
+        """Return the name of the handler for these arguments of `run`."""
+        # The handlers of a connected object's timers all have one function name.
+        timers = self.kind.happysim_handlers.timers if kind is _FIRE else {}
+        return timers.get(what, getattr(call, "__name__", ""))
 
     def on_timer_event(self, name: str, entry: int, _: None) -> None:
         """Process the event queue's `entry` for timer `name`, and fire it if it is due."""
@@ -440,7 +445,7 @@ class LiveNode:
         if isinstance(error, HappysimError):
             raise error
         where = self.kind.happysim_where(name, self.name)
-        raised = raised_by(where, error, getattr(self.kind, name))
+        raised = raised_in_handler(where, error, self.kind, name)
         if self._crashes_on_raise and not raised.is_deadlock:
             self._crash_before_handler()
         else:
@@ -472,17 +477,15 @@ class LiveNode:
         """A description of the node's livelock, or "" if time is advancing."""
         return self._livelock_detector.text(self.name, self.calls, self.event_queue.now)
 
-    def _audit(self, result: Any) -> None:
-        """Validate the node's fields, and `result`, its handler's return value.
+    def _audit(self, result: Any, name: str) -> None:
+        """Validate the node's fields, and `result`, the return value of its handler `name`.
 
         A search does this at every step. It is slow, so here it follows calls 1, 2, 4, 8 and so on.
         """
         where = f"{self.kind.__name__} {self.name}, after {self.calls} handler calls"
         if result is not None:
-            raise ProtocolError(
-                f"{where}: a handler returned a {type(result).__name__}; it returns nothing "
-                "(it must not be a generator or a coroutine either)"
-            )
+            handler = getattr(self.kind, name, None)
+            reject_result(result, self.kind.happysim_where(name, self.name), handler)
         self._audit_at *= 2
         if not self.waiting:  # otherwise it is catching up after a pause
             self._livelock_detector.check(self.name, self.calls, self.event_queue.now)

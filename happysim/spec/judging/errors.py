@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Coroutine
 from typing import Any, NoReturn
 
 from happysim.errors import HappysimError, reads_clock
@@ -11,8 +12,11 @@ from happysim.sandbox.panics import is_panic
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.spec.assertions.detection import is_failed_assertion
 from happysim.spec.assertions.explanation import explain
+from happysim.spec.judging.advice import misuse_of_world, unfit_function
 from happysim.spec.judging.judged import Judged
 from happysim.spec.judging.sort import Sort
+from happysim.step.usage.declarations import users_function
+from happysim.step.usage.source import at_definition
 from happysim.worlds.world import World
 
 
@@ -27,7 +31,7 @@ class PropertyError(HappysimError):
         self.of = of  # the `Property` that was being evaluated, or None
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return type(self), self.args  # A property is not sent between processes.
+        return type(self), self.args, {**vars(self), "of": None}  # A property is not sent.
 
 
 class NotInSimulation(PropertyError, AttributeError):
@@ -62,6 +66,11 @@ def raise_as_property_error(prop: Judged, error: BaseException) -> NoReturn:
         raise error
     if isinstance(error, HappysimError):
         raise PropertyError(f"property {prop.name}: {error}", of=prop) from error
+    if unfit := unfit_function(prop, error):
+        remedy, code = unfit
+        raise at_definition(PropertyError(f"property {prop.name}: {remedy}", of=prop), code)
+    if problem := misuse_of_world(error):
+        raise PropertyError(f"property {prop.name}: {problem}", of=prop) from error
     detail = f": {error}" if str(error) else ""
     raise PropertyError(
         f"property {prop.name} raised {type(error).__name__}{detail}; {_advice_on(error)}", of=prop
@@ -84,9 +93,14 @@ def invalid_answer_error(prop: Judged, answer: object) -> PropertyError:
     wanted = "True, False or a message that says what is wrong"
     if prop.sort is Sort.REACHABLE:
         wanted = "True or False"
-    return PropertyError(
-        f"property {prop.name} returned {answer!r:.60}{hint}; return {wanted}", of=prop
-    )
+    shown = f"{answer!r:.60}{hint}"
+    if isinstance(answer, Coroutine):
+        answer.close()
+        shown = "a coroutine (a property cannot wait, so remove `async`)"
+    error = PropertyError(f"property {prop.name} returned {shown}; return {wanted}", of=prop)
+    if function := users_function(prop.function):
+        return at_definition(error, function.__code__)
+    return error
 
 
 def ambiguous_goal_error(prop: Judged, failed_assertion: BaseException) -> PropertyError:

@@ -86,7 +86,7 @@ def diagram(  # noqa: PLR0913 - each is a keyword that a user sets alone
         width: The longest line; by default the terminal's width, or 100. Longer texts are wrapped.
         color: Use ANSI colors.
         ascii: Use only ASCII characters.
-        ending: What the last step did to the property: "broken", or "reached" for a witness.
+        ending: What the last step did to the property: "broken", "error", or "reached".
         shown: The numbers of the steps to draw, from 1; by default all.
         below: Lines to print in full under a step, by its number. 0 is the initial state.
         fold: Draw related steps, such as a request and its reply, in one row.
@@ -448,7 +448,7 @@ class _Diagram:
 
     @property
     def _is_bad(self) -> bool:
-        return self.run.wrong is None or self.ending == "broken"
+        return self.run.wrong is None or self.ending != "reached"
 
     @property
     def _end_style(self) -> str:

@@ -4,6 +4,8 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from properties.support.sizes import sized
@@ -40,6 +42,21 @@ WAY = """
 """
 
 
+def assert_no_violation(project: Project, output: str) -> None:
+    assert "broken" not in output.lower()
+    assert "saved" not in output
+    assert not list(project.root.rglob("*.trace"))
+
+
+def trace_of_older_release(project: Project, monkeypatch: pytest.MonkeyPatch, *words: str) -> Path:
+    """Save the run to the error of `p.py`, as 0.9.0 did. Such traces must still replay."""
+    with monkeypatch.context() as patch:
+        patch.setattr("happysim.front.reporting.reporter.error_behind", lambda verdict: None)
+        project.run("check", "p.py", *words, "--save", "traces")
+    (path,) = project.root.glob("traces/p/*.trace")
+    return path
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("handler", "said"),
@@ -52,7 +69,7 @@ WAY = """
 )
 @pytest.mark.parametrize("by", sized(["bfs", "pct"], ["bfs", "dfs", "uniform", "pct"]))
 def test_a_handler_error_is_a_counterexample(
-    project: Project, handler: str, said: str, by: str
+    project: Project, monkeypatch: pytest.MonkeyPatch, handler: str, said: str, by: str
 ) -> None:
     project.write("p.py", WRONG.format(handler=handler) + BY_HAND)
     checked = project.run("check", "p.py", "--by", by, "--save", "traces")
@@ -61,7 +78,8 @@ def test_a_handler_error_is_a_counterexample(
     assert "0 passed, 0 failed, 0 inconclusive; 1 not checked, see the errors" in checked.out
     assert "happysim: p.py, counting(wrong=True): Counter.go on a" in checked.err
     assert said in checked.err
-    (path,) = project.root.glob("traces/p/no_handler_raises--*.trace")
+    assert_no_violation(project, checked.out)
+    path = trace_of_older_release(project, monkeypatch, "--by", by)
     replayed = project.run("replay", str(path))
     assert replayed.code == 1
     assert "no_handler_raises is violated in 3 steps, as recorded" in replayed.out
@@ -97,6 +115,7 @@ def test_a_property_error_is_a_counterexample(project: Project, judged: str, sai
     assert checked.code == 2
     assert WAY.format(last="■   act go  n: 2 → 3") in checked.out
     assert f"happysim: p.py, counting(): property p {said}" in checked.err
+    assert_no_violation(project, checked.out)
 
 
 @pytest.mark.slow
@@ -104,19 +123,22 @@ def test_a_property_error_is_a_counterexample(project: Project, judged: str, sai
     ("by", "steps"),
     [("bfs", 0), ("bfs", 2), ("uniform", 2), ("simulated", 2), ("swarm", 2)],
 )
-def test_a_guard_that_raises_is_a_counterexample(project: Project, by: str, steps: int) -> None:
+def test_a_guard_that_raises_is_a_counterexample(
+    project: Project, monkeypatch: pytest.MonkeyPatch, by: str, steps: int
+) -> None:
     guard = f"self.n < 3 and (not self.wrong or 1 / ({steps} - self.n))"
     project.write("p.py", WRONG.format(handler="pass") + BY_HAND)
     project.edit("p.py", ("self.n < 3", guard), ("+= 1", "+= host.choose([1, 1.0])"))
     checked = project.run("check", "p.py", "--by", by, "--save", "traces")
     assert checked.code == 2
-    way, _, reason = checked.out.partition("× broken")
-    assert reason.startswith(": see the error below")
+    way, _, reason = checked.out.partition("× error")
+    assert reason.startswith(": see below")
     assert "Counter.go on a: its guard raised ZeroDivisionError" in checked.err
     assert (way.count(" ■ ") >= steps, way.count(" ╳ ")) == (True, 1)
     assert by in ("simulated", "swarm") or way.count("act go") == steps + 1
     assert guard in checked.err
-    (path,) = project.root.glob("traces/p/no_handler_raises--*.trace")
+    assert_no_violation(project, checked.out)
+    path = trace_of_older_release(project, monkeypatch, "--by", by)
     replayed = project.run("replay", str(path))
     assert (replayed.code, "as recorded" in replayed.out) == (1, True), replayed
     project.edit("p.py", (guard, "self.n < 3"))
@@ -132,7 +154,7 @@ def test_an_error_does_not_keep_other_properties_from_being_checked(project: Pro
     assert checked.code == 1
     assert "1 passed, 1 failed, 0 inconclusive; 1 not checked" in checked.out
     assert "tiny: Broken (in 2 " in checked.out
-    assert "p: Broken (in 3 " in checked.out
+    assert "p: Error (in 3 " in checked.out
 
 
 def test_a_handler_exception_is_shown_beside_a_violation(project: Project) -> None:
@@ -210,16 +232,17 @@ NEVER = RAISES.replace("<", ">")
     ],
 )
 def test_a_timed_error_is_a_counterexample_without_needless_faults(
-    project: Project, handler: str, judged: str, said: str, by: str
+    project: Project, monkeypatch: pytest.MonkeyPatch, handler: str, judged: str, said: str, by: str
 ) -> None:
     project.write("p.py", IN_TIME.format(handler=handler) + judged)
     checked = project.run("check", "p.py", "--by", by, "--runs", "4", "--save", "traces")
     assert checked.code == 2
     assert said in checked.err
     assert said not in checked.out
-    (path,) = project.root.glob("traces/p/*.trace")
+    assert_no_violation(project, checked.out)
     # The timer fires and its message arrives, three times.
-    assert "Broken (in 6 steps" in checked.out
+    assert "Error (in 6 steps" in checked.out
+    path = trace_of_older_release(project, monkeypatch, "--by", by, "--runs", "4")
     replayed = project.run("replay", str(path))
     assert replayed.code == (2 if "reachable" in judged else 1)
     assert said in replayed.out + replayed.err
@@ -235,7 +258,7 @@ def test_a_client_script_error_is_a_counterexample(project: Project, wrong: str,
     project.edit("p.py", ('Counter("a")', 'Counter("a"), Script("c", user)'))
     checked = project.run("check", "p.py", "--by", by, "--max-depth", "4")
     assert checked.code == 2
-    assert ("× broken" in checked.out, "script c" in checked.err) == (True, True)
+    assert ("× error" in checked.out, "script c" in checked.err) == (True, True)
 
 
 def test_an_error_in_one_of_several_properties_is_not_an_expected_violation(
@@ -251,4 +274,5 @@ def test_an_error_in_one_of_several_properties_is_not_an_expected_violation(
 def test_a_timed_run_is_shown(project: Project, handler: str, code: int) -> None:
     project.write("p.py", IN_TIME.format(handler=handler) + TRUE)
     checked = project.run("check", "p.py", "--by", "simulated")
-    assert (checked.code, "Broken (in 6 steps" in checked.out) == (code, True), checked.err
+    title = "Broken" if code == 1 else "Error"
+    assert (checked.code, f"{title} (in 6 steps" in checked.out) == (code, True), checked.err

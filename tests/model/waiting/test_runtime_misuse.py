@@ -281,9 +281,8 @@ def test_a_handler_with_wrong_parameters_is_reported_at_its_definition():
         @on.timer("tick")
         async def tick(self): ...
 
-    reason = verdict(lambda world: True, Sleeper("n")).reason
-    assert "TypeError" in reason
-    assert "(test_runtime_misuse.py, line" in reason
+    with pytest.raises(ProtocolError, match=r"def tick\(self, host\).*\nat .*misuse.py:\d+"):
+        World.of(Sleeper("n"))
 
 
 def test_a_node_that_waits_cannot_have_the_reserved_fields():

@@ -1,0 +1,10 @@
+"""Tells a wrong use of happysim's API from a bug of the protocol, and says what to write.
+
+- `declarations.py` checks a node's class when a world is built.
+- `exceptions.py` explains an exception of a handler or a script, if a wrong use has caused it.
+- `interfaces.py` does so for an object such as `host`. Properties use it for `world` too.
+- `source.py` finds the expression that has raised, and the user's line for an error.
+
+Nothing here runs during a step that succeeds, and nothing changes an exception that the user's code
+can still catch. In doubt, an exception remains a violation.
+"""

@@ -1,0 +1,322 @@
+"""A misuse of the API is an error at the user's line, and a bug of the protocol is a violation."""
+
+from __future__ import annotations
+
+import sys
+import traceback
+from collections.abc import Callable, Iterator
+from importlib.util import module_from_spec, spec_from_file_location
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from happysim import Broken, check
+from happysim.errors import HappysimError, ProtocolError
+from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.sim.simulated_strategy import Simulated
+from happysim.spec.property import Property, PropertyError
+from happysim.testing import verify
+
+MODEL = """
+import functools
+from happysim import Node, Script, World, action, always, call, message, on, remote, sleep
+from happysim import step_always
+
+@message
+class Ping:
+    count: int
+
+@message
+class Untyped:
+    count = 0
+
+def logged(handler):
+    @functools.wraps(handler)
+    def wrapper(*arguments):
+        return handler(*arguments)
+    return wrapper
+
+def without_sender(handler):
+    @functools.wraps(handler)
+    def wrapper(self, host, sender, message):
+        return handler(self, host, message)
+    return wrapper
+
+class Store(Node):
+    value: int = 0
+
+    @remote
+    def put(self, host, value):
+        self.value = value
+
+    def local(self, host):
+        return self.value
+
+class Peer(Node):
+    count: int = 0
+    leader: object = None
+
+    def on_start(self, host):
+        host.broadcast(Ping(1))
+        host.set_timer("beat")
+
+    @on(Ping)
+    def hear(self, host, sender, ping):
+        self.count = ping.count
+
+    @on.timer("beat")
+    def beat(self, host):
+        pass
+
+    @action(when=lambda self: self.count == 1)
+    def go(self, host):
+        self.count = 0
+
+class Leader(Node):
+    def on_start(self, host):
+        host.broadcast(Ping(1), to=["a"])
+
+def user():
+    yield sleep(1)
+
+def pair():
+    return World.of(Peer("a"), Peer("b"), Store("store"), Leader("l"), Script("u", user))
+
+@always(pair)
+def small(world):
+    return world["a"].count <= 1
+"""
+HEAR = "def hear(self, host, sender, ping):"
+BODY = "self.count = ping.count"
+CONDITION = 'world["a"].count <= 1'
+
+Load = Callable[..., Property]
+
+
+@pytest.fixture
+def load(tmp_path: Path) -> Iterator[Load]:
+    """Import the model with some pairs of (old, new) text replaced, and return its property."""
+
+    def load(*edits: tuple[str, str]) -> Property:
+        source = MODEL
+        for old, new in edits:
+            assert source.count(old) == 1
+            source = source.replace(old, new)
+        path = tmp_path / "usage_model.py"
+        path.write_text(source)
+        spec: Any = spec_from_file_location(path.stem, path)
+        module = sys.modules[path.stem] = module_from_spec(spec)
+        spec.loader.exec_module(module)
+        prop: Property = module.small
+        return prop
+
+    yield load
+    sys.modules.pop("usage_model", None)
+
+
+def simulated(prop: Property) -> Any:
+    return check(prop, by=Simulated(runs=1))
+
+
+def error_text(run: Callable[[], object], kind: type[Exception] = ProtocolError) -> str:
+    with pytest.raises(kind) as caught:
+        run()
+    return error_as_text(caught.value)
+
+
+CORRECT = [
+    (HEAR, "def hear(self, host, sender, ping, extra=1, *, other=2):"),
+    (HEAR, "def hear(self, *arguments):\n        ping = arguments[-1]"),
+    (HEAR, "def hear(node, context, source, ping):\n        self = node"),
+    (HEAR, "def hear(self, sender, host, ping):"),  # It uses neither.
+    (HEAR, "@without_sender\n    def hear(self, host, ping):"),
+    ("def beat(self, host):", "def beat(self, host, data=None):"),
+    ("lambda self:", "lambda self, limit=1:"),
+    (BODY, "assert not hasattr(host, 'id') and getattr(self, 'peers', 1) == 1"),
+    (BODY, "try: host.send(ping)\n        except TypeError: pass"),
+    (BODY, "try: self.send\n        except AttributeError: pass"),
+    (BODY, "sleep = len\n        sleep('')"),
+    (BODY, "request = Store.put(1)\n        host.send('store', request)"),
+    ('Peer("b"), ', ""),  # A cluster of one may broadcast to nobody.
+    ('to=["a"]', "to=host.peers"),
+    ("class Leader", "class Unused(Peer):\n    def beat(self): ...\n\nclass Leader"),
+]
+
+
+@pytest.mark.parametrize("edit", CORRECT)
+def test_correct_code_is_accepted(load: Load, edit: tuple[str, str]) -> None:
+    assert check(load(edit)).holds
+
+
+BUGS = [
+    ("{}[1]", "KeyError"),
+    ("assert ping.count == 0", "AssertionError"),
+    ("self.leader.term", "AttributeError"),
+    ("ping.term", "AttributeError"),
+    ("getattr(self, f'handle_{ping.count}')", "AttributeError"),
+    ("self.scratch = 1; del self.scratch\n        self.scratch", "AttributeError"),
+    ("host.send('b', Ping(1 + ''))", "TypeError"),
+    ("host.send('b', Ping())", "TypeError"),
+    ("host.send(*self.leader)", "TypeError"),
+    ("host.choose(self.leader)", "TypeError"),
+    ("host.choose(map(len, [1]))", "TypeError"),
+    ("host.choose(1 + text for text in 'ab')", "TypeError"),
+    ("self.beat()", "TypeError"),
+    ("Peer.beat(self)", "TypeError"),
+    ("undefined", "NameError"),
+]
+
+
+@pytest.mark.parametrize(("body", "raised"), BUGS)
+def test_a_bug_of_the_protocol_is_a_violation(load: Load, body: str, raised: str) -> None:
+    verdict = check(load((BODY, body)))
+    assert isinstance(verdict, Broken)
+    assert f"raised {raised}" in verdict.reason
+
+
+def test_a_bug_below_a_decorator_that_removes_an_argument_is_a_violation(load: Load) -> None:
+    handler = "@without_sender\n    def hear(self, host, ping):"
+    assert check(load((HEAR, handler), (BODY, "1 + ''"))).broken
+
+
+IN_HANDLERS = [
+    ("self.send('b', ping)", "write host.send(to, message)"),
+    ("self.peers", "write host.peers"),
+    ("self.cuont + 1", "did you mean self.count?"),
+    ("self.votes += 1", "`votes: ... = ...`"),
+    ("self.votes = 1", "`votes: ... = ...`"),
+    ("self.host.name", "write `host`"),
+    ("self.is_up", "only a property can read that"),
+    ("host.id", "did you mean host.name?"),
+    ("host.schedule('beat', 1)", "did you mean host.set_timer(name)?"),
+    ("host.count = 1", "state belongs in the fields"),
+    ("host.peers()", "without parentheses"),
+    ("host.choose[1, 2]", "write host.choose(options)"),
+    ("host.choose(3)", "write host.choose(options)"),
+    ("host.random.uniform(0, 1)", "host.random.randint(low, high)"),
+    ("host.send(ping)", "write host.send(to, message)"),
+    ("host.send(ping, 'b')", "the name comes first"),
+    ("host.send(self, ping)", "write its name"),
+    ("host.broadcast('b', ping)", "write host.broadcast(message, to=...)"),
+    ("host.broadcast(ping, to='store')", "write to=['store']"),
+    ("host.set_timer(1, 'beat')", 'host.set_timer("name", seconds=1)'),
+    ("host.set_timer('beat', timeout=1)", "did you mean seconds=?"),
+    ("sender.send(ping)", "only the name of a node; write host.send(to, message)"),
+    ("world['b']", "only a property gets `world`"),
+    ("ping.count = 2", "dataclasses.replace(ping, count=...)"),
+    ("Untyped(1)", "write `count: ... = ...`"),
+    ("return Ping(2)", "host.reply(message)"),
+    ("Store.put(1)", "`await host.call(name, Store.put(...))`"),
+    ("self.count = Store.put(1) + 1", "`await host.call(name, Store.put(...))`"),
+    ("host.send('store', Store.put(host, 1))", "write Store.put(value)"),
+    ("host.send('store', Store.local())", "decorate it with @remote"),
+    ("sleep(1)", "`await host.sleep(seconds)`"),
+]
+BODY_LINE = MODEL.splitlines().index(f"        {BODY}") + 1
+
+
+@pytest.mark.parametrize(("body", "remedy"), IN_HANDLERS)
+def test_a_misuse_in_a_handler_names_its_remedy(load: Load, body: str, remedy: str) -> None:
+    text = error_text(lambda: check(load((BODY, body))))
+    assert remedy in text
+    assert f"usage_model.py:{BODY_LINE}, in hear\n      {body}" in text
+
+
+@pytest.mark.parametrize("body", ["self.peers", "host.send(ping)", "host.send(ping, 'b')"])
+@pytest.mark.parametrize(
+    ("edit", "run"),
+    [
+        ((HEAR, HEAR), simulated),
+        ((HEAR, f"async {HEAR}\n        await host.sleep(1)"), check),
+        ((HEAR, f"async {HEAR}\n        await host.sleep(1)"), simulated),
+    ],
+)
+def test_a_misuse_is_the_same_in_simulations_and_after_a_wait(
+    load: Load, body: str, edit: tuple[str, str], run: Callable[[Property], object]
+) -> None:
+    remedy = dict(IN_HANDLERS)[body]
+    text = error_text(lambda: run(load((BODY, body), edit)))
+    assert remedy in text
+    assert f"in hear\n      {body}" in text
+
+
+DECLARATIONS = [
+    (HEAR, "def hear(self, host, ping):", "write `def hear(self, host, sender, message)`"),
+    (HEAR, "async def hear(self, host, ping):", "write `def hear(self, host, sender, message)`"),
+    (HEAR, "@logged\n    def hear(self, host, ping):", "(self, host, sender, message)"),
+    (HEAR, "def hear(self, ping, sender, host):", "(self, host, sender, message)"),
+    ("def beat(self, host):", "def beat(self):", "write `def beat(self, host)`"),
+    ("def beat(self, host):", "def beat(self, host, name):", "only for the data"),
+    ('set_timer("beat")', 'set_timer("beat", 7, seconds=1)', "`def beat(self, host, data)`"),
+    ("def go(self, host):", "def go(self):", "write `def go(self, host)`"),
+    ("def go(self, host):", "def go(self, host, amount):", "over=[...]"),
+    ("def local(self, host):", "def on_start(self):", "write `def on_start(self, host)`"),
+    ('@on.timer("beat")', '@on("beat")', "write @on.timer('beat')"),
+    ("@on(Ping)", "@on(Ping(1))", "write @on(Ping)"),
+    ("@on(Ping)", "@on", "write @on(SomeMessage)"),
+    ("when=lambda self: self.count == 1", "when=lambda self, host: True", "when=lambda self: ..."),
+    ("when=lambda self: self.count == 1", "lambda self: True", "@action(when=lambda self: ...)"),
+    ("self.count == 1", "self.peers", "there is no host here"),
+    ('host.broadcast(Ping(1), to=["a"])', "host.broadcast(Ping(2))", "to=['a', 'b'])"),
+    ("yield sleep(1)", "yield call(Ping(1))", "write call(to, message, timeout=...)"),
+]
+
+
+@pytest.mark.parametrize(("old", "new", "remedy"), DECLARATIONS)
+def test_a_wrong_declaration_names_its_remedy(load: Load, old: str, new: str, remedy: str) -> None:
+    with pytest.raises(ProtocolError) as caught:
+        check(load((old, new)))
+    assert remedy in str(caught.value)
+    line = "def beat(self, host):" if "set_timer" in new else new.splitlines()[-1].strip()
+    assert line in "".join(traceback.format_exception(caught.value))
+
+
+IN_PROPERTIES = [
+    ("all(node.name for node in world.nodes)", "write world.nodes()"),
+    ("len(world.nodes) > 0", "write world.nodes()"),
+    ("world.nodes['a']", "world[name] the node of that name"),
+    ("world.nodes.values()", "world[name] the node of that name"),
+    ("world.a.count < 2", "write world['a']"),
+    ("world.count < 2", "as in world['a'].count"),
+    ("not world.messages", "did you mean world.in_flight?"),
+    ("not world.in_flight()", "without parentheses"),
+    ("world['typo'].count < 2", "it has a, b, store"),
+    ("world['a'].alive", "did you mean is_up?"),
+    ("world['a'].is_up()", "without parentheses"),
+    ("world['a']['count']", "write world['a'].count"),
+    ("all(node.count < 2 for node in world.nodes())", "world.nodes(TheClass)"),
+]
+
+
+@pytest.mark.parametrize(("condition", "remedy"), IN_PROPERTIES)
+def test_a_misuse_in_a_property_names_its_remedy(load: Load, condition: str, remedy: str) -> None:
+    text = error_text(lambda: check(load((CONDITION, condition))), PropertyError)
+    assert remedy in text
+    assert f"\n      return {condition}" in text
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "remedy"),
+    [
+        ("def small(world)", "def small()", "write `def small(world)`"),
+        ("@always(pair)", "@step_always(pair)", "write `def small(before, after)`"),
+        ("def small(world)", "async def small(world)", "remove `async`"),
+    ],
+)
+def test_a_wrong_property_function_names_its_remedy(
+    load: Load, old: str, new: str, remedy: str
+) -> None:
+    text = error_text(lambda: check(load((old, new))), PropertyError)
+    assert remedy in text
+    assert "def small(" in text.partition("usage_model.py:")[2]
+
+
+@pytest.mark.parametrize("edit", [(BODY, "host.id"), (CONDITION, "1 // 0")])
+def test_verify_raises_the_error_and_not_a_failure(load: Load, edit: tuple[str, str]) -> None:
+    with pytest.raises(HappysimError) as caught:
+        verify(load(edit))
+    text = str(caught.value)
+    assert edit[1] in text
+    assert ": Error (in " in text
+    assert "saved" not in text
