@@ -144,6 +144,7 @@ class OrderedRun(GuidedSimulation):
             self._ahead.setdefault(_key(choice), deque()).append(at)
         self._backlogs = _backlogs(order)
         self._flights: list[Flight] = []
+        self._last_route: Route | None = None  # that of the last message that has arrived
         self._losses = self._copies = 0
         # The time of each fault event that has happened, and the latest time of those that follow.
         self.injected: dict[FaultEvent, int] = {}
@@ -336,6 +337,9 @@ class OrderedRun(GuidedSimulation):
             return None
         flight = min(like, key=lambda each: (each.missed_at is not None, each.last < target))
         self._awaited = _delivery(flight)
+        if not (route.ordered and route is self._last_route):
+            # A replay delivers the messages of one nanosecond in the order of their sending.
+            target = max(target, self.now + 1)
         due = min(max(target, flight.first), flight.last)
         route.pull(flight, due)
         return due
@@ -385,6 +389,7 @@ class OrderedRun(GuidedSimulation):
 
     def arrives(self, flight: Flight) -> None:
         """Note that `flight` is about to reach its receiver."""
+        self._last_route = flight.route
         self._happened(_delivery(flight))
 
     # -- faults ----------------------------------------------------------------------------------

@@ -9,10 +9,12 @@ import pytest
 
 from happysim import Broken, Choice, Node, World, always, message, on, randomly
 from happysim.faults import Pause
+from happysim.sim.replay.guide import Guide
 from happysim.sim.replay.guided import TooLong
 from happysim.sim.replay.windows import LinkLimits
 from happysim.spec.verdict import Course
 from happysim.trace.timed.fault_limits import FaultLimits
+from happysim.trace.timed.guided import course_of, guided_replay
 from happysim.trace.timed.ordered_run import OrderedRun, Rules, Step, _Picks, order_of
 
 NS = 10**9
@@ -108,6 +110,14 @@ def test_a_step_happens_at_the_nearest_time_of_its_window(planned, taken):
     run = run_of(planned, losses_max=9)
     assert lines_of(run.schedule) == (taken or planned)
     assert (run.steps, run.work, run.faults) == (len(run.schedule), len(run.schedule), 0)
+
+
+def test_a_replay_keeps_the_order_of_messages_that_were_planned_for_one_time():
+    run = run_of([(2, TWO), (2, ONE), (4, LATE)])
+    assert [*map(str, run.schedule)] == [TWO, ONE, LATE]
+    guide = Guide(run.schedule, run.trips())
+    replay = guided_replay(run.initial_world, FEW_EVENTS, guide, course_of(run.schedule))
+    assert replay.schedule == run.schedule
 
 
 @pytest.mark.parametrize(
