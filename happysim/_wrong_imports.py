@@ -36,7 +36,8 @@ def missing_name(module: str, name: str, problem: str, is_import: bool) -> str:
     for method in methods:
         if homes.get(method) != "happysim":
             known[method] = f"host.{method}, in a handler"
-    known = setup_keywords() | known | _NOT_IMPORTED
+    keywords = {keyword: text for keyword, text in setup_keywords().items() if "=" in text}
+    known = keywords | known | _NOT_IMPORTED
     remedy = advice(name, known) or "`happysim guide` shows the names that a model needs"
     return f"{problem}; {remedy}"
 

@@ -30,6 +30,7 @@ _NOT_KEYWORDS = {
     "properties": "a function that is decorated with @always(scenario)",
     "byzantine": "byzantine(Server) in place of a node's class",
     "check": "check(prop)",
+    "scenario": "prop.over(scenario)",
 }
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
@@ -81,12 +82,14 @@ def unexplained(value: Any) -> Any:
 
 
 def check_keywords(title: str, given: Iterable[str], *takers: Callable[..., Any]) -> None:
-    """Raise `CallError` unless each keyword `given` to `title` is one of some of the `takers`.
+    """Raise `CallError` unless each keyword `given` to `title` is an option of one of the `takers`.
 
     This is for a call that sets up a check, and passes its `**options` on.
     """
     __tracebackhide__ = True
-    known = [name for taker in takers for name in keywords_of(taker)]
+    known = [
+        name for taker in takers for name in _names(signature(taker), [Parameter.KEYWORD_ONLY])
+    ]
     for name in given:
         if name not in known:
             raise CallError(_unknown_keyword(title, name, known, is_setup=True))

@@ -76,14 +76,12 @@ def misspelled(wrong: str, known: Iterable[str], likeness: float = _LIKENESS) ->
 
 
 def _synonyms(wrong: str, names: list[str]) -> list[str]:
-    """Return those of `names` that are `wrong` in another style, or else our words for it."""
-    if same := [name for name in names if _stem(name) == _stem(wrong)]:
-        return same
-    found = []
+    """Return those of `names` that are `wrong` in another style, and our words for it."""
+    found = [name for name in names if _stem(name) == _stem(wrong)]
     for ours, theirs in FOREIGN_WORDS.items():
         if _stem(wrong) in map(_stem, theirs.split()):
             found += [name for name in names if _identifier(name) == ours]
-    return found
+    return list(dict.fromkeys(found))
 
 
 def _foreign_words_for(names: list[str]) -> Iterator[str]:

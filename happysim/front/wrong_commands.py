@@ -31,6 +31,8 @@ def wrong_command(words: Sequence[str], commands: Collection[str]) -> str:
         remedy = f"write `happysim check {shlex.join(words)}`"
     elif likely_names(first, [*commands, "--version"]):
         remedy = advice(first, [*commands, "--version"], "`happysim {}`")
+    elif any(".py" in word for word in words):
+        remedy = f"to check a model, write `happysim check {shlex.join(words[1:])}`"
     else:
         remedy = f"choose from {', '.join(commands)}"
     return f"{first!r} is not a command; {remedy}"

@@ -81,6 +81,10 @@ def ghost(default: Any = dataclasses.MISSING, *, factory: Any = dataclasses.MISS
 def _marked_field(mark: str, default: Any, factory: Any) -> Any:
     if default is not dataclasses.MISSING and factory is not dataclasses.MISSING:
         raise ProtocolError(f"{mark}() takes a default or a factory, not both")
+    if factory is not dataclasses.MISSING and not callable(factory):
+        raise ProtocolError(
+            f"{mark}(factory={factory!r}): that is not a function; write {mark}({factory!r})"
+        )
     if _is_mutable(default):
         default, factory = dataclasses.MISSING, _copier(default)
     return field(default=default, default_factory=factory, metadata={mark: True})

@@ -19,6 +19,7 @@ from functools import cache, cached_property, lru_cache
 from itertools import pairwise
 from math import ceil, isfinite, pi, sqrt
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 
 NS_PER_S = 1_000_000_000
@@ -134,6 +135,7 @@ class Latency:
         return found
 
 
+@explained
 def constant(seconds: float) -> Latency:
     """Return a latency of exactly `seconds`."""
     text = f"constant({seconds!r})"
@@ -141,6 +143,7 @@ def constant(seconds: float) -> Latency:
     return Latency(text, (0.0, 1.0), (ns, ns))
 
 
+@explained
 def uniform_latency(low: float, high: float) -> Latency:
     """Return a latency that is uniformly distributed between `low` and `high` seconds."""
     text = f"uniform_latency({low!r}, {high!r})"
@@ -150,6 +153,7 @@ def uniform_latency(low: float, high: float) -> Latency:
     return Latency(text, (0.0, 1.0), ns)
 
 
+@explained
 def exponential(mean: float, minimum: float = 0) -> Latency:
     """Return a latency of `minimum` plus an exponentially distributed delay.
 
@@ -171,6 +175,7 @@ def _exponential(text: str, base: int, spread: int) -> Latency:
     return Latency(text, shares, tuple(base + round(at * step) for at in range(len(shares))))
 
 
+@explained
 def lognormal(median: float, sigma: float, minimum: float = 0) -> Latency:
     """Return a latency of `minimum` plus a lognormally distributed delay.
 

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
 from happysim.content.freeze import element_text
+from happysim.content.wrong_calls import explained
 from happysim.errors import ProtocolError
 from happysim.model.node import Node
 
@@ -21,6 +22,7 @@ _V = TypeVar("_V")
 _CLUSTER_MIN = 3
 
 
+@explained
 def cluster_of(
     kind: Callable[..., _Server], names: Iterable[str], **settings: Any
 ) -> list[_Server]:

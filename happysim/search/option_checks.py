@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from decimal import Decimal
+from numbers import Real
 
 from happysim.errors import ScenarioError
 from happysim.search.strategies.portfolio import Portfolio
@@ -56,10 +58,11 @@ def check_bounds(bounds: Bounds) -> None:
             f"budget={bounds.budget!r}: check() and explore() have no default budget; give "
             "seconds= or max_worlds=, or call happysim.testing.verify"
         )
-    if bounds.assuming is not None and not callable(bounds.assuming):
-        raise ScenarioError(
-            f"assuming={bounds.assuming!r}: give a function that takes a world and returns a bool"
-        )
+    for name, condition in (("assuming", bounds.assuming), ("within", bounds.within)):
+        if condition is not None and not callable(condition):
+            raise ScenarioError(
+                f"{name}={condition!r}: give a function that takes a world and returns a bool"
+            )
     if bounds.samples is not None and (type(bounds.samples) is not int or bounds.samples < 0):
         raise ScenarioError(f"samples={bounds.samples!r}: give a whole number of at least 0")
     for name in ("max_depth", "max_worlds", "seconds", "memory_mib"):
@@ -68,6 +71,8 @@ def check_bounds(bounds: Bounds) -> None:
             continue
         if name.startswith("max") and not isinstance(value, int):
             raise ScenarioError(f"{name}={value!r}: give a whole number of at least 1")
+        if not isinstance(value, Real | Decimal):
+            raise ScenarioError(f"{name}={value!r}: give a number, as in {name}=60")
         if isinstance(value, bool) or not value > 0:
             raise ScenarioError(
                 f"{name}={value!r} is not a valid limit; give more than 0, or leave it out"

@@ -20,6 +20,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.note import info
 from happysim.search.property_checker import bound
@@ -67,6 +68,7 @@ class Induction:
 
 
 @register_policy
+@explained
 def induction(*invariants: Invariant, seconds: float = 60.0, steps_max: int = 200_000) -> Induction:
     """Return a strategy that proves properties from inductive invariants, with z3.
 

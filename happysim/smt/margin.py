@@ -22,6 +22,7 @@ from fractions import Fraction
 from functools import partial, wraps
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
 from happysim.model.note import info
@@ -113,6 +114,7 @@ class _NoMarginError(Exception):
     """The margin could not be determined. The message says why."""
 
 
+@explained
 @ctrl_c_passed_on()
 def margin(
     prop: Property,

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import NoteKind, as_notes
@@ -57,6 +58,7 @@ class Smt:
 
 
 @register_policy
+@explained
 def smt(
     *,
     seconds: float = 60.0,

@@ -32,6 +32,7 @@ from dataclasses import dataclass, field, replace
 from importlib import import_module
 from typing import Any, Final, NoReturn
 
+from happysim.content.wrong_calls import explained
 from happysim.sandbox.rejecting_sandbox import property_sandbox
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.assertions.detection import checks_by_asserting, only_asserts
@@ -249,6 +250,7 @@ class Property(Traits):
         self.prepare()
         return self.function(*worlds)
 
+    @explained
     def over(self, scenario: ScenarioLike, name: str = "", **arguments: Any) -> Property:
         """Return the same property over another scenario, such as one with a buggy variant.
 

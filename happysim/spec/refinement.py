@@ -15,6 +15,7 @@ from typing import Any
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, thaw
+from happysim.content.wrong_calls import explained
 from happysim.model.node import Node
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.type_calls import redirect_type_calls
@@ -43,6 +44,7 @@ _CACHED_MAX = 100_000
 _REFINEMENT: FunctionMark[Refinement | None] = FunctionMark("happysim_refinement", default=None)
 
 
+@explained
 def refines(
     scenario: ScenarioLike, abstract: ScenarioLike, **arguments: Any
 ) -> Callable[[Mapping], Property]:

@@ -14,6 +14,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from enum import Enum, auto
 
+from happysim.content.wrong_calls import explained
 from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
@@ -46,6 +47,7 @@ class _Method(Enum):
     LATE_GOAL = auto()
 
 
+@explained
 @survives_memory_error
 @patched()
 @children_stopped()

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from functools import cached_property, partial
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.spec.consistency.models import ConsistencyModel, Finding, contract_of, overlapping
 from happysim.spec.consistency.read_sources import ReadSources, why_no_sessions
 from happysim.spec.consistency.sequential import check_sequential
@@ -79,6 +80,7 @@ class Consistency:
         )
 
 
+@explained
 def consistency(
     history: History,
     object: SequentialObject,
@@ -170,6 +172,7 @@ def _lines(
         yield from (reason.said(partial(call_name, events)) for reason in found.reasons)
 
 
+@explained
 def consistent(
     scenario: Any,
     object: SequentialObject,

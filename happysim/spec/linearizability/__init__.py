@@ -38,6 +38,7 @@ from enum import Enum
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from happysim.content.wrong_calls import explained
 from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.explanation import progress, refutation, violation_text
 from happysim.spec.linearizability.limits import Limits
@@ -123,6 +124,7 @@ class Linearization(_Rows):
         )
 
 
+@explained
 def linearize(
     history: History,
     object: SequentialObject,

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import Any
 
+from happysim.content.wrong_calls import explained
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import scenario_of
 from happysim.spec.transactions.isolation import isolation
@@ -65,6 +66,7 @@ def _transaction(span: Span) -> Transaction:
     return Transaction(call.client, operations, span.invoked, span.returned, status)
 
 
+@explained
 def isolated(
     scenario: Any,
     level: str = "serializable",
