@@ -67,7 +67,7 @@ def _explaining(target: Any, usage: str, is_setup: bool) -> Any:
         try:
             return target(*arguments, **keywords)
         except TypeError:
-            problem = _problem(target, arguments, keywords, usage, is_setup)
+            problem = call_problem(target, arguments, keywords, usage, is_setup)
             if not problem:
                 raise
         raise CallError(problem)
@@ -123,14 +123,18 @@ def setup_keywords() -> dict[str, str]:
     return found
 
 
-def _problem(
+def call_problem(
     function: Callable[..., Any],
     arguments: tuple[Any, ...],
     keywords: Collection[str],
-    usage: str,
-    is_setup: bool,
+    usage: str = "",
+    is_setup: bool = False,
+    written: str = "",
 ) -> str:
-    """Return why `function` cannot be called in this way and what to write, or "" if it can."""
+    """Return why `function` cannot be called in this way and what to write, or "" if it can.
+
+    `written` is its name in the user's code, if that is not its own.
+    """
     declared = signature(function)
     try:
         declared.bind(*arguments, **dict.fromkeys(keywords))
@@ -142,6 +146,7 @@ def _problem(
         title = _title_of_method(title)
         declared = declared.replace(parameters=list(declared.parameters.values())[1:])
         arguments = arguments[1:]
+    title = written or title
 
     remedy = f"write {usage or f'{title}({_usage(declared)})'}"
     known = _names(declared, _NAMED)
@@ -187,6 +192,14 @@ def _missing(declared: Signature, count: int, keywords: Collection[str]) -> list
         for name in _names(declared, [*_POSITIONAL, *_NAMED])
         if name not in given and declared.parameters[name].default is Parameter.empty
     ]
+
+
+def method_usage(method: Callable[..., Any], has_optional: bool = True) -> str:
+    """Return the arguments of a call of `method`: all of them, or only the required ones."""
+    parameters = list(signature(method).parameters.values())[1:]
+    if not has_optional:
+        parameters = [parameter for parameter in parameters if parameter.default is Parameter.empty]
+    return _usage(Signature(parameters))
 
 
 def _usage(declared: Signature) -> str:

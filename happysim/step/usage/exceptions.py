@@ -31,7 +31,7 @@ from happysim.step.usage.declarations import (
     users_methods,
     wrong_parameters,
 )
-from happysim.step.usage.interfaces import Interface, parameters_text, unfit_arguments, wrong_use
+from happysim.step.usage.interfaces import Interface, unfit_arguments, wrong_use
 from happysim.step.usage.source import READS, FailedCode, is_request_class, value_of
 
 
@@ -238,8 +238,7 @@ def _wrong_request(code: FailedCode) -> str:
     function = value_of(call.func, names)
     text = ast.unparse(call.func)
     if is_request_class(function) or any(function is known for known in _SCRIPT_REQUESTS):
-        problem = unfit_arguments(call, function)
-        return problem and f"{text} {problem}; write {text}{parameters_text(function)}"
+        return unfit_arguments(call, function, text)
     if (field := _field_without_type(function)) and unfit_arguments(call, function):
         return f"{text}.{field} is not a field, because it has no type; write `{field}: ... = ...`"
     if not (isinstance(call.func, ast.Attribute) and type(function) is FunctionType):
@@ -247,7 +246,10 @@ def _wrong_request(code: FailedCode) -> str:
     owner = value_of(call.func.value, names)
     is_of_class = isinstance(owner, type) and issubclass(owner, Node)
     has_self = bool(call.args) and isinstance(value_of(call.args[0], names), Node)
-    if not is_of_class or has_self or not unfit_arguments(call, function):
+    is_unpacked = any(isinstance(argument, ast.Starred) for argument in call.args)
+    if not is_of_class or has_self or is_unpacked:
+        return ""
+    if function.__code__.co_varnames[:1] != ("self",) or takes(function, len(call.args)):
         return ""
     if HANDLES.of(function):
         return f"{text} is a handler, which only happysim calls; use host.send(to, message)"

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from types import FunctionType
 from typing import Any
 
+from happysim.content.wrong_calls import call_problem, method_usage
 from happysim.content.wrong_names import advice
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import locals_of
@@ -42,7 +43,7 @@ class Interface:
         text = f"{self.word}.{name}"
         if not inspect.isfunction(member):
             return text
-        return text + parameters_text(member, skipped=1, has_optional=has_optional)
+        return f"{text}({method_usage(member, has_optional)})"
 
     def has_method(self, name: str) -> bool:
         """Return whether the member `name` must be called."""
@@ -53,43 +54,19 @@ class Interface:
         return isinstance(getattr(self.public, name, None), property)
 
 
-def parameters_text(
-    function: Callable[..., Any], skipped: int = 0, has_optional: bool = True
-) -> str:
-    """Return the parameters of `function` but the first `skipped`, as in `(name, data=...)`."""
-    texts = []
-    for parameter in list(signature(function).parameters.values())[skipped:]:
-        if parameter.name.startswith("_") and parameter.kind is parameter.VAR_POSITIONAL:
-            continue  # It only catches misplaced arguments.
-        if parameter.kind is parameter.VAR_POSITIONAL:
-            texts.append(f"*{parameter.name}")
-        elif parameter.default is parameter.empty:
-            texts.append(parameter.name)
-        elif has_optional:
-            texts.append(f"{parameter.name}=...")
-    return f"({', '.join(texts)})"
+def unfit_arguments(call: ast.Call, function: Callable[..., Any], written: str = "") -> str:
+    """Return why `call` does not fit `function` and what to write, or "" if it may fit.
 
-
-def unfit_arguments(call: ast.Call, function: Callable[..., Any], skipped: int = 0) -> str:
-    """Return why `call` does not fit `function`, or "" if it may. `skipped` counts `self`."""
-    declared = signature(function)
-    keywords = {keyword.arg: None for keyword in call.keywords if keyword.arg is not None}
-    is_open = any(isinstance(argument, ast.Starred) for argument in call.args)
-    is_open = is_open or len(keywords) < len(call.keywords)
-    parameters = list(declared.parameters.values())[skipped:]
-    names = [parameter.name for parameter in parameters if not parameter.name.startswith("_")]
-    try:
-        if is_open:
-            declared.bind_partial(**keywords)
-        else:
-            declared.bind(*range(skipped + len(call.args)), **keywords)
-    except TypeError:
-        for keyword in keywords:
-            if keyword not in names:
-                remedy = advice(keyword, names, "{}=")
-                return f"has no argument {keyword}=" + (f" ({remedy})" if remedy else "")
-        return "got the wrong number of arguments"
-    return ""
+    `function` may be a method, whose `self` the call does not have. `written` is its name.
+    """
+    keywords = [keyword.arg for keyword in call.keywords if keyword.arg is not None]
+    is_unpacked = any(isinstance(argument, ast.Starred) for argument in call.args)
+    if is_unpacked or len(keywords) < len(call.keywords):
+        return ""  # The number of its arguments depends on the state.
+    if isinstance(function, type):
+        function = function.__init__  # type: ignore[misc]
+    count = len(call.args) + ("." in function.__qualname__)
+    return call_problem(function, (None,) * count, keywords, written=written)
 
 
 def wrong_use(error: BaseException, code: FailedCode, interfaces: Sequence[Interface]) -> str:
@@ -146,13 +123,13 @@ def _wrong_call(code: FailedCode, interfaces: Sequence[Interface]) -> str:
     if not interface.has_method(name):
         return ""
     method = getattr(interface.public, name)
-    if code.below:
-        problem = "" if _may_be_bad_data(code, method) else "got an argument of the wrong type"
-    else:
-        problem = unfit_arguments(call, method, skipped=1)
-    if not problem:
+    written = f"{interface.word}.{name}"
+    if not code.below:
+        return unfit_arguments(call, method, written)
+    if _may_be_bad_data(code, method):
         return ""
-    return f"{interface.word}.{name} {problem}; write {interface.spelling(name, has_optional=True)}"
+    remedy = interface.spelling(name, has_optional=True)
+    return f"{written}() got an argument of the wrong type; write {remedy}"
 
 
 def _may_be_bad_data(code: FailedCode, method: FunctionType) -> bool:
