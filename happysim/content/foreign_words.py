@@ -25,7 +25,7 @@ FOREIGN_WORDS = {
     "Host": "context ctx out",
     "Faults": "fault_model fault_config failures nemesis chaos",
     "Script": "client workload",
-    "message": "event msg",
+    "message": "payload body content event msg",
     "on": "handler handle on_message on_msg on_event on_timer receives",
     "action": "rule transition step guard",
     "durable": "persistent persist persisted stable storage",
@@ -72,6 +72,8 @@ FOREIGN_WORDS = {
     "in_flight": "messages msgs pending inbox mailbox queue sent",
     "is_up": "alive is_alive up crashed is_crashed down is_down running",
     "history": "operations ops calls",
+    "source": "sender src from",
+    "target": "to dst dest destination recipient receiver",
     # Limits of a search.
     "seconds": "timeout time_limit max_time duration after secs interval",
     "max_worlds": "max_states states state_limit target_state_count",

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import is_dataclass
-from inspect import Parameter, Signature
+from inspect import CO_VARARGS, Parameter, Signature
 from math import inf
+from types import FunctionType
 from typing import Any
 
 from happysim.content.freeze import freeze
@@ -104,6 +105,17 @@ def check_immutable(value: object, what: str) -> None:
         if type(value).__hash__ is None and is_dataclass(value):
             advice = "declare its class with @message or @dataclass(frozen=True)"
         raise ProtocolError(f"{what} is a mutable {type(value).__name__}; {advice}") from None
+
+
+def takes(function: FunctionType, count: int) -> bool:
+    """Return whether `function` can be called with `count` positional arguments."""
+    # This is much faster than a signature.
+    code = function.__code__
+    if code.co_kwonlyargcount > len(function.__kwdefaults__ or ()):
+        return False
+    if count < code.co_argcount - len(function.__defaults__ or ()):
+        return False
+    return count <= code.co_argcount or bool(code.co_flags & CO_VARARGS)
 
 
 def process_of(operation: Operation) -> str:

@@ -35,4 +35,6 @@ class GuardError(ProtocolError):
 def _missing_name(error: BaseException) -> str:
     if isinstance(error, AttributeError) and isinstance(error.obj, Node):
         return missing_on_node(error.obj.__class__, error.name or "", has_host=False)
+    if isinstance(error, NameError) and error.name in ("host", "world"):
+        return f"there is no `{error.name}`; a guard gets only its node, and reads its fields"
     return ""

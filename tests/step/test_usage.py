@@ -193,6 +193,8 @@ IN_HANDLERS = [
     ("host.count = 1", "state belongs in the fields"),
     ("host.peers()", "without parentheses"),
     ("host.choose[1, 2]", "write host.choose(options)"),
+    ("host['b']", "host.peers has their names"),
+    ("host.cancel('beat')", "write host.cancel_timer('beat')"),
     ("host.choose(3)", "write host.choose(options)"),
     ("host.random.uniform(0, 1)", "host.random.randint(low, high)"),
     ("host.send(ping)", "write host.send(to, message)"),
@@ -241,6 +243,20 @@ def test_a_misuse_is_the_same_in_simulations_and_after_a_wait(
     assert f"in hear\n      {body}" in text
 
 
+@pytest.mark.parametrize(
+    ("body", "remedy"),
+    [
+        ("await host.until(lambda self: self.count)", "a function without parameters"),
+        ("await host.call_all(['store'], Store.put(1), quorum=lambda: True)", "lambda answers:"),
+        ("await host.call('store')", "write host.call(to, request, timeout=..., resend=...)"),
+    ],
+)
+def test_a_wrong_argument_of_a_wait_names_its_remedy(load: Load, body: str, remedy: str) -> None:
+    text = error_text(lambda: check(load((BODY, body), (HEAR, f"async {HEAR}"))))
+    assert remedy in text
+    assert f"in hear\n      {body}" in text
+
+
 DECLARATIONS = [
     (HEAR, "def hear(self, host, ping):", "write `def hear(self, host, sender, message)`"),
     (HEAR, "async def hear(self, host, ping):", "write `def hear(self, host, sender, message)`"),
@@ -258,6 +274,7 @@ DECLARATIONS = [
     ("when=lambda self: self.count == 1", "when=lambda self, host: True", "when=lambda self: ..."),
     ("when=lambda self: self.count == 1", "lambda self: True", "@action(when=lambda self: ...)"),
     ("self.count == 1", "self.peers", "there is no host here"),
+    ("self.count == 1", "host.name", "a guard gets only its node"),
     ('host.broadcast(Ping(1), to=["a"])', "host.broadcast(Ping(2))", "to=['a', 'b'])"),
     ("yield sleep(1)", "yield call(Ping(1))", "write call(to, message, timeout=...)"),
 ]
@@ -281,6 +298,7 @@ IN_PROPERTIES = [
     ("world.count < 2", "as in world['a'].count"),
     ("not world.messages", "did you mean world.in_flight?"),
     ("not world.in_flight()", "without parentheses"),
+    ("all(sent.payload for sent in world.in_flight)", "mean world.in_flight[index].message?"),
     ("world['typo'].count < 2", "it has a, b, store"),
     ("world['a'].alive", "did you mean is_up?"),
     ("world['a'].is_up()", "without parentheses"),

@@ -6,10 +6,11 @@ import ast
 from types import CodeType
 
 from happysim.content.wrong_names import advice, likely_names
+from happysim.model.host_arguments import takes
 from happysim.model.node import own_fields
 from happysim.spec.judging.judged import Judged
 from happysim.spec.judging.sort import Sort
-from happysim.step.usage.declarations import takes, users_function
+from happysim.step.usage.declarations import users_function
 from happysim.step.usage.interfaces import Interface, interface_of, wrong_use
 from happysim.step.usage.source import FailedCode, value_of
 from happysim.worlds.client_history.history import History

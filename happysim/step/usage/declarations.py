@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import ast
-import inspect
 from collections.abc import Iterator
 from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
 from happysim.errors import ProtocolError
 from happysim.model import script
+from happysim.model.host_arguments import takes
 from happysim.model.node import Node
 from happysim.model.waiting.methods import SERVER_SUFFIX, functions_of, is_coroutine
 from happysim.sandbox.class_cache import cache_by_node_class
@@ -90,17 +90,6 @@ def users_function(handler: Any) -> FunctionType | None:
             return handler
         handler = getattr(handler, "__wrapped__", None)
     return None
-
-
-def takes(function: FunctionType, count: int) -> bool:
-    """Return whether `function` can be called with `count` positional arguments."""
-    # This is much faster than a signature, and every world asks it for every handler.
-    code = function.__code__
-    if code.co_kwonlyargcount > len(function.__kwdefaults__ or ()):
-        return False
-    if count < code.co_argcount - len(function.__defaults__ or ()):
-        return False
-    return count <= code.co_argcount or bool(code.co_flags & inspect.CO_VARARGS)
 
 
 def wrong_parameters(where: str, function: FunctionType, convention: Convention) -> ProtocolError:

@@ -15,6 +15,7 @@ from happysim.content.wrong_names import advice, likely_names
 from happysim.errors import ProtocolError
 from happysim.model import script
 from happysim.model.host import Host
+from happysim.model.host_arguments import takes
 from happysim.model.host_random import HostRandom
 from happysim.model.node import Node, own_fields
 from happysim.sandbox.cpython import locals_of, names_in
@@ -25,7 +26,6 @@ from happysim.step.usage.declarations import (
     Convention,
     assignment_of,
     conventions_of,
-    takes,
     unsent_request,
     users_function,
     users_methods,
@@ -74,7 +74,7 @@ def _other_misuse(error: BaseException, code: FailedCode, kind: type[Node] | Non
     """Explain a misuse of something other than the host, or return ""."""
     match error:
         case TypeError():
-            return _wrong_request(code) or _request_as_result(code)
+            return _wrong_request(code) or _wrong_operand(code)
         case NameError():
             return _missing_variable(error, code)
         case FrozenInstanceError():
@@ -164,7 +164,7 @@ def missing_on_node(kind: type[Node], name: str, has_host: bool = True) -> str:
             known |= {member: f"self.{member}" for member in own if not _is_internal(member, kind)}
     known |= {field: f"self.{field}" for field in ("name", *own_fields(kind))}
     problem = f"{kind.__name__} has no field or method {name!r}"
-    declaration = f"declare a field in the class, with a type: `{name}: ... = ...`"
+    declaration = f"define it in the class; a field needs a type, as in `{name}: ... = ...`"
     if name in ("is_up", "timers"):
         return f"{problem}; only a property can read that, as in world[name].{name}"
     if name == "host" and has_host:
@@ -273,10 +273,15 @@ def _field_without_type(value: object) -> str:
     return ""
 
 
-def _request_as_result(code: FailedCode) -> str:
-    """Explain an operation on a request, as in `Store.get() + 1`."""
+def _wrong_operand(code: FailedCode) -> str:
+    """Explain an operation on a request or a host, as in `Store.get() + 1` and `host["b"]`."""
     names = code.names
     for _, operand in code.operands():
+        if _is_host(value_of(operand, names)):
+            return (
+                "a host is not a collection of nodes; host.peers has their names, and "
+                "host.send(to, message) reaches one"
+            )
         if isinstance(operand, ast.Call):
             request = value_of(operand.func, names)
         else:

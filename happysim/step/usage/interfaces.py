@@ -117,7 +117,8 @@ def _wrong_call(code: FailedCode, interfaces: Sequence[Interface]) -> str:
     if interface.has_property(name):
         member = interface.spelling(name)
         remedy = "write it without parentheses"
-        if inner := _interface_at(call.func, code, interfaces):
+        inner = _interface_at(call.func, code, interfaces)
+        if inner is not None and inner.offered:  # Such as `host.random`, which has only methods.
             remedy = f"choose from {', '.join(inner.members().values())}"
         return f"{member} is not a method; {remedy}"
     if not interface.has_method(name):
