@@ -17,7 +17,7 @@ from types import ModuleType
 
 from happysim import Broken, check, shrink
 from happysim.model.choice import Kind
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.trace.render.captions import Caption, Look, captions
 from happysim.trace.render.timed_facts import senders_of
 

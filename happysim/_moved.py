@@ -158,6 +158,10 @@ _MOVES = {
     ("sim", "cluster"): "workers>forked_workers",
     ("search", "content.snapshots"): "monitor_copy>snapshot",
 }
+# By a module that still exists: another module, and the names that have moved there.
+_MOVED_NAMES = {
+    "happysim.search.liveness.lassos": ("happysim.search.verdict_run", "run_of"),
+}
 
 
 @cache
@@ -169,6 +173,20 @@ def new_paths() -> dict[str, str]:
             package = f"happysim.{target}" if target else "happysim"
             paths[f"happysim.{source}.{old}"] = f"{package}.{new or old}"
     return paths
+
+
+def keep_moved_names(module: ModuleType) -> None:
+    """Let `module` import the names that have left it, when they are asked for."""
+    if module.__name__ not in _MOVED_NAMES:
+        return
+    home, names = _MOVED_NAMES[module.__name__]
+
+    def moved_name(name: str) -> object:
+        if name not in names.split():
+            raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
+        return getattr(import_module(home), name)
+
+    vars(module)["__getattr__"] = moved_name
 
 
 def _real_path(name: str) -> str:

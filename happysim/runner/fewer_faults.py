@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.errors import HappysimError
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.spec.policy import capabilities
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken

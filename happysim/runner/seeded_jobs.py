@@ -26,11 +26,11 @@ from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
 from happysim.search.hangs import run_to_hang
-from happysim.search.liveness.lassos import run_of
 from happysim.search.runs.work import GUIDED_STEP, PROGRAM_STEP, SECOND
 from happysim.search.strategies.guided import Guided
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in
+from happysim.search.verdict_run import run_of
 from happysim.spec.failure_kinds import kind_of_failure, kind_of_verdict, skipping_with_parts
 from happysim.spec.injected_faults import InjectedFaults
 from happysim.spec.policy import capabilities

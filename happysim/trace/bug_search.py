@@ -17,9 +17,9 @@ from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.search.check import group_by_scenario
 from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
 from happysim.search.state_limits import limits_for
+from happysim.search.verdict_run import run_of
 from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from happysim.model.choice import Choice
-from happysim.search.liveness.lassos import run_of
 from happysim.search.shrinking.shrink import shrink
+from happysim.search.verdict_run import run_of
 from happysim.spec.injected_faults import InjectedFaults
 from happysim.spec.verdict import Broken
 from happysim.trace.explanation.explain import faults_of_failure

@@ -25,7 +25,7 @@ ARROWS = {
     "kernel": {"kernel"},
     "errors": set(),
     "_moved": set(),
-    "_lazy": {"content", "sandbox"},
+    "_lazy": {"content", "sandbox", "_moved"},
     "_wrong_imports": {"content"},
     "sandbox": {"sandbox", "errors", "kernel"},
     "content": {*BASE, "kernel"},

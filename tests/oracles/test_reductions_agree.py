@@ -35,7 +35,7 @@ from happysim import (
     step_always,
     uniform,
 )
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from properties.support.sizes import sized
 from tests.oracles.models.plain import Plain, Protocol, random_protocol
 from tests.support.kernels import one_kernel

@@ -22,8 +22,8 @@ from unittest import mock
 from benchmarks.planted.half_fixes import HALF_FIXES
 from happysim import Property, explore, portfolio, show, shrink
 from happysim.model.choice import Choice
-from happysim.search.liveness.lassos import run_of
 from happysim.search.shrinking.deadline import Deadline
+from happysim.search.verdict_run import run_of
 from happysim.spec import budget as budgets
 from happysim.spec.liveness import dead_states
 from happysim.spec.policy import Policy, capabilities

@@ -39,7 +39,7 @@ from happysim import (
     unordered,
 )
 from happysim.networks import causal
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 from tests.search.checkpoints import beating

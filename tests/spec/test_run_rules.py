@@ -32,7 +32,7 @@ from happysim import (
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.networks import tcp
 from happysim.objects import Read
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
 

@@ -43,7 +43,7 @@ from happysim import (
     weakly_fair,
 )
 from happysim.model.timing import Timing
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.smt.realise import Undecided, realise
 from happysim.trace.divergence.stale_names import missing_process
 from happysim.trace.export.itf import itf

@@ -10,8 +10,8 @@ import pytest
 from happysim import Faults, Node, Script, World, action, always, check, message, on, simulated
 from happysim.clients import call, choose
 from happysim.content.json_form import json_form
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import follow
+from happysim.search.verdict_run import run_of
 from happysim.trace.export.itf import itf
 from happysim.trace.export.steps import step_records
 

@@ -47,8 +47,8 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.trace_commands import Origin, is_long
 from happysim.model.note import Note, NoteKind
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run, follow_under
+from happysim.search.verdict_run import run_of
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.run_rules import SIMULATED, timed_kind

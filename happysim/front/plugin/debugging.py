@@ -14,8 +14,8 @@ from happysim.content.overriding import overriding
 from happysim.front.debugging.debugger import own_traceback, post_mortem
 from happysim.front.debugging.output_tap import muted
 from happysim.front.plugin.keys import FAILURE
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.search.verdict_run import run_of
 from happysim.spec.verdict import Broken, Holds
 from happysim.worlds.world import World
 

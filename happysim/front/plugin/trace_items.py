@@ -47,7 +47,7 @@ from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.rows import headline_of
 from happysim.front.reporting.trace_commands import Origin, is_long
 from happysim.sandbox.intercept import log_clocks
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.bug_search import Effort

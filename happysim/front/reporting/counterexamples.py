@@ -29,8 +29,8 @@ from happysim.model.message_class import unwrapped
 from happysim.model.raised import raised_in
 from happysim.sandbox.intercept import patched
 from happysim.search.convergence.endings import is_prompt
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.search.verdict_run import run_of
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.suite import Suite

@@ -19,8 +19,8 @@ from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.explanations import explanation_fields
 from happysim.front.reporting.results import ResultStatus
 from happysim.model.raised import is_deadlock
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.search.verdict_run import run_of
 from happysim.spec.liveness.stall import Stall
 from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict

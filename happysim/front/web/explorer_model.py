@@ -29,7 +29,7 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.timing import seconds_text
 from happysim.search.constrained_crashes import list_crashes_for
 from happysim.search.explore import explore
-from happysim.search.liveness.lassos import follow_stall, lasso_of, run_of
+from happysim.search.liveness.lassos import follow_stall, lasso_of
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, follow, follow_under, initial_world
 from happysim.search.shrinking.shrink import shrink
@@ -38,6 +38,7 @@ from happysim.search.timing.by_hand import next_steps, point_after, violation_fr
 from happysim.search.timing.liveness import stuck_run
 from happysim.search.timing.plans import Follower
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.search.verdict_run import run_of
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort, no_handler_raises

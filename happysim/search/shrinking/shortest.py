@@ -13,12 +13,12 @@ from happysim.model.disk import LIES_KEPT
 from happysim.model.raised import AfterRaise
 from happysim.search.convergence.endings import without_continuation
 from happysim.search.explore import explore
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline, beat
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.state_limits import limits_for
 from happysim.search.strategies.bfs import Bfs
+from happysim.search.verdict_run import run_of
 from happysim.spec.failure_kinds import skipping_with_parts
 from happysim.spec.liveness.recovery_search import has_undecided_states, recoveries_in
 from happysim.spec.policy import Policy

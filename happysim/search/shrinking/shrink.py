@@ -19,13 +19,14 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
 from happysim.search.convergence.endings import with_continuation, without_continuation
-from happysim.search.liveness.lassos import run_of, shrink_lasso
+from happysim.search.liveness.lassos import shrink_lasso
 from happysim.search.shrinking.deadline import TOO_COSTLY, Deadline, survives_memory_error
 from happysim.search.shrinking.other_failures import with_other_failures
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.search.shrinking.untimed import EFFORT_MAX, UntimedShrinker
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.validation import first_valid
+from happysim.search.verdict_run import run_of
 from happysim.spec.policy import Policy
 from happysim.spec.property import Sort
 from happysim.spec.run_rules import RunKind

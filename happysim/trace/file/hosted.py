@@ -20,7 +20,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.spec.verdict import Broken
 from happysim.trace.file.format import Step, Trace
 from happysim.trace.file.record import record, with_origin

@@ -9,8 +9,8 @@ from typing import Any
 
 from happysim.model.program_form import ON_LINKS
 from happysim.sandbox.ownership import is_installed
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import Run
+from happysim.search.verdict_run import run_of
 from happysim.spec.declarations.discovery import unnamed_in
 from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.identity.failed_check import check_in

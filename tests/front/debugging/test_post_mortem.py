@@ -4,7 +4,7 @@ import traceback
 
 from happysim import World, always, check
 from happysim.front.debugging.debugger import post_mortem
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from tests.support.nodes import Counter
 
 

@@ -16,8 +16,8 @@ import pytest
 
 from happysim import Host, Node, World, action, check
 from happysim.front.web.run_page import save_page
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import follow
+from happysim.search.verdict_run import run_of
 from happysim.trace.file.storage import read
 from tests.front.web.test_explorer import gets_to_three
 from tests.front.web.test_run_page import HOSTILE, elected, long_run

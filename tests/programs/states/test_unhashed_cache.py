@@ -14,7 +14,7 @@ from happysim.programs.schedulers import members
 from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.instance import Instance
 from happysim.programs.states.transition_cache import TransitionCache
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.trace.file.record import trace_of
 
 TABLE = {}

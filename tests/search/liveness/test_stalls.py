@@ -22,10 +22,11 @@ from happysim import (
     unfair,
 )
 from happysim.errors import NotReproduced
-from happysim.search.liveness.lassos import follow_lasso, follow_stall, lasso_of, run_of
+from happysim.search.liveness.lassos import follow_lasso, follow_stall, lasso_of
 from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.validation import lasso_flaw
 from happysim.search.schedule import follow
+from happysim.search.verdict_run import run_of
 from happysim.spec.liveness import dead_states
 from happysim.spec.liveness.counters import counters_of, moved_on
 from happysim.spec.liveness.counting import Forecast, Outlook

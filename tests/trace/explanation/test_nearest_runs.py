@@ -33,7 +33,7 @@ from happysim.front.reporting.explanations import explanation_of
 from happysim.front.web.run_page import reported
 from happysim.invariants import converges
 from happysim.networks import Link, Network, uniform_latency
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.spec.run_rules import RunKind
 from happysim.trace.explanation import explain
 from tests.support.tables import slow_case

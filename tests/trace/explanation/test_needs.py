@@ -28,7 +28,7 @@ from happysim import (
 from happysim.faults import Crash, at, byzantine
 from happysim.front.reporting.json_output import run_of_verdict
 from happysim.networks import Link, Network, constant, duplicating, ordered
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.spec.run_rules import RunKind
 from happysim.step.call_limit import can_limit_calls
 from happysim.trace.explanation import explain

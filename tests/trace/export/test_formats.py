@@ -22,7 +22,7 @@ from happysim import (
     step_always,
 )
 from happysim.content.plain_text import plain
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.trace.export.dot import dot
 from happysim.trace.export.itf import itf
 from happysim.trace.export.mermaid import mermaid

@@ -33,8 +33,8 @@ from happysim import (
 from happysim.faults import Clog, Degrade
 from happysim.invariants import single_leader_per_term
 from happysim.programs.states.instance import Instance
-from happysim.search.liveness.lassos import run_of
 from happysim.search.shrinking.deadline import TOO_COSTLY
+from happysim.search.verdict_run import run_of
 from happysim.trace.render import cluster_steps
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.outline import outline_of

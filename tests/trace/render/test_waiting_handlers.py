@@ -23,8 +23,8 @@ from happysim import (
     unfair,
 )
 from happysim.front.web.run_page import page_data
-from happysim.search.liveness.lassos import run_of
 from happysim.search.schedule import follow
+from happysim.search.verdict_run import run_of
 from happysim.trace.export.mermaid import mermaid
 from happysim.trace.export.steps import step_records
 from happysim.trace.render.set_text import with_plain_sets

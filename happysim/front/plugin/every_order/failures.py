@@ -17,7 +17,7 @@ from happysim.front.plugin.every_order.traces import Traces
 from happysim.front.plugin.terminal import reporter_of
 from happysim.model.raised import raised_in
 from happysim.programs.errors import Stuck
-from happysim.search.liveness.lassos import run_of
+from happysim.search.verdict_run import run_of
 from happysim.spec.verdict import Broken
 from happysim.trace.file.format import Trace, TraceError
 
