@@ -151,6 +151,10 @@ _MOVES = {
     ("histories", "spec.linearizability"): "locks queues",
     ("search", "search.strategies"): "bfs dfs uniform pct delays portfolio replay",
     ("search", "search.checkpoint"): "checkpoint_file>file module_digests",
+    ("search", "search.exhaustive"): (
+        "exhaustive_verdict>verdict traversal kernel_path distributed outlook dead_messages "
+        "message_liveness partitions dict_order nontermination"
+    ),
     ("search", "search.shrinking"): "shrink shortest delayed deadline",
     ("search", "search.programs"): "program_rounds>rounds sampling until_raised",
     ("search", "search.runs"): "random_runs walk lazy_walk mixed_runs",
@@ -160,6 +164,10 @@ _MOVES = {
 }
 # By a module that still exists: another module, and the names that have moved there.
 _MOVED_NAMES = {
+    "happysim.search.exhaustive": (
+        "happysim.search.exhaustive.search",
+        "Exhaustive Memory check_storage EXTERNAL_STOPS OBJECTS_PER_COLLECTION",
+    ),
     "happysim.search.liveness.lassos": ("happysim.search.verdict_run", "run_of"),
 }
 

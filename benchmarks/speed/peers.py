@@ -43,7 +43,7 @@ from benchmarks.harness.stateright import (
 from benchmarks.models import two_phase
 from happysim import Host, Node, Property, World, action, always, bfs
 from happysim.kernel.switch import VARIABLE
-from happysim.search.exhaustive import Memory
+from happysim.search.exhaustive.search import Memory
 
 # Managers -> unique states; see tests/oracles/test_published_counts.py.
 STATES = {

@@ -27,7 +27,7 @@ from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
 from happysim.search import outside_bound
 from happysim.search.engines import Subject, subject_of
-from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
+from happysim.search.exhaustive.search import OBJECTS_PER_COLLECTION
 from happysim.search.jobs import run_job, under_timing
 from happysim.search.liveness.dispatch import jobs_for
 from happysim.search.runs import work as prices

@@ -18,7 +18,7 @@ from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.constrained_crashes import ConstraintReadsMore, parts_read, watching_constraint
 from happysim.search.convergence.endings import with_continuations
 from happysim.search.engines import ADVERSARY, Subject, engine_for, subject_of
-from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
+from happysim.search.exhaustive.search import OBJECTS_PER_COLLECTION
 from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries

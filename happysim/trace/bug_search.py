@@ -16,7 +16,7 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.search.check import group_by_scenario
-from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
+from happysim.search.exhaustive.search import OBJECTS_PER_COLLECTION
 from happysim.search.schedule import Run
 from happysim.search.state_limits import limits_for
 from happysim.search.verdict_run import run_of

@@ -497,7 +497,7 @@ def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, mon
         return real(*arguments)
 
     monkeypatch.setattr(Checkpointer, slow, delayed)
-    monkeypatch.setattr("happysim.search.exhaustive._PATIENCE", 0.1)
+    monkeypatch.setattr("happysim.search.exhaustive.search._PATIENCE", 0.1)
     prop = two_phase.managers_agree.over(two_phase.messages, managers=6)
     report = explore(prop.scenario, prop, by=bfs(checkpoint=tmp_path / "c"), seconds=0.0001)
     assert (report.stopped, report.worlds > 0) == ("seconds", True)

@@ -13,7 +13,7 @@ import pytest
 from benchmarks.models import two_phase
 from happysim import Host, Node, ScenarioError, World, action, always, bfs, check, explore
 from happysim.kernel.switch import VARIABLE
-from happysim.search.exhaustive import Memory
+from happysim.search.exhaustive.search import Memory
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
 from tests.kernel.test_native import ROOT, dials

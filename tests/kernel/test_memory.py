@@ -9,7 +9,7 @@ import pytest
 from benchmarks.models import paxos, two_phase
 from happysim import ScenarioError, World, always, bfs, check, dfs, explore, reachable
 from happysim.kernel.switch import VARIABLE, kernel
-from happysim.search.exhaustive import Memory
+from happysim.search.exhaustive.search import Memory
 from happysim.search.property_checker import PropertyChecker
 from happysim.spec.policy import Policy
 from properties.support.sizes import sized

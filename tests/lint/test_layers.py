@@ -228,7 +228,13 @@ OPTIONAL = {
 DEFERRED = tuple(
     f"{PACKAGE}.{each}."
     for each in (
-        *("front.reporting.plain_console", "search.distributed", "sim", "smt", "trace.timed"),
+        *(
+            "front.reporting.plain_console",
+            "search.exhaustive.distributed",
+            "sim",
+            "smt",
+            "trace.timed",
+        ),
         *("cluster.job_pool", "runner.long_check", "runner.running_jobs"),
         "front.plugin.long_session",
         "trace.explanation",

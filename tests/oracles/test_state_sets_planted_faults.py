@@ -15,7 +15,7 @@ from happysim.kernel.state_sets.combinations import Combinations
 from happysim.kernel.state_sets.cover import Cover
 from happysim.kernel.state_sets.process import Process
 from happysim.kernel.switch import VARIABLE
-from happysim.search.message_liveness import MessageLiveness
+from happysim.search.exhaustive.message_liveness import MessageLiveness
 from happysim.search.state_sets import chosen_bound
 from happysim.search.state_sets.attempt import Attempt
 from happysim.search.state_sets.bound_evidence import BoundEvidence

@@ -576,7 +576,7 @@ def test_a_property_that_had_nothing_to_check_is_reported(prop: Property, warnin
 def test_a_search_without_a_budget_ends_before_the_memory_and_says_how_to_bound_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr("happysim.search.exhaustive.default_budget_mib", lambda: 1e-3)
+    monkeypatch.setattr("happysim.search.exhaustive.search.default_budget_mib", lambda: 1e-3)
 
     @always(lambda: chain(5000))
     def fine(world: World) -> bool:

@@ -23,7 +23,7 @@ from happysim import (
     reachable,
     uniform,
 )
-from happysim.search import exhaustive
+from happysim.search.exhaustive import search as exhaustive
 from happysim.spec.policy import Policy
 from properties.support.sizes import sized
 

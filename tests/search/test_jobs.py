@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from happysim import Host, Node, World, action, always, bfs, check, eventually, explore
+from happysim.search.exhaustive.traversal import Traversal
 from happysim.search.interleaved.interleaving import Entry, Interleaving
 from happysim.search.liveness import graph_search
-from happysim.search.traversal import Traversal
 
 FRAMES_MAX = 9
 

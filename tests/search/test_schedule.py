@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim import ScenarioError, ScheduleError, World, always, check, explore, quiescent, replay
-from happysim.search.kernel_path import choices_along
+from happysim.search.exhaustive.kernel_path import choices_along
 from happysim.search.schedule import follow, initial_world
 from happysim.spec.scenario import Scenario
 from tests.support.nodes import Counter, chain, fork, one_node

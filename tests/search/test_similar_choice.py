@@ -7,7 +7,7 @@ import pytest
 from happysim import Faults, Node, World, action, durable, message, on
 from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
-from happysim.search.kernel_path import choices_along, enabled_raising_choice
+from happysim.search.exhaustive.kernel_path import choices_along, enabled_raising_choice
 from happysim.search.schedule import follow, initial_world, similar_choice
 from happysim.spec.scenario import scenario_of
 from tests.support.kernels import one_kernel

@@ -28,7 +28,7 @@ from happysim import (
     uniform,
 )
 from happysim.errors import DeterminismError, HappysimError, ProtocolError
-from happysim.search import exhaustive
+from happysim.search.exhaustive import search as exhaustive
 from happysim.step.field_cache import FieldCache
 from happysim.step.numbered_steps import NumberedSteps
 from happysim.worlds.tables import local_steps

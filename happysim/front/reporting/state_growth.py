@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from happysim.model.node import Node
 from happysim.model.timer import DataTimer
-from happysim.search.dict_order import dict_order_hint
-from happysim.search.outlook import unbounded_sends
+from happysim.search.exhaustive.dict_order import dict_order_hint
+from happysim.search.exhaustive.outlook import unbounded_sends
 from happysim.search.state_sets.obstacles import obstacle_of
 from happysim.search.vacuity.notes import is_certain
 from happysim.search.vacuity.sources import attributes_read_by, is_users

@@ -20,7 +20,8 @@ from happysim.kernel.contract import Exploration, Plan
 from happysim.kernel.memory import release_garbage
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.exhaustive import EXTERNAL_STOPS, Exhaustive
+from happysim.search.exhaustive.outlook import messages_pile_up, outlook_of
+from happysim.search.exhaustive.search import EXTERNAL_STOPS, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.guided_search import GuidedSearch, Options
 from happysim.search.interleaved.passes import Passes, pauses_of_search
@@ -29,7 +30,6 @@ from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.interleaved.unknown import joined_verdicts
 from happysim.search.liveness.recovery_runs import RecoveryRuns
 from happysim.search.liveness.stuck_search import stuck_work
-from happysim.search.outlook import messages_pile_up, outlook_of
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import ReportingSampler
 from happysim.search.runs.work import PROGRAM_STEP

@@ -1,7 +1,7 @@
 """The portfolio's breadth-first search, with the reductions that are sound and that pay.
 
-It starts without partitions (`search/partitions.py`). Once it is large, it tries now and then
-whether a search without dead messages (`search/dead_messages.py`) needs far fewer states for the
+It starts without partitions (`search/exhaustive/partitions.py`). Once it is large, it tries now and then
+whether a search without dead messages (`search/exhaustive/dead_messages.py`) needs far fewer states for the
 same depth, and if so becomes that search.
 
 Both reductions rest on assumptions. If one is refuted, the kernel starts a new *pass* from the
@@ -19,10 +19,10 @@ from itertools import takewhile
 
 from happysim.kernel.contract import Exploration, Plan, Search
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.dead_messages import ReducedModel, objection_to_reducing
-from happysim.search.exhaustive import EXTERNAL_STOPS, Exhaustive
-from happysim.search.outlook import Frontier
-from happysim.search.partitions import can_leave_out_partitions
+from happysim.search.exhaustive.dead_messages import ReducedModel, objection_to_reducing
+from happysim.search.exhaustive.outlook import Frontier
+from happysim.search.exhaustive.partitions import can_leave_out_partitions
+from happysim.search.exhaustive.search import EXTERNAL_STOPS, Exhaustive
 from happysim.search.property_checker import ReductionIsVisible
 from happysim.search.runs.meter import Meter
 from happysim.search.runs.sampler import marks

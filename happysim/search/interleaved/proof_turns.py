@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from happysim.search.exhaustive import Exhaustive
+from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.interleaved.shares import Spent
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.obstacles import obstacle_in, obstacle_note

@@ -15,7 +15,8 @@ from typing import Any, cast
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import assumption, sampled, vacuous
-from happysim.search.exhaustive_verdict import infinite_space_advice
+from happysim.search.exhaustive.outlook import Frontier, outlook_of
+from happysim.search.exhaustive.verdict import infinite_space_advice
 from happysim.search.guided.guided_search import GuidedSearch
 from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
@@ -25,7 +26,6 @@ from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.temporal_turns import RandomLassos, TemporalTurns
 from happysim.search.liveness.walk import Walk
 from happysim.search.option_notes import symmetry_notes
-from happysim.search.outlook import Frontier, outlook_of
 from happysim.search.runs import work as prices
 from happysim.search.runs.sampler import HEAD_START, Sampler
 from happysim.search.turn_loop import Turns, turn_of

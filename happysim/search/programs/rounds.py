@@ -25,7 +25,7 @@ from happysim.model.program_node import is_searched_program, members_of
 from happysim.model.program_runs import PickKind
 from happysim.sandbox.watchdog import interruptible, limit_reached
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.exhaustive import Exhaustive
+from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.interleaved.unknown import has_run, joined_verdicts
 from happysim.search.programs.adversarial import AdversarialRuns
 from happysim.search.programs.complete_runs import CompleteRuns

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from happysim.kernel.contract import Exploration
-from happysim.search.exhaustive import Exhaustive
-from happysim.search.outlook import Frontier
+from happysim.search.exhaustive.outlook import Frontier
+from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.runs.work import (
     BUDGET_PROGRAM_CALL,
     BUDGET_PROGRAM_STATE,

@@ -15,7 +15,7 @@ states, and are ignored. For the same reason:
   number of times. So can all on a duplicating network. Others wait beside the receiver's state.
 - A box is skipped if another has all its states and messages.
 - A message is sent at once if its sender loses no local state by that.
-- A message is dropped once it is dead; see `search/dead_messages.py`.
+- A message is dropped once it is dead; see `search/exhaustive/dead_messages.py`.
 
 Crashes are a cost on each member of a set, and a combination counts if the budget covers their sum.
 

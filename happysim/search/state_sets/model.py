@@ -9,7 +9,7 @@ from functools import partial
 
 from happysim.kernel.state_sets.contract import NONE, Start, Step
 from happysim.kernel.state_sets.process import Arc
-from happysim.search.message_liveness import MessageLiveness
+from happysim.search.exhaustive.message_liveness import MessageLiveness
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.checks import Check
 from happysim.search.state_sets.local_graph import LocalGraph, Transition

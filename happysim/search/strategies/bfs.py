@@ -23,7 +23,7 @@ from happysim.search.checkpoint import (
     read,
 )
 from happysim.search.checkpoint.file import check_writable
-from happysim.search.exhaustive import Exhaustive, Memory, check_storage
+from happysim.search.exhaustive.search import Exhaustive, Memory, check_storage
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property
@@ -88,7 +88,7 @@ class Bfs(TablePolicy):
     ) -> Iterator[tuple[Exhaustive, Plan]]:
         """Set up the search with its workers, disk and checkpoints. Yield it and its plan."""
         if self.executor is not None:
-            from happysim.search.distributed import Distributed  # noqa: PLC0415
+            from happysim.search.exhaustive.distributed import Distributed  # noqa: PLC0415
 
             spread = Distributed(scenario, properties, bounds, progress, self.memory, self.reduce)
             disk = self.disk and _with_disk(spread.plan(), self.disk, None).disk

@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 from happysim.content.wrong_calls import explained_with
 from happysim.kernel.contract import Exploration, Plan
 from happysim.search.checked_search import TablePolicy
-from happysim.search.exhaustive import Exhaustive, Memory, check_storage
+from happysim.search.exhaustive.search import Exhaustive, Memory, check_storage
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
 from happysim.spec.property import Property

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from happysim.content.garbage_collection import rare_collection
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Announcements, Progress, TablePolicy
-from happysim.search.exhaustive import OBJECTS_PER_COLLECTION
+from happysim.search.exhaustive.search import OBJECTS_PER_COLLECTION
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.sample import sample

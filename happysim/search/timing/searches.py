@@ -13,8 +13,8 @@ from happysim.model.faults import unlimited
 from happysim.model.note import assumption
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.coverage import title_of_users_handler
+from happysim.search.exhaustive.outlook import Frontier
 from happysim.search.option_notes import symmetry_notes
-from happysim.search.outlook import Frontier
 from happysim.search.runs import work as prices
 from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.zones.checks import looks_ahead

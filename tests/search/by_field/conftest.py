@@ -11,8 +11,8 @@ import pytest
 from happysim import Report, explore
 from happysim.errors import HappysimError
 from happysim.kernel.switch import VARIABLE
-from happysim.search import exhaustive
 from happysim.search.by_field import search
+from happysim.search.exhaustive import search as exhaustive
 from tests.support.kernels import NATIVE_IS_BUILT
 
 _WORK = "handler_calls", "evaluations"

@@ -27,7 +27,7 @@ from happysim import (
 )
 from happysim.invariants import converges
 from happysim.model.note import NoteKind
-from happysim.search.dead_messages import ReducedModel
+from happysim.search.exhaustive.dead_messages import ReducedModel
 from happysim.search.interleaved import interleaving, passes
 from happysim.search.interleaved.interleaving import Interleaving
 from happysim.search.strategies.portfolio import Portfolio

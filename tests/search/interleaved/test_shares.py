@@ -5,7 +5,7 @@ from math import comb
 import pytest
 
 from happysim import always
-from happysim.search.exhaustive import Exhaustive
+from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.runs.sampler import HEAD_START
 from happysim.search.runs.work import SECOND

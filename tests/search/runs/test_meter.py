@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from happysim import Faults, Node, World, action, always
 from happysim.kernel.switch import VARIABLE
-from happysim.search.exhaustive import Exhaustive
+from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.runs.meter import Meter
 from happysim.spec.scenario import Bounds
 from properties.raft.bugs import safety as raft

@@ -6,7 +6,7 @@ from math import comb
 import pytest
 
 from happysim import Node, World, bfs, duplicating, explore, message, on, unordered
-from happysim.search.outlook import Frontier, unbounded_sends
+from happysim.search.exhaustive.outlook import Frontier, unbounded_sends
 from happysim.spec.budget import Outlook
 from happysim.spec.scenario import scenario_of
 

@@ -46,7 +46,7 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.kernel.contract import Numbers
 from happysim.model.network import Inbox
 from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
-from happysim.search.message_liveness import MessageLiveness
+from happysim.search.exhaustive.message_liveness import MessageLiveness
 from happysim.search.unreachable_states import CALL_SECONDS_MAX, raise_unless_of_user_code
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.scenario import Scenario

@@ -13,7 +13,7 @@ from happysim.cluster.search import ClusterKernel
 from happysim.errors import ScenarioError
 from happysim.kernel.contract import Exploration, Plan
 from happysim.kernel.switch import kernel
-from happysim.search.exhaustive import Exhaustive
+from happysim.search.exhaustive.search import Exhaustive
 
 
 class Distributed(Exhaustive):

@@ -11,7 +11,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import info, sampled
 from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.partitions import untried_faults
+from happysim.search.exhaustive.partitions import untried_faults
 from happysim.spec.convergence.answers import Answer, why_undecided
 from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence_rule import nothing_to_check

@@ -24,16 +24,16 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.search import outside_bound
 from happysim.search.by_field.search import OneNodeSearch, covers, is_in_one_node
 from happysim.search.checked_search import CheckedSearch, Progress
-from happysim.search.dead_messages import ReducedModel, objection_to_reducing
-from happysim.search.dict_order import dict_order_hint
-from happysim.search.exhaustive_verdict import verdict_without_finding
-from happysim.search.kernel_path import choices_along, enabled_raising_choice
-from happysim.search.nontermination import cyclic_components, endless_cycle
+from happysim.search.exhaustive.dead_messages import ReducedModel, objection_to_reducing
+from happysim.search.exhaustive.dict_order import dict_order_hint
+from happysim.search.exhaustive.kernel_path import choices_along, enabled_raising_choice
+from happysim.search.exhaustive.nontermination import cyclic_components, endless_cycle
+from happysim.search.exhaustive.partitions import UNUSED_BUDGETS, WithoutPartitions, left_out_text
+from happysim.search.exhaustive.traversal import Traversal
+from happysim.search.exhaustive.verdict import verdict_without_finding
 from happysim.search.option_notes import ignored, symmetry_notes
-from happysim.search.partitions import UNUSED_BUDGETS, WithoutPartitions, left_out_text
 from happysim.search.property_checker import Finding, PropertyChecker, diverging_in
 from happysim.search.runs.meter import Meter, MeteredTables
-from happysim.search.traversal import Traversal
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
