@@ -155,6 +155,10 @@ _MOVES = {
         "exhaustive_verdict>verdict traversal kernel_path distributed outlook dead_messages "
         "message_liveness partitions dict_order nontermination"
     ),
+    ("search", "search.stages"): (
+        "option_checks option_notes initial_states stopped_clocks external_nodes coverage "
+        "fault_limits stop_cause beyond_bound past_exceptions hangs"
+    ),
     ("search", "search.shrinking"): "shrink shortest delayed deadline",
     ("search", "search.programs"): "program_rounds>rounds sampling until_raised",
     ("search", "search.runs"): "random_runs walk lazy_walk mixed_runs",

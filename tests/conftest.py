@@ -18,7 +18,7 @@ from happysim.cluster import forked_workers
 from happysim.front.plugin.ci import CI_VARIABLES
 from happysim.front.plugin.keys import NEVER_CHECKED
 from happysim.front.policy_options import load_policies
-from happysim.search import beyond_bound
+from happysim.search.stages import beyond_bound
 from happysim.trace import pass_doubts
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized

@@ -16,7 +16,7 @@ from happysim.runner.worker_searches import Search
 from happysim.sandbox.annotations import signature
 from happysim.search.check import group_by_scenario
 from happysim.search.exhaustive.search import Memory
-from happysim.search.option_notes import with_ignored
+from happysim.search.stages.option_notes import with_ignored
 from happysim.search.strategies.bfs import bfs  # noqa: F401 - a policy registers itself; so do those below
 from happysim.search.strategies.delays import delays  # noqa: F401
 from happysim.search.strategies.dfs import dfs  # noqa: F401

@@ -16,7 +16,7 @@ from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
-from happysim.search.past_exceptions import exception_in
+from happysim.search.stages.past_exceptions import exception_in
 from happysim.spec.run_log import RunLog
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken

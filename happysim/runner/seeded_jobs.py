@@ -25,8 +25,8 @@ from happysim.runner.fewer_faults import with_fault_limits, without_fault_limits
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
-from happysim.search.hangs import run_to_hang
 from happysim.search.runs.work import GUIDED_STEP, PROGRAM_STEP, SECOND
+from happysim.search.stages.hangs import run_to_hang
 from happysim.search.strategies.guided import Guided
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in

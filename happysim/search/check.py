@@ -14,8 +14,8 @@ from happysim.errors import FreezeError, HappysimError
 from happysim.model.note import Note, NoteKind, info
 from happysim.sandbox.watchdog import Watchdog
 from happysim.search.explore import explore
-from happysim.search.option_checks import is_rejected
-from happysim.search.past_exceptions import exception_in
+from happysim.search.stages.option_checks import is_rejected
+from happysim.search.stages.past_exceptions import exception_in
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio

@@ -19,7 +19,6 @@ from happysim.search.constrained_crashes import ConstraintReadsMore, parts_read,
 from happysim.search.convergence.endings import with_continuations
 from happysim.search.engines import ADVERSARY, Subject, engine_for, subject_of
 from happysim.search.exhaustive.search import OBJECTS_PER_COLLECTION
-from happysim.search.initial_states import initial_violations
 from happysim.search.liveness.dispatch import Job, jobs_for, merged, sharing_time
 from happysim.search.liveness.recovery_runs import with_undecided_recoveries
 from happysim.search.programs.adversarial import adversarial
@@ -27,6 +26,7 @@ from happysim.search.programs.exact_sleeps import with_exact_sleeps
 from happysim.search.programs.horizon_verdicts import within_horizon
 from happysim.search.programs.sampling import with_samples
 from happysim.search.property_checker import bound
+from happysim.search.stages.initial_states import initial_violations
 from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses

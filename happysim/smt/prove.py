@@ -17,8 +17,8 @@ from happysim.model.note import NoteKind, as_notes
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.check import check
-from happysim.search.external_nodes import audited, external_nodes_used
-from happysim.search.option_notes import assumed_in
+from happysim.search.stages.external_nodes import audited, external_nodes_used
+from happysim.search.stages.option_notes import assumed_in
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.vacuity import with_vacuity_checked

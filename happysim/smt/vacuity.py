@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING
 from happysim.model.choice import BUDGETS, OF_NETWORK, Kind
 from happysim.model.faults import budget_text
 from happysim.model.note import Note, NoteKind, info, kind_of
-from happysim.search.coverage import handlers_run
 from happysim.search.jobs import run_job
 from happysim.search.liveness.dispatch import Job
+from happysim.search.stages.coverage import handlers_run
 from happysim.search.strategies.bfs import bfs
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.smt.local.closure import Closure

@@ -1,6 +1,6 @@
 """What the engine of the current search does if a handler or a program raises.
 
-By default it reports the first exception. `search/past_exceptions.py` sets the other rules.
+By default it reports the first exception. `search/stages/past_exceptions.py` sets the other rules.
 """
 
 from __future__ import annotations

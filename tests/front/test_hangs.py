@@ -3,7 +3,7 @@
 import pytest
 
 from happysim import guided, show, shrink, simulated
-from happysim.search.hangs import run_to_hang
+from happysim.search.stages.hangs import run_to_hang
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
 from tests.support.tables import slow_case

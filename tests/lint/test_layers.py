@@ -181,7 +181,7 @@ OFFERED = {
     ("happysim.spec.determinism.scenario_sandbox", "happysim.programs.servers.scenario_guard"),
     ("happysim.suites.crdts.sample", "happysim.cluster.job_pool"),
     ("happysim.suites.crdts.suite", "happysim.front.hypothesis_strategies"),
-    ("happysim.search.beyond_bound", "happysim.search.shrinking.shrink"),
+    ("happysim.search.stages.beyond_bound", "happysim.search.shrinking.shrink"),
     ("happysim.search.check", "happysim.runner.python_check"),
     ("happysim.search.programs.adversarial", "happysim.sim.adversary.program_runs"),
     ("happysim.search.timing.searches", "happysim.sim.adversary.runs"),
@@ -239,7 +239,7 @@ DEFERRED = tuple(
         "front.plugin.long_session",
         "trace.explanation",
         *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
-        *("search.beyond_bound", "search.state_sets", "search.timing"),
+        *("search.stages.beyond_bound", "search.state_sets", "search.timing"),
         "search.liveness.endless_actions",
         *("model.waiting", "front.reporting.growing_waits"),
     )

@@ -16,7 +16,7 @@ from happysim import (
     simulated,
 )
 from happysim.faults import Rot, at
-from happysim.search.past_exceptions import exception_in
+from happysim.search.stages.past_exceptions import exception_in
 
 
 @message

@@ -29,7 +29,7 @@ from happysim import (
 from happysim.front import policy_options
 from happysim.model.note import NoteKind
 from happysim.programs.schedulers.node import _SEARCHES
-from happysim.search import option_notes
+from happysim.search.stages import option_notes
 from happysim.spec.policy import POLICIES
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds

@@ -9,10 +9,10 @@ import pytest
 from happysim import always, quiescent, reachable
 from happysim.errors import ScenarioError
 from happysim.model.choice import Choice
-from happysim.search.beyond_bound import warning_beyond_bound
 from happysim.search.interleaved.unknown import with_coverage_text
-from happysim.search.option_checks import check_bounds
 from happysim.search.outside_bound import warning
+from happysim.search.stages.beyond_bound import warning_beyond_bound
+from happysim.search.stages.option_checks import check_bounds
 from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds

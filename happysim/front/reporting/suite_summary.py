@@ -15,7 +15,7 @@ from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.verdict_lines import name_width_of, named_lines, note_lines
 from happysim.model.note import Note, NoteKind, SampledBeyondBound
-from happysim.search.fault_limits import FAULT_LIMIT
+from happysim.search.stages.fault_limits import FAULT_LIMIT
 from happysim.spec.evidence import Evidence
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import NO_RAISE

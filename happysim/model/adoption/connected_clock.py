@@ -4,7 +4,7 @@ This is about untimed searches. In a simulation and under a timing, it reads its
 
 Ticks before the object's first reading count too. So they advance the clock if the object's code
 can reach a clock function (`may_read_clock`). If that misses a reading, the verdict says so.
-A search first tries whether they need to (`search/stopped_clocks.py`).
+A search first tries whether they need to (`search/stages/stopped_clocks.py`).
 
 An object may order events by their timestamps, so later calls must not get a reading that it has
 kept. So a call that read the clock is repeated on a copy, a moment later. If that has the same

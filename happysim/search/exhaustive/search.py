@@ -31,9 +31,9 @@ from happysim.search.exhaustive.nontermination import cyclic_components, endless
 from happysim.search.exhaustive.partitions import UNUSED_BUDGETS, WithoutPartitions, left_out_text
 from happysim.search.exhaustive.traversal import Traversal
 from happysim.search.exhaustive.verdict import verdict_without_finding
-from happysim.search.option_notes import ignored, symmetry_notes
 from happysim.search.property_checker import Finding, PropertyChecker, diverging_in
 from happysim.search.runs.meter import Meter, MeteredTables
+from happysim.search.stages.option_notes import ignored, symmetry_notes
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario

@@ -11,7 +11,6 @@ from happysim.kernel.contract import Numbers
 from happysim.kernel.switch import kernel
 from happysim.model.choice import Choice
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.coverage import handlers_run
 from happysim.search.guided.caps import Cap
 from happysim.search.guided.checker import GuidedChecker, Novelty
 from happysim.search.guided.flooding import FloodingRuns
@@ -24,6 +23,7 @@ from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.walk import seed_words
 from happysim.search.runs.work import CHECK, GUIDED_CALL, GUIDED_STEP, SECOND, call_work
 from happysim.search.schedule import follow_under
+from happysim.search.stages.coverage import handlers_run
 from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
 from happysim.search.vacuity.reached import Path, Reached, Recorder
 from happysim.spec.convergence.answers import Answers

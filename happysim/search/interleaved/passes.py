@@ -1,8 +1,8 @@
 """The portfolio's breadth-first search, with the reductions that are sound and that pay.
 
-It starts without partitions (`search/exhaustive/partitions.py`). Once it is large, it tries now and then
-whether a search without dead messages (`search/exhaustive/dead_messages.py`) needs far fewer states for the
-same depth, and if so becomes that search.
+It starts without partitions (`exhaustive/partitions.py`). Once it is large, it tries now and then
+whether a search without dead messages (`exhaustive/dead_messages.py`) needs far fewer states for
+the same depth, and if so becomes that search.
 
 Both reductions rest on assumptions. If one is refuted, the kernel starts a new *pass* from the
 initial states, which catches up with the last one before the search pauses again. So the caller

@@ -25,9 +25,9 @@ from happysim.search.liveness.stuck_search import stuck_work
 from happysim.search.liveness.temporal_search import TemporalSearch
 from happysim.search.liveness.temporal_turns import RandomLassos, TemporalTurns
 from happysim.search.liveness.walk import Walk
-from happysim.search.option_notes import symmetry_notes
 from happysim.search.runs import work as prices
 from happysim.search.runs.sampler import HEAD_START, Sampler
+from happysim.search.stages.option_notes import symmetry_notes
 from happysim.search.turn_loop import Turns, turn_of
 from happysim.spec.budget import Decision, Outlook
 from happysim.spec.policy import LivenessSearch

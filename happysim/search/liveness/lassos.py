@@ -14,12 +14,7 @@ from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
 from happysim.search.liveness.stalls import Stalls
 from happysim.search.liveness.walk import HOT_STEPS, Lasso, Walk
-from happysim.search.schedule import (
-    Run,
-    initial_world,
-    worlds_along,
-    worlds_under,
-)
+from happysim.search.schedule import Run, initial_world, worlds_along, worlds_under
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.spec.property import Property

@@ -17,9 +17,9 @@ from typing import NamedTuple
 
 from happysim.cluster.forked_workers import results
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.coverage import handlers_run
 from happysim.search.runs.walk import PlainWalks, RandomStrategy, Schedules, Walks
 from happysim.search.runs.work import CACHED_STATES, CHECK, SECOND, call_work
+from happysim.search.stages.coverage import handlers_run
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.evidence import Seen, count_run
 from happysim.spec.property import Property

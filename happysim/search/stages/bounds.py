@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TypeVar
 
-from happysim.search.option_checks import check_bounds, check_policy, reject_unsupported
-from happysim.search.option_notes import ignored
+from happysim.search.stages.option_checks import check_bounds, check_policy, reject_unsupported
+from happysim.search.stages.option_notes import ignored
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.declared_bounds import lost_options

@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 
 from happysim.search.checked_search import FilteredProgress, Progress
-from happysim.search.past_exceptions import (
+from happysim.search.stages.past_exceptions import (
     FurtherSearches,
     ends_early,
     exception_in,

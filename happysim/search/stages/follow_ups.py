@@ -14,7 +14,7 @@ def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
     bounds = search.bounds
     if not bounds.has_size_bound and bounds.max_depth is None:
         return report
-    from happysim.search import beyond_bound  # noqa: PLC0415 - slow
+    from happysim.search.stages import beyond_bound  # noqa: PLC0415 - slow
 
     began = time.perf_counter() - search.watchdog.lasted
     reached = Reached()

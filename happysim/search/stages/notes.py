@@ -7,12 +7,12 @@ from dataclasses import replace
 from happysim.model.disk import STALE_LIMIT
 from happysim.model.note import assumption, info
 from happysim.model.program_control import STALE_CLOCK
-from happysim.search.coverage import coverage_of, handlers_run
-from happysim.search.fault_limits import with_fault_limits
-from happysim.search.option_notes import with_assumption, with_ignored
+from happysim.search.stages.coverage import coverage_of, handlers_run
+from happysim.search.stages.fault_limits import with_fault_limits
+from happysim.search.stages.option_notes import with_assumption, with_ignored
+from happysim.search.stages.stop_cause import with_stop_cause
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.state_sets.obstacles import with_obstacle_notes
-from happysim.search.stop_cause import with_stop_cause
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.notes import with_vacuity_notes
 from happysim.spec.coverage.branches import Arcs

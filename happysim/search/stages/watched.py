@@ -11,10 +11,10 @@ from functools import partial
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.checked_search import Progress
-from happysim.search.coverage import tracing_handlers
-from happysim.search.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.jobs import search
-from happysim.search.stopped_clocks import StoppedClocks
+from happysim.search.stages.coverage import tracing_handlers
+from happysim.search.stages.external_nodes import audited, errors_traced, external_nodes_used
+from happysim.search.stages.stopped_clocks import StoppedClocks
 from happysim.search.vacuity.notes import starts_of
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.determinism.hidden_state import ownership_of

@@ -11,9 +11,9 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.state_sets.contract import Counts
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.option_notes import symmetry_notes
 from happysim.search.property_checker import bound
 from happysim.search.runs.work import SECOND
+from happysim.search.stages.option_notes import symmetry_notes
 from happysim.search.state_sets.attempt import Attempt, Findings
 from happysim.search.state_sets.bound_evidence import BoundEvidence, Limits
 from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_bound

@@ -1,4 +1,4 @@
-"""Strategies that stop after a given amount of work, for the sample in `search/beyond_bound.py`.
+"""Strategies that stop after a given amount of work, for the sample in `stages/beyond_bound.py`.
 
 They limit the searches of invariants themselves. The engines that take their place under a timing
 or for some monitors stop at `max_worlds`, which the caller derives from `step_price`.

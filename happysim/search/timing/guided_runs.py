@@ -21,7 +21,6 @@ from happysim.content.random_streams import floats
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import name_of
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.coverage import handlers_run
 from happysim.search.guided.archive import Archive, Share
 from happysim.search.guided.checker import GuidedChecker
 from happysim.search.guided.model import Model
@@ -30,6 +29,7 @@ from happysim.search.guided.values import Numbers
 from happysim.search.liveness.labels import Labels
 from happysim.search.run_checker import moves_a_process
 from happysim.search.runs.work import CHECK, TIMED_STEP, call_work
+from happysim.search.stages.coverage import handlers_run
 from happysim.search.timing.adversary import Adversary, AdversaryState
 from happysim.search.timing.plans import Follower, Manner, plan_of
 from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps

@@ -12,10 +12,10 @@ from happysim.model.choice import Choice
 from happysim.model.faults import unlimited
 from happysim.model.note import assumption
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.coverage import title_of_users_handler
 from happysim.search.exhaustive.outlook import Frontier
-from happysim.search.option_notes import symmetry_notes
 from happysim.search.runs import work as prices
+from happysim.search.stages.coverage import title_of_users_handler
+from happysim.search.stages.option_notes import symmetry_notes
 from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch

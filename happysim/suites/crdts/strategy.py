@@ -21,8 +21,8 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.note import Note, NoteKind, SampledBeyondBound, hint, info, vacuous
 from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import interruptible
-from happysim.search.beyond_bound import warning_beyond_bound
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.stages.beyond_bound import warning_beyond_bound
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.turn_loop import TurnLoop, Turns
 from happysim.spec.budget import BudgetSample

@@ -37,7 +37,7 @@ from happysim import (
 from happysim.faults import Crash
 from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.sans_io import connect
-from happysim.search import beyond_bound
+from happysim.search.stages import beyond_bound
 from happysim.spec.liveness import dead_states
 from happysim.suites import Case, Suite
 from happysim.trace.file.record import trace_of

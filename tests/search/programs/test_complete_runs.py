@@ -37,12 +37,12 @@ from happysim.programs.states.fingerprinter import Fingerprinter
 from happysim.programs.states.live_steps import LiveSteps
 from happysim.sandbox import watchdog
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.past_exceptions import FurtherSearches
 from happysim.search.programs import complete_runs
 from happysim.search.programs.complete_runs import CompleteRuns
 from happysim.search.programs.live_walk import LiveWalker
 from happysim.search.programs.mixed_scheduler import MixedScheduler, Profile
 from happysim.search.programs.until_raised import until_raised
+from happysim.search.stages.past_exceptions import FurtherSearches
 from happysim.spec.scenario import Bounds, scenario_of
 from happysim.spec.stop_reason import stop_in
 from properties.support.sizes import sized

@@ -12,7 +12,7 @@ from tests.models.ticking import TICKS, Campaign, Ticker, at_most, tickers
 
 @pytest.fixture(autouse=True)
 def without_the_sample_for_violations(monkeypatch):
-    monkeypatch.setattr("happysim.search.beyond_bound._needs_sample", lambda *_: False)
+    monkeypatch.setattr("happysim.search.stages.beyond_bound._needs_sample", lambda *_: False)
 
 
 def has_no_negative_term(world):

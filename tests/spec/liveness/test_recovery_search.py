@@ -26,7 +26,7 @@ from happysim import (
 )
 from happysim.model.note import NoteKind
 from happysim.objects import Read
-from happysim.search.past_exceptions import exception_in
+from happysim.search.stages.past_exceptions import exception_in
 from happysim.spec.budget import Budget
 from happysim.spec.liveness import dead_states, recovery_search
 from happysim.spec.liveness.counting import Forecast, Outlook

@@ -30,7 +30,7 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.programs.errors import ProgramError
-from happysim.search.option_notes import ignored
+from happysim.search.stages.option_notes import ignored
 
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
 # Each example of a Hypothesis test gets the state budget of `--every-order` divided by this.

@@ -32,7 +32,7 @@ from happysim import (
     step_always,
 )
 from happysim.notes import Note, NoteKind
-from happysim.search import beyond_bound
+from happysim.search.stages import beyond_bound
 from properties.support.sizes import sized
 from tests.support.tables import slow_case
 

@@ -1,7 +1,7 @@
 """The table of faults that are narrower than their names, and the notes in which a pass says so.
 
 A row applies only if its limit can hide a violation of a property that has passed.
-`tests/search/test_fault_limits.py` has protocols whose bugs lie beyond these limits.
+`tests/search/stages/test_fault_limits.py` has protocols whose bugs lie beyond these limits.
 """
 
 from __future__ import annotations

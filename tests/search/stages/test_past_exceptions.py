@@ -26,7 +26,7 @@ from happysim import (
     swarm,
     uniform,
 )
-from happysim.search.past_exceptions import exception_in
+from happysim.search.stages.past_exceptions import exception_in
 from happysim.spec.budget import Budget
 from happysim.spec.judging.skipped_failures import skipping
 from properties.support.sizes import sized

@@ -8,7 +8,7 @@ from happysim import always, bfs, eventually, monitor, quiescent, step_always, u
 from happysim.errors import ScenarioError
 from happysim.model.choice import Choice
 from happysim.model.raised import AfterRaise
-from happysim.search.past_exceptions import FurtherSearches, ends_early, without_proofs
+from happysim.search.stages.past_exceptions import FurtherSearches, ends_early, without_proofs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.validation import _restarts_without_crash
 from happysim.spec.budget import SECOND, Budget

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.search.explore import explore
-from happysim.search.past_exceptions import exception_in
+from happysim.search.stages.past_exceptions import exception_in
 from happysim.spec.judging.skipped_failures import skipping
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.scenario import Scenario

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from happysim import always
-from happysim.search.external_nodes import audited
+from happysim.search.stages.external_nodes import audited
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds, Unknown
 from tests.support.kernels import one_kernel
