@@ -162,6 +162,14 @@ def test_every_old_module_path_gives_the_module_at_its_new_place() -> None:
     assert happysim.trace.format.TraceError is happysim.TraceError
 
 
+def test_names_that_have_left_a_module_can_be_imported_from_it() -> None:
+    from happysim.search.exhaustive import Exhaustive  # noqa: PLC0415
+    from happysim.search.liveness.lassos import run_of  # noqa: PLC0415
+
+    assert Exhaustive.__module__ == "happysim.search.exhaustive.search"
+    assert run_of.__module__ == "happysim.search.verdict_run"
+
+
 def test_the_fault_budgets_can_be_imported_from_their_earlier_module() -> None:
     from happysim.model.choice import Faults, unlimited  # noqa: PLC0415
 

@@ -89,7 +89,8 @@ ARROWS = {
         "_lazy",
     },
 }
-# Inside these layers, each module or sub-package imports only those in earlier rows.
+# Inside these layers, each module or sub-package imports only those in earlier rows. A module that
+# is listed apart from its sub-package, as `runs.sampler`, has that row instead.
 ORDERS = {
     "sandbox": [
         "annotations function_marks installation itertools_state own_definitions panics "
@@ -127,6 +128,35 @@ ORDERS = {
         "schedulers",
         "program",
         "server",
+    ],
+    "search": [
+        "constrained_crashes engines evaluation_journal outside_bound run_checker search_key "
+        "state_limits unreachable_states "
+        "liveness.monitor_state programs.strand_schedulers runs.call_cost stages.coverage "
+        "stages.initial_states timing.differences timing.validation",
+        "schedule convergence.check stages.option_notes",
+        "property_checker",
+        "checked_search checkpoint convergence",
+        "vacuity",
+        "runs",
+        "by_field guided zones programs.live_walk programs.run_script",
+        "exhaustive shrinking vacuity.sample vacuity.users_bound",
+        "state_sets",
+        "turn_loop",
+        "runs.sampler",
+        "interleaved",
+        "liveness",
+        "runs.random_runs timing.liveness timing.plans timing.steps",
+        "strategies liveness.validation",
+        "validation runs.mixed_runs",
+        "programs interleaved.interleaving shrinking.other_failures",
+        "verdict_run strategies.portfolio strategies.short",
+        "timing",
+        "jobs liveness.endless_actions runs.picked_runs",
+        "stages",
+        "explore",
+        "check programs.until_raised stages.hangs "
+        "shrinking.delta_debugger shrinking.shortest shrinking.shrink shrinking.untimed",
     ],
     "sim": [
         "lost_messages runtime timeout_check",
@@ -228,13 +258,8 @@ OPTIONAL = {
 DEFERRED = tuple(
     f"{PACKAGE}.{each}."
     for each in (
-        *(
-            "front.reporting.plain_console",
-            "search.exhaustive.distributed",
-            "sim",
-            "smt",
-            "trace.timed",
-        ),
+        *("front.reporting.plain_console", "sim", "smt", "trace.timed"),
+        "search.exhaustive.distributed",
         *("cluster.job_pool", "runner.long_check", "runner.running_jobs"),
         "front.plugin.long_session",
         "trace.explanation",
@@ -375,11 +400,23 @@ def against_the_order(name: str, imports: list[Import]) -> list[str]:
         return [f"1: {name} has no place in its layer; add {part} to ORDERS[{layer!r}]"]
     inside = [each for each in imports if each.module.startswith(f"{PACKAGE}.{layer}.")]
     inside = [each for each in inside if not (each.in_function and (name, each.module) in OFFERED)]
-    return [
-        f"{each.line}: {part} -> {target}; rule: {part} may import only earlier rows of ORDERS"
-        for each in inside
-        if (target := each.module.split(".")[2]) != part and rank.get(target, -1) >= rank[part]
-    ]
+    place = place_of(name, rank)
+    broken = []
+    for found in inside:
+        target = place_of(found.module, rank)
+        # Modules of one sub-package may share a row.
+        last_row = rank[place] if target.split(".")[0] == part else rank[place] - 1
+        if rank.get(target, -1) > last_row:
+            rule = f"{place} may import only earlier rows of ORDERS"
+            broken.append(f"{found.line}: {place} -> {target}; rule: {rule}")
+    return broken
+
+
+def place_of(module: str, listed: Collection[str]) -> str:
+    """Return the name by which `module` is `listed` in the order of its layer."""
+    inner = module.split(".")[2:]
+    own = ".".join(inner)
+    return own if own in listed else inner[0]
 
 
 def extensions_in_the_core(name: str, imports: list[Import]) -> list[str]:
@@ -465,6 +502,10 @@ def test_every_package_has_a_description() -> None:
         ("programs.net.sockets", "programs.shims.files", False),
         ("programs.heap.reachable", "programs.libraries.sqlalchemy", False),
         ("trace.render.diagram", "trace.file.format", False),
+        ("search.stages.notes", "search.exhaustive.search", True),
+        ("search.exhaustive.search", "search.stages.option_notes", True),
+        ("search.exhaustive.search", "search.stages.notes", False),
+        ("search.stages.option_notes", "search.stages.notes", False),
         ("sim.new_module", "sim.runtime.clock", False),
     ],
 )
