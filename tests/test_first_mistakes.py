@@ -80,6 +80,11 @@ CALLS = {
     "class Late(Peer):\n  limit: int": "Late.limit has no default, but follows count",
     "class Bare(Node):\n  term = durable(0)": "write `term: int = ...`",
     "class Uncalled(Node):\n  term: int = durable": "write `term: int = durable(0)`",
+    "class Marked(Node):\n  term: durable[int] = 0": "write `term: int = durable(0)`",
+    "from typing import Annotated\nclass Marked(Node):\n  term: Annotated[int, durable] = 0": (
+        "write `term: int = durable(0)`"
+    ),
+    "async def user(): ...\nimport happysim\nhappysim.Script('u', user)": "remove `async`",
     "message(frozen=True)": "@message without parentheses",
     "on(Peer, when=None)": "on() has no keyword when=; write @on(SomeMessage)",
     "always()": "write always(scenario)",
@@ -104,6 +109,7 @@ CALLS = {
     "suites.replicated_log(Peer, committed='count', laeds='size')": "did you mean leads=?",
 }
 ERRORS_OF_PYTHON = {
+    "bool(check(small))": "verify(prop)",
     "World.create(a)": "did you mean .of?",
     "check(small).ok": "did you mean .holds?",
     "alone().run()": "did you mean check(prop)?",

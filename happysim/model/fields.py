@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 from collections.abc import Callable
 from dataclasses import field
 from typing import Any, ClassVar, TypeVar, get_origin, overload
@@ -13,6 +14,8 @@ from happysim.errors import ProtocolError
 from happysim.sandbox.annotations import annotations_of
 
 _T = TypeVar("_T")
+# As in `durable[int]` and `Annotated[int, durable]`, but not in `Literal["durable"]`.
+_MARK_IN_TEXT = re.compile(r"(^|, )(?P<mark>durable|ghost)\b")
 
 
 @overload
@@ -123,8 +126,26 @@ def copy_mutable_defaults(cls: type) -> None:
                 f"{cls.__name__}.{name}: {default.__name__} lacks its initial value; write "
                 f"`{name}: int = {default.__name__}(0)`"
             )
+        if mark := _mark_in(annotations_of(cls)[name]):
+            raise ProtocolError(
+                f"{cls.__name__}.{name}: {mark} has no effect in a type, because it marks the "
+                f"initial value; write `{name}: int = {mark}(0)`"
+            )
         if _is_mutable(default):
             setattr(cls, name, field(default_factory=_copier(default)))
+
+
+def _mark_in(annotation: Any) -> str:
+    """Return "durable" or "ghost" if `annotation` uses it as a type or as metadata, or else ""."""
+    if isinstance(annotation, str):
+        found = _MARK_IN_TEXT.search(annotation)
+        return found["mark"] if found else ""
+    for part in (annotation, *getattr(annotation, "__metadata__", ())):
+        for mark in (durable, ghost):
+            is_called = isinstance(part, dataclasses.Field) and mark.__name__ in part.metadata
+            if part is mark or is_called:
+                return mark.__name__
+    return ""
 
 
 def reject_wrong_fields(cls: type) -> None:

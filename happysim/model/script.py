@@ -23,6 +23,7 @@ from types import CodeType
 from typing import Any, ClassVar, TypeVarTuple
 
 from happysim.content.as_code import call_code
+from happysim.content.error_lines import at_line
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.stable_set import listed_in_order
 from happysim.content.wrong_calls import explained
@@ -256,6 +257,13 @@ class Script:
                 f"script {name}: {what} is not a generator function; give the function, without "
                 "calling it, and its arguments after it: Script(name, function, *arguments)"
             )
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            error = ProtocolError(
+                f"script {name}: a script is a generator function; remove `async`, and write "
+                "`yield` for `await`, as in `answer = yield call(node, message)`"
+            )
+            code = getattr(function, "__code__", None)
+            raise error if code is None else at_line(error, code, code.co_firstlineno)
         _check_yields(name, function)
         self.name = name
         self.function: ScriptFunction = function

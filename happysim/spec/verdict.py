@@ -84,9 +84,11 @@ class Verdict:
         return f"<{self.of.name}: {self}>"
 
     def __bool__(self) -> bool:
+        __tracebackhide__ = True
         raise TypeError(
             "a verdict is Holds, Broken or Unknown, not true or false; write `verdict.holds`, "
-            "`verdict.broken` or `verdict.unknown`"
+            "`verdict.broken` or `verdict.unknown`. In a test, call happysim.verify(prop), which "
+            "fails with the counterexample"
         )
 
 

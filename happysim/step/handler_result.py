@@ -11,12 +11,13 @@ import inspect
 from collections.abc import Coroutine, Generator
 from typing import NamedTuple, NoReturn
 
+from happysim.content.error_lines import at_line
 from happysim.content.freeze import Frozen
 from happysim.errors import ProtocolError
 from happysim.model.host import UNNAMED
 from happysim.step.local_step import Outcome
 from happysim.step.usage.declarations import users_function
-from happysim.step.usage.source import at_definition, at_line, nodes_of
+from happysim.step.usage.source import at_definition, nodes_of
 
 # For each `choose` of a handler, in order, the index of the option that it returns.
 Picks = tuple[int, ...]

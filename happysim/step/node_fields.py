@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.content.error_lines import at_line
 from happysim.content.freeze import Frozen, can_freeze, freeze, freeze_attributes
 from happysim.errors import ProtocolError
 from happysim.model.node import Node
 from happysim.step.usage.declarations import assignment_of
-from happysim.step.usage.source import at_line
 
 
 def freeze_fields(

@@ -248,6 +248,7 @@ def test_a_misuse_is_the_same_in_simulations_and_after_a_wait(
     [
         ("await host.until(lambda self: self.count)", "a function without parameters"),
         ("await host.call_all(['store'], Store.put(1), quorum=lambda: True)", "lambda answers:"),
+        ("await host.call('store', 'put')", 'host.call("store", Store.get("k"))'),
         ("await host.call('store')", "write host.call(to, request, timeout=..., resend=...)"),
     ],
 )
@@ -255,6 +256,25 @@ def test_a_wrong_argument_of_a_wait_names_its_remedy(load: Load, body: str, reme
     text = error_text(lambda: check(load((BODY, body), (HEAR, f"async {HEAR}"))))
     assert remedy in text
     assert f"in hear\n      {body}" in text
+
+
+@pytest.mark.parametrize("body", ["await host.send('a', Ping(1))", "await host.call('a', 'put')"])
+def test_a_misuse_in_the_first_step_shows_its_own_line(load: Load, body: str) -> None:
+    start = 'def on_start(self, host):\n        host.broadcast(Ping(1), to=["a"])'
+    prop = load((start, f"async def on_start(self, host):\n        {body}"))
+    assert f"in on_start\n      {body}" in error_text(lambda: check(prop))
+
+
+@pytest.mark.parametrize("written", ["durable[int]", "durable(int)", "Annotated[int, durable]"])
+def test_durable_in_a_type_names_its_remedy(load: Load, written: str) -> None:
+    imports = "import step_always", "import durable\nfrom typing import Annotated"
+    text = error_text(lambda: load(imports, ("value: int", f"value: {written}")), Exception)
+    assert ": int = durable(0)`" in text
+
+
+def test_a_property_that_returns_a_generator_names_its_remedy(load: Load) -> None:
+    prop = load((CONDITION, "(peer.count < 2 for peer in world.nodes(Peer))"))
+    assert "pass it to all(...) or any(...)" in error_text(lambda: check(prop), PropertyError)
 
 
 DECLARATIONS = [

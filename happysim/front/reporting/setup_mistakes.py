@@ -6,7 +6,9 @@ from traceback import walk_tb
 
 from happysim.content.wrong_calls import setup_keywords
 from happysim.content.wrong_names import advice, likely_names
+from happysim.model.fields import durable, ghost
 from happysim.sandbox.function_marks import HANDLES
+from happysim.step.usage.source import FailedCode, value_of
 
 
 def summary_of(error: BaseException) -> str:
@@ -16,7 +18,7 @@ def summary_of(error: BaseException) -> str:
     if isinstance(error, AttributeError) and error.name:
         remedy = _advice_on_attribute(error.obj, error.name)
     elif isinstance(error, TypeError):
-        remedy = _advice_on_missing_base(error)
+        remedy = _advice_on_mark_as_type(error) or _advice_on_missing_base(error)
     return f"{summary}; {remedy}" if remedy else summary
 
 
@@ -31,6 +33,19 @@ def _advice_on_attribute(owner: object, name: str) -> str:
         if likely_names(name, names):
             return advice(name, names)
     return f"help({kind.__name__}) lists its attributes"
+
+
+def _advice_on_mark_as_type(error: TypeError) -> str:
+    """Return a remedy if an annotation such as `durable[int]` has raised `error`."""
+    if error.__traceback__ is None:
+        return ""
+    code = FailedCode(error)
+    for _, operand in code.operands():
+        for mark in (durable, ghost):
+            if value_of(operand, code.names) is mark:
+                name = mark.__name__
+                return f"{name} marks the initial value, as in `term: int = {name}(0)`"
+    return ""
 
 
 def _advice_on_missing_base(error: TypeError) -> str:

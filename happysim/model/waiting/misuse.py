@@ -171,4 +171,9 @@ def not_a_request(value: Any) -> str | None:
             "the request is the result of a local call; name the class of a @remote method and "
             'leave out the host, as in host.call("store", Store.get("k"))'
         )
+    if isinstance(value, str):
+        return (
+            f"the request {value!r} is only a text; name the class of a @remote method and call "
+            'it, as in host.call("store", Store.get("k"))'
+        )
     return None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
+from happysim.content.error_lines import at_line
 from happysim.errors import ProtocolError
 from happysim.model.waiting.compiler import aliases
 from happysim.model.waiting.misuse import SourceLine
@@ -164,11 +165,11 @@ class TaskList:
 
     def _misuse(self, problem: str, line: SourceLine) -> ProtocolError:
         """Return the usage error for a `problem` at that `line` of the user's code."""
-        return ProtocolError(
-            f"{type(self._node).__name__} on {self._node.name}: {problem} ({line})"
-        )
+        where = f"{type(self._node).__name__} on {self._node.name}"
+        return at_line(ProtocolError(f"{where}: {problem} ({line})"), line.code, line.line)
 
     def _located(self, error: ProtocolError, frame: Frame) -> ProtocolError:
         """Add the line of the await at `frame` to `error`, whose traceback lacks that."""
-        error.args = (f"{error} ({self._line_of(frame)})",)
-        return error
+        line = self._line_of(frame)
+        error.args = (f"{error} ({line})",)
+        return at_line(error, line.code, line.line)

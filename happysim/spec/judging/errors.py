@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterator
 from typing import Any, NoReturn
 
 from happysim.errors import HappysimError, reads_clock
@@ -97,6 +97,8 @@ def invalid_answer_error(prop: Judged, answer: object) -> PropertyError:
     if isinstance(answer, Coroutine):
         answer.close()
         shown = "a coroutine (a property cannot wait, so remove `async`)"
+    elif isinstance(answer, Iterator):
+        shown = "an iterator (pass it to all(...) or any(...))"
     error = PropertyError(f"property {prop.name} returned {shown}; return {wanted}", of=prop)
     if function := users_function(prop.function):
         return at_definition(error, function.__code__)

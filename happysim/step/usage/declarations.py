@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
+from happysim.content.error_lines import at_line
 from happysim.errors import ProtocolError
 from happysim.model import script
 from happysim.model.host_arguments import takes
@@ -18,7 +19,6 @@ from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.step.usage.source import (
     READS,
     at_definition,
-    at_line,
     is_request_class,
     nodes_of,
     value_of,

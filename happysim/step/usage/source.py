@@ -9,10 +9,10 @@ from collections import ChainMap
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from itertools import islice
-from pathlib import Path
 from types import CodeType
 from typing import Any, TypeVar
 
+from happysim.content.error_lines import at_line
 from happysim.errors import HappysimError
 from happysim.model.waiting.methods import RemoteMember
 from happysim.sandbox.cpython import locals_of
@@ -158,18 +158,6 @@ def value_of(node: ast.expr, names: Mapping[str, Any]) -> Any:
 def is_request_class(value: object) -> bool:
     """Return whether `value` is a remote method of a class, as in `Store.get`."""
     return isinstance(value, type) and hasattr(value, "happysim_is_request")
-
-
-def at_line(error: _Error, code: CodeType, line: int) -> _Error:
-    """Return `error` with a note that shows this `line` of `code`, which no traceback has."""
-    path = Path(code.co_filename)
-    if path.is_relative_to(Path.cwd()):
-        path = path.relative_to(Path.cwd())
-    note = f"at {path.as_posix()}:{line}, in {code.co_name}"
-    if text := linecache.getline(code.co_filename, line).strip():
-        note += f"\n      {text}"
-    error.add_note(note)
-    return error
 
 
 def at_definition(error: _Error, code: CodeType) -> _Error:
