@@ -111,8 +111,9 @@ def add_budget(add: Callable[..., object]) -> None:
         type=_budget,
         metavar="S",
         help="give each search without a strategy or limits of its own about S CPU seconds, after "
-        "which it passes as sampled; timed models and clusters of programs get twice as much, and "
-        f"none lifts the budget (default: {SECONDS:g}, or a fifth of that without the Rust kernel)",
+        "which it passes as sampled; timed models and clusters of programs get twice as much, a "
+        "search that is about to end up to six times as much, and none lifts the budget "
+        f"(default: {SECONDS:g}, or a fifth of that without the Rust kernel)",
     )
 
 

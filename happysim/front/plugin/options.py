@@ -81,8 +81,9 @@ def add_options(parser: pytest.Parser) -> None:
         "--happysim-budget",
         metavar="SECONDS",
         help="give each search without limits of its own about this much CPU time, after which it "
-        "passes as sampled; timed models and clusters of programs get twice as much, and none "
-        "lifts the budget (default: 20, or a fifth of that without the Rust kernel)",
+        "passes as sampled; timed models and clusters of programs get twice as much, a search "
+        "that is about to end up to six times as much, and none lifts the budget (default: 20, or "
+        "a fifth of that without the Rust kernel)",
     )
     group.addoption(
         "--happysim-seed",
