@@ -196,7 +196,8 @@ def _is_stateless(function: type | FunctionType) -> bool:
         return True
     file = function.__code__.co_filename
     owner = owner_of_file(file)
-    is_generated = owner is Owner.GENERATED and function.__name__.startswith("__")
+    # The constructor of a node is happysim's wrapper around a generated one.
+    is_generated = owner in (Owner.GENERATED, Owner.ENGINE) and function.__name__.startswith("__")
     return is_generated or file in _WRAPPERS_OF_REPR or str(function.__module__).startswith(_OURS)
 
 

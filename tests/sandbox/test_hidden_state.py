@@ -36,6 +36,8 @@ from happysim import (
     uniform,
 )
 from happysim.clients import choose
+from happysim.sandbox.hidden_state import places_of
+from happysim.sandbox.ownership import Ownership
 from happysim.spec.policy import Policy
 from tests.support.tables import slow_case
 
@@ -354,6 +356,14 @@ def test_a_world_without_nodes_has_no_hidden_state() -> None:
 
     prop = always(lambda: World.of(Script("c", chooses)))(lambda world: True)
     assert check(prop).holds
+
+
+def test_the_constructor_that_happysim_gives_a_node_is_not_watched() -> None:
+    class Plain(Node):
+        count: int = 0
+
+    places = places_of(Plain, Ownership.of(Plain))
+    assert [*places] == ["Plain.count", "the attributes of Plain"]
 
 
 def test_inverting_a_flag_changes_no_hidden_state() -> None:

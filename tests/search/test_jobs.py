@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import sys
 import traceback
 from collections.abc import Callable, Iterator
@@ -45,7 +46,7 @@ def recording(function: Callable[..., Any], stacks: list[list[str]]) -> Callable
     def recorded(*arguments: Any) -> Any:
         codes = [frame.f_code for frame, _ in traceback.walk_stack(sys._getframe())]
         stacks.append(
-            [each.co_name for each in codes[codes.index(explore.__wrapped__.__code__) :: -1]]
+            [each.co_name for each in codes[codes.index(inspect.unwrap(explore).__code__) :: -1]]
         )
         return function(*arguments)
 

@@ -35,7 +35,7 @@ class LateReader(Node):
     @action(when=lambda self: self.count < 30)
     def add(self, host):
         self.count += 1
-        self.is_late = self.count == 30 and host.monotonic() > 1e12
+        self.is_late = self.count == 30 and host.now_seconds > 1e12
 
 
 def writing(most, has_reader=False):
