@@ -199,8 +199,12 @@ class TurnLoop(ABC):
         budget = self.bounds.budget
         if outlook is not Outlook.ENDLESS and not budget.wants_proof:
             with suppress(SearchRestart):  # Advice is not worth starting over with a history.
-                budget.keeps_growing = self.growth.goes_on
+                budget.keeps_growing = self.keeps_growing()
         return outlook
+
+    def keeps_growing(self) -> bool | None:
+        """Return whether a field seems to grow forever, or None if no run has shown either."""
+        return self.growth.goes_on
 
     @cached_property
     def growth(self) -> RunGrowth:

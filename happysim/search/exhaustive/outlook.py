@@ -27,6 +27,11 @@ _DEEP, _POWER_FALL = 48, 0.03
 # A frontier is near or past its peak if that power has fallen below the first by the second. With
 # fewer states than the third, it only wavers.
 _PEAK_POWER, _PEAK_FALL, _WAITING_MIN = 0.4, 0.1, 16
+# One counter gives levels of a constant size. A search is taken to approach that if its depth and
+# its handler calls have both grown by this factor in a span. Near a peak, few calls are new.
+_PLATEAU_GROWTH = 2
+# Levels shrink, and do not just waver, if their mean size falls below this part of what it was.
+_PLATEAU_SIZE = 0.95
 # The growth between two recorded points.
 _RESOLUTION = 1.05
 
@@ -80,6 +85,8 @@ class Frontier:
         """Whether the frontier has nearly stopped growing, or shrinks. That is a surer sign."""
         if not self._points or self._span_before(self._points[-1]).waiting < _WAITING_MIN:
             return False
+        if self._is_plateau:
+            return False
         power, power_before = self._powers()
         return power < min(_PEAK_POWER, power_before - _PEAK_FALL)
 
@@ -97,8 +104,25 @@ class Frontier:
         before = self._span_before(now)
         if now.calls == before.calls:
             return False
+        if self._is_plateau:
+            return True
         power, power_before = self._powers()
         return before.waiting < _WAITING_MIN or power > power_before - _POWER_FALL
+
+    @property
+    def _is_plateau(self) -> bool:
+        """Whether the frontier levels off, while each level still brings new local states."""
+        if not self.is_deep:
+            return False
+        now = self._points[-1]
+        before = self._span_before(now)
+        growth = min(now.depth / max(before.depth, 1), now.calls / max(before.calls, 1))
+        if growth < _PLATEAU_GROWTH:
+            return False
+        # Single levels vary too much, so compare the last two quarters of the search.
+        half = self._last_up_to(now.expanded / 2)
+        third_quarter = self._last_up_to(now.expanded * 3 / 4)
+        return _level_size(third_quarter, now) >= _PLATEAU_SIZE * _level_size(half, third_quarter)
 
     def _powers(self) -> tuple[float, float]:
         """Return the `_power` of the last span, and that of the span before it."""
@@ -108,8 +132,16 @@ class Frontier:
         return _power(before, self._points[-1]), _power(self._span_before(before), before)
 
     def _span_before(self, point: _Point) -> _Point:
-        earlier = (each for each in self._points if _SPAN * each.expanded <= point.expanded)
+        return self._last_up_to(point.expanded / _SPAN)
+
+    def _last_up_to(self, expanded: float) -> _Point:
+        earlier = (point for point in self._points if point.expanded <= expanded)
         return max(earlier, default=self._points[0])
+
+
+def _level_size(first: _Point, second: _Point) -> float:
+    """Return the mean number of states in the levels between two points."""
+    return (second.expanded - first.expanded) / max(second.depth - first.depth, 1)
 
 
 def _power(first: _Point, second: _Point) -> float:

@@ -187,6 +187,13 @@ class Interleaving(TurnLoop):
             return False
         return bool(self.growth.goes_on and self.long_growth.goes_on)
 
+    def keeps_growing(self) -> bool | None:
+        # The greedy run may have met an early end, such as a finished job, that other runs avoid.
+        is_outrun = self.explored.depth > self.growth.local_states
+        if self.growth.may_be_finite and is_outrun and self.passes.frontier.only_counts:
+            return None
+        return self.growth.goes_on
+
     def turns_without_search(self) -> Turns:
         """Stop the search, and give the others the turns that they would have had beside it."""
         self.passes.stop()

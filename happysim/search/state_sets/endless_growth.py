@@ -43,11 +43,13 @@ class RunGrowth(NamedTuple):
         goes_on: False if the run has ended, and True if a field still grew in its second half.
             None if it showed neither, or could not be made.
         largest: The largest size of a field.
+        local_states: The number of local states that it has visited.
     """
 
     longest: int = 0
     goes_on: bool | None = None
     largest: int = 0
+    local_states: int = 0
 
     @property
     def may_be_finite(self) -> bool:
@@ -109,7 +111,8 @@ class GreedyRun:
         elif 2 * self._seen_at_last_rise > len(self._seen):
             goes_on = True
         longest = max(self._rises.values(), default=0)
-        return RunGrowth(longest, goes_on, max(self._records.values(), default=0))
+        largest = max(self._records.values(), default=0)
+        return RunGrowth(longest, goes_on, largest, len(self._seen))
 
     def _take_turn(self, slot: int) -> None:
         state, sideways = self._states[slot], []

@@ -39,6 +39,15 @@ def test_unbounded_counters_are_not_on_course_to_end_although_few_states_wait(co
     assert outlook_after(levels, has_new_calls=False) is Outlook.ENDING
 
 
+@pytest.mark.parametrize("depth", [200, 400, 800])
+def test_levels_that_approach_a_constant_size_are_not_a_peak(depth):
+    """One counter grows, and the rest of the model takes long to reach all of its states."""
+    levels = [1 + round(5000 * level / (level + 100)) for level in range(depth)]
+    assert outlook_after(levels) is Outlook.UNCLEAR
+    wavering = [size * (2 + level % 3) for level, size in enumerate(levels)]
+    assert outlook_after(wavering) is Outlook.UNCLEAR
+
+
 def test_two_counters_are_on_course_to_end_once_they_have_reached_their_limit():
     assert outlook_after([*range(1, 200), *range(200, 140, -1)]) is Outlook.ENDING
 
