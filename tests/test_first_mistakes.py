@@ -99,6 +99,7 @@ CALLS = {
     "small.over(world=alone)": "over(scenario",
     "durable(factory=[])": "write durable([])",
     "Timing(clock_skew=1)": "did you mean offset=?",
+    "check(alone)": "alone looks like a scenario",
     "check([small])": "explore(scenario, *properties)",
     "explore(small)": "explore(scenario, prop)",
     "verify(small, strategy='bfs')": "did you mean by=?",

@@ -32,6 +32,8 @@ _NOT_KEYWORDS = {
     "check": "check(prop)",
     "scenario": "prop.over(scenario)",
 }
+# Keywords of other tools' timers, which have no counterpart.
+_OF_REPEATING_TIMERS = ("repeat", "periodic", "recurring", "every")
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 # A call with more optional keywords is shown with `...` in their place.
@@ -97,6 +99,8 @@ def check_keywords(title: str, given: Iterable[str], *takers: Callable[..., Any]
 
 def _unknown_keyword(title: str, wrong: str, known: Iterable[str], is_setup: bool) -> str:
     remedy = keyword_advice(wrong, known, is_setup) or f"help({title}) lists its keywords"
+    if title.endswith("timer") and wrong in _OF_REPEATING_TIMERS:
+        remedy = "a timer fires once; to repeat it, set it again in the timer's handler"
     return f"{title}() has no keyword {wrong}=; {remedy}"
 
 

@@ -30,6 +30,7 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from importlib import import_module
+from types import FunctionType
 from typing import Any, Final, NoReturn
 
 from happysim.content.wrong_calls import explained
@@ -314,6 +315,12 @@ def check_property(prop: object) -> Property:
             raise PropertyError(
                 f"a {type(prop).__name__} is not a property; check several at once with "
                 "explore(scenario, *properties)"
+            )
+        if isinstance(prop, FunctionType) and "World" in prop.__code__.co_names:
+            raise PropertyError(
+                f"{prop.__name__} looks like a scenario, and not like a property; pass a function "
+                f"that is decorated with @always({prop.__name__}), or write "
+                f"explore({prop.__name__}, *properties)"
             )
         raise PropertyError(
             f"a {type(prop).__name__} is not a property; decorate the function with "

@@ -56,6 +56,7 @@ class Store(Node):
 class Peer(Node):
     count: int = 0
     leader: object = None
+    heard: set[str] = {}
 
     def on_start(self, host):
         host.broadcast(Ping(1))
@@ -165,6 +166,9 @@ BUGS = [
     ("self.beat()", "TypeError"),
     ("Peer.beat(self)", "TypeError"),
     ("undefined", "NameError"),
+    ("host.send(self.leader, ping)", "LookupError"),
+    ("'text'.name", "AttributeError"),
+    ("{}.add(1)", "AttributeError"),
 ]
 
 
@@ -175,6 +179,21 @@ def test_a_bug_of_the_protocol_is_a_violation(load: Load, body: str, raised: str
     assert f"raised {raised}" in verdict.reason
 
 
+@pytest.mark.parametrize("run", [check, simulated])
+@pytest.mark.parametrize(
+    "body",
+    [
+        "host.send(self.leader, ping)",
+        "await host.call(self.leader, Store.put(1))",
+        "await host.call_all([self.leader], Store.put(1))",
+    ],
+)
+def test_a_receiver_that_is_not_known_yet_is_a_violation(load: Load, run: Any, body: str) -> None:
+    verdict = run(load((BODY, body), (HEAR, f"async {HEAR}")))
+    assert isinstance(verdict, Broken)
+    assert "the receiver is None" in verdict.reason
+
+
 def test_a_bug_below_a_decorator_that_removes_an_argument_is_a_violation(load: Load) -> None:
     handler = "@without_sender\n    def hear(self, host, ping):"
     assert check(load((HEAR, handler), (BODY, "1 + ''"))).broken
@@ -183,6 +202,10 @@ def test_a_bug_below_a_decorator_that_removes_an_argument_is_a_violation(load: L
 IN_HANDLERS = [
     ("self.send('b', ping)", "write host.send(to, message)"),
     ("self.peers", "write host.peers"),
+    ("sender.name", "is already the name of a node"),
+    ("sender.term", "is only the name of a node"),
+    ("self.heard.add(sender)", "write set() for an empty set"),
+    ("host.set_timer('beat', repeat=True)", "again in the timer's handler"),
     ("self.cuont + 1", "did you mean self.count?"),
     ("self.votes += 1", "`votes: ... = ...`"),
     ("self.votes = 1", "`votes: ... = ...`"),
@@ -249,6 +272,7 @@ def test_a_misuse_is_the_same_in_simulations_and_after_a_wait(
         ("await host.until(lambda self: self.count)", "a function without parameters"),
         ("await host.call_all(['store'], Store.put(1), quorum=lambda: True)", "lambda answers:"),
         ("await host.call('store', 'put')", 'host.call("store", Store.get("k"))'),
+        ("min(await host.call_all(['store'], Store.put(1))).term", ".values()"),
         ("await host.call('store')", "write host.call(to, request, timeout=..., resend=...)"),
     ],
 )

@@ -103,8 +103,8 @@ def _missing_field(node: NodeView, name: str) -> str:
     if likely_names(name, known):
         return f"{problem}; {advice(name, known)}"
     return (
-        f"{problem}; its fields are {', '.join(fields) or 'none'}. To read only the nodes of one "
-        "class, write world.nodes(TheClass)"
+        f"{problem}; its fields are {', '.join(fields) or 'none'}. If nodes of several "
+        "classes are mixed, write world.nodes(TheClass)"
     )
 
 

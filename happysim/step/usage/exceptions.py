@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import ast
 import inspect
-from dataclasses import FrozenInstanceError, is_dataclass
+from dataclasses import FrozenInstanceError, fields, is_dataclass
 from types import FunctionType
 
 from happysim.content.wrong_names import advice, likely_names
@@ -82,7 +82,7 @@ def _other_misuse(error: BaseException, code: FailedCode, kind: type[Node] | Non
         case AttributeError(obj=Node()) if code.opname in READS:
             return missing_on_node(error.obj.__class__, error.name or "")
         case AttributeError():
-            return _name_as_node(error, code)
+            return _name_as_node(error, code) or _wrong_default(error, code, kind)
     return ""
 
 
@@ -204,13 +204,37 @@ def _missing_variable(error: NameError, code: FailedCode) -> str:
 
 
 def _name_as_node(error: AttributeError, code: FailedCode) -> str:
-    """Explain `sender.send(message)`, in which a name is taken for a reference to its node."""
-    if not isinstance(error.obj, str) or error.name not in ("send", "reply", "respond", "call"):
+    """Explain `sender.send(message)` or `sender.term`, in which a name is taken for its node."""
+    if not isinstance(error.obj, str) or code.opname not in READS:
         return ""
-    host = code.names.get("host")
-    if not _is_host(host) or error.obj not in host._site.receivers:  # type: ignore[union-attr]
+    frames = [entry.tb_frame for entry in entries_of(error)]
+    hosts = [value for frame in frames for value in locals_of(frame).values() if _is_host(value)]
+    if not hosts or error.obj not in hosts[0]._site.receivers:
         return ""
-    return f"{str(error.obj)!r} is only the name of a node; write {HOST.spelling(error.name)}"
+    name = str(error.obj)
+    if error.name in ("name", "id"):
+        return f"{name!r} is already the name of a node; leave out .{error.name}"
+    problem = f"{name!r} is only the name of a node"
+    if error.name in ("send", "reply", "respond", "call"):
+        return f"{problem}; write {HOST.spelling(error.name)}"
+    if any("call_all" in frame.f_code.co_names for frame in frames):
+        return f"{problem}; host.call_all returns a dict by name, so the answers are its .values()"
+    return f"{problem}; to learn its {error.name}, send it a message or use host.call"
+
+
+def _wrong_default(error: AttributeError, code: FailedCode, kind: type[Node] | None) -> str:
+    """Explain a method of a set on a field that is declared as `votes: set[str] = {}`."""
+    read = code.read_attribute()
+    if kind is None or read is None or not isinstance(read.value, ast.Attribute):
+        return ""
+    if not isinstance(error.obj, dict) or not hasattr(set, error.name or ""):
+        return ""
+    for declared in fields(kind):
+        written = declared.type if isinstance(declared.type, str) else repr(declared.type)
+        is_meant = declared.name == read.value.attr and "set" in written.partition("[")[0].lower()
+        if is_meant and callable(declared.default_factory) and declared.default_factory() == {}:
+            return f"the default {{}} of {declared.name} is a dict; write set() for an empty set"
+    return ""
 
 
 # -- messages and requests -----------------------------------------------------------------------
