@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import Enum
 from typing import Any, TypeVar, dataclass_transform
 
 from happysim.content.freeze import Frozen, freeze, freeze_plain
@@ -30,8 +31,10 @@ def message(cls: _C) -> _C:
     Raises:
         ProtocolError: If a field has a mutable default.
     """
+    # An enum has no fields, so a generated `__eq__` would make all of its members equal.
+    has_fields = not (isinstance(cls, type) and issubclass(cls, Enum))
     try:
-        return dataclass(frozen=True)(cls)  # type: ignore[return-value]
+        return dataclass(frozen=True, eq=has_fields, repr=has_fields)(cls)  # type: ignore[return-value]
     except ValueError as error:
         raise ProtocolError(
             f"message {cls.__name__}: {error}; messages are immutable, so use a tuple for a list "

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from dataclasses import dataclass
+from enum import Enum
 from typing import Any, NamedTuple
 
 import pytest
@@ -57,6 +58,16 @@ def test_a_message_is_frozen_hashable_and_made_by_position() -> None:
 def test_a_message_with_a_mutable_default_is_rejected_with_advice() -> None:
     with pytest.raises(ProtocolError, match=r"message Bag: .* a tuple for a list"):
         message(type("Bag", (), {"__annotations__": {"items": list}, "items": []}))
+
+
+def test_the_members_of_an_enum_that_is_a_message_stay_distinct() -> None:
+    @message
+    class Answer(Enum):
+        GRANT = 1
+        DENY = 2
+
+    assert Answer.GRANT != Answer.DENY
+    assert "DENY" in repr(Answer.DENY)
 
 
 def test_messages_of_two_classes_with_equal_fields_differ() -> None:
