@@ -99,6 +99,7 @@ CALLS = {
     "small.over(world=alone)": "over(scenario",
     "durable(factory=[])": "write durable([])",
     "Timing(clock_skew=1)": "did you mean offset=?",
+    "import pytest\nalways(pytest.fixture(alone))": "remove @pytest.fixture",
     "check(alone)": "alone looks like a scenario",
     "check([small])": "explore(scenario, *properties)",
     "explore(small)": "explore(scenario, prop)",

@@ -72,7 +72,7 @@ def check_timer(site: Site, name: str, where: str) -> None:
     """Raise `ProtocolError` if the node at `site` has no handler for the timer `name`."""
     if not isinstance(name, str):
         raise ProtocolError(
-            f"{where}: it takes the name of a timer first, not a {type(name).__name__}; write "
+            f"{where}: it takes the name of a timer first, not {name!r}; write "
             'host.set_timer("name", seconds=1), and handle it with @on.timer("name")'
         )
     if name not in site.timers:

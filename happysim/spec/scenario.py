@@ -407,6 +407,12 @@ def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Sce
             f"{what!r} is a property, where its scenario is expected; pass the scenario first, as "
             "in explore(scenario, prop), or write check(prop)"
         )
+    # The first is the mark of pytest 8.4 and later.
+    if hasattr(what, "_fixture_function_marker") or hasattr(what, "_pytestfixturefunction"):
+        raise ScenarioError(
+            "a scenario is a plain function, which happysim calls itself; remove @pytest.fixture. "
+            "Under pytest, its parameters may still name fixtures"
+        )
     if callable(what):
         if not hasattr(what, "__qualname__"):
             raise ScenarioError(

@@ -158,7 +158,6 @@ BUGS = [
     ("getattr(self, f'handle_{ping.count}')", "AttributeError"),
     ("self.scratch = 1; del self.scratch\n        self.scratch", "AttributeError"),
     ("host.send('b', Ping(1 + ''))", "TypeError"),
-    ("host.send('b', Ping())", "TypeError"),
     ("host.send(*self.leader)", "TypeError"),
     ("host.choose(self.leader)", "TypeError"),
     ("host.choose(map(len, [1]))", "TypeError"),
@@ -202,6 +201,8 @@ def test_a_bug_below_a_decorator_that_removes_an_argument_is_a_violation(load: L
 IN_HANDLERS = [
     ("self.send('b', ping)", "write host.send(to, message)"),
     ("self.peers", "write host.peers"),
+    ("host.send('b', Ping())", "write Ping(count)"),
+    ("host.send('b', Ping(cuont=1))", "did you mean count=?"),
     ("sender.name", "is already the name of a node"),
     ("sender.term", "is only the name of a node"),
     ("self.heard.add(sender)", "write set() for an empty set"),

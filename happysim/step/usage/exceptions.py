@@ -8,8 +8,10 @@ from __future__ import annotations
 
 import ast
 import inspect
+from collections.abc import Mapping
 from dataclasses import FrozenInstanceError, fields, is_dataclass
 from types import FunctionType
+from typing import Any
 
 from happysim.content.wrong_names import advice, likely_names
 from happysim.errors import ProtocolError
@@ -254,7 +256,7 @@ def _changed_message(code: FailedCode, kind: type[Node] | None) -> str:
 
 
 def _wrong_request(code: FailedCode) -> str:
-    """Explain a call that should build the request of a script, or that of a remote method."""
+    """Explain a call that should build a message, or the request of a script or a remote method."""
     call = code.call()
     if call is None or code.below:
         return ""
@@ -265,6 +267,15 @@ def _wrong_request(code: FailedCode) -> str:
         return unfit_arguments(call, function, text)
     if (field := _field_without_type(function)) and unfit_arguments(call, function):
         return f"{text}.{field} is not a field, because it has no type; write `{field}: ... = ...`"
+    if _is_message_class(function):
+        return unfit_arguments(call, function, text)
+    return _method_as_request(call, names)
+
+
+def _method_as_request(call: ast.Call, names: Mapping[str, Any]) -> str:
+    """Explain `Store.get()` if `get` is a method of a node, but not a remote one."""
+    function = value_of(call.func, names)
+    text = ast.unparse(call.func)
     if not (isinstance(call.func, ast.Attribute) and type(function) is FunctionType):
         return ""
     owner = value_of(call.func.value, names)
@@ -283,11 +294,15 @@ def _wrong_request(code: FailedCode) -> str:
     )
 
 
-def _field_without_type(value: object) -> str:
-    """Return a plain value in the message class `value` that lacks an annotation, or ""."""
+def _is_message_class(value: Any) -> bool:
     if not (isinstance(value, type) and is_dataclass(value)):
-        return ""
-    if not value.__dataclass_params__.frozen:  # type: ignore[attr-defined]
+        return False
+    return bool(value.__dataclass_params__.frozen)  # type: ignore[attr-defined]
+
+
+def _field_without_type(value: Any) -> str:
+    """Return a plain value in the message class `value` that lacks an annotation, or ""."""
+    if not _is_message_class(value):
         return ""
     for name, member in vars(value).items():
         is_data = not (name.startswith("_") or callable(member) or hasattr(member, "__get__"))
