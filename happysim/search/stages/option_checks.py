@@ -73,7 +73,7 @@ def check_bounds(bounds: Bounds) -> None:
             raise ScenarioError(f"{name}={value!r}: give a whole number of at least 1")
         if not isinstance(value, Real | Decimal):
             raise ScenarioError(f"{name}={value!r}: give a number, as in {name}=60")
-        if isinstance(value, bool) or not value > 0:
+        if isinstance(value, bool) or not float(value) > 0:
             raise ScenarioError(
                 f"{name}={value!r} is not a valid limit; give more than 0, or leave it out"
             )

@@ -81,8 +81,8 @@ def _other_misuse(error: BaseException, code: FailedCode, kind: type[Node] | Non
             return _missing_variable(error, code)
         case FrozenInstanceError():
             return _changed_message(code, kind)
-        case AttributeError(obj=Node()) if code.opname in READS:
-            return missing_on_node(error.obj.__class__, error.name or "")
+        case AttributeError(obj=Node() as node) if code.opname in READS:
+            return missing_on_node(node.__class__, error.name or "")
         case AttributeError():
             return _name_as_node(error, code) or _wrong_default(error, code, kind)
     return ""
@@ -134,7 +134,7 @@ def _has_mixed_up(error: AttributeError, function: FunctionType, convention: Con
     code = function.__code__
     declared = code.co_varnames[: code.co_argcount]
     usual = convention.parameters
-    misplaced = set()
+    misplaced: set[str] = set()
     for name in ("host", "sender"):
         if name in declared and name in usual and declared.index(name) != usual.index(name):
             misplaced.add(name)
@@ -308,7 +308,7 @@ def _field_without_type(value: Any) -> str:
         is_data = not (name.startswith("_") or callable(member) or hasattr(member, "__get__"))
         # A constant is not meant as a field.
         if is_data and name.islower() and name not in value.__dataclass_fields__:
-            return name
+            return str(name)
     return ""
 
 

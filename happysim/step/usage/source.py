@@ -65,7 +65,8 @@ class FailedCode:
         """Return the call that has raised, or None if something else has."""
         if not self.opname.startswith(("CALL", "PRECALL")):
             return None
-        return self._ending_here(ast.Call)
+        call: ast.Call | None = self._ending_here(ast.Call)
+        return call
 
     def read_attribute(self) -> ast.Attribute | None:
         """Return the attribute whose read has raised, or None if something else has."""
