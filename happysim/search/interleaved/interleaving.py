@@ -30,6 +30,7 @@ from happysim.search.interleaved.shares import Shares, Spent
 from happysim.search.interleaved.unknown import joined_verdicts
 from happysim.search.liveness.recovery_runs import RecoveryRuns
 from happysim.search.liveness.stuck_search import stuck_work
+from happysim.search.property_checker import is_decided
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import ReportingSampler
 from happysim.search.runs.work import PROGRAM_STEP
@@ -261,7 +262,10 @@ class Interleaving(TurnLoop):
         return {*self.search.checker.findings, *self.found}
 
     def undecided(self) -> set[Property]:
-        return set(self.properties).difference(self.with_runs(), self.proofs.proved)
+        with_runs = self.with_runs()
+        if is_decided(self.properties, with_runs, self.search.tables):
+            return set()
+        return set(self.properties).difference(with_runs, self.proofs.proved)
 
     def only_sampled(self) -> list[Property]:
         """Return the properties that a run has decided but the search has not."""

@@ -215,6 +215,23 @@ def test_an_exception_leaves_a_tenth_of_the_default_budget():
     assert explore(dials, positive, by=DEFAULT, budget=Budget(1)).worlds < usual.worlds / 3
 
 
+class LateDial(Node):
+    count: int = 0
+
+    @action
+    def up(self, host):
+        self.count += 1
+        assert self.count < 15
+
+
+@one_kernel
+def test_an_exception_that_only_a_run_finds_ends_the_search_too():
+    prop = always(lambda: World.of(*map(LateDial, "abcdefgh")))(lambda world: True)
+    report = explore(prop.scenario, prop, by=DEFAULT, budget=Budget(1))
+    assert exception_in(report)
+    assert report.worlds < 50_000
+
+
 @pytest.mark.parametrize("by", [bfs(), uniform(runs=200), guided(runs=200)], ids=str)
 def test_a_skipped_exception_makes_way_for_another(by):
     with skipping(lambda prop, reason: "the first" in reason):
