@@ -219,6 +219,8 @@ class CheckResults(Observer):
         in_order = sorted(report.verdicts, key=search.key_of)
         for is_later in (False, True):
             for prop in (e for e in in_order if (e.must_break or report[e].holds) is is_later):
+                if report[prop].holds and Sort.NO_RAISE in failures:
+                    continue  # The exception fails it, so its run would contradict the summary.
                 # A handler that raises also fails a property that must break, and so is shown.
                 is_failure = prop.sort is Sort.NO_RAISE and Sort.NO_RAISE in failures
                 self.note(search, prop, with_approximations(report[prop], report), is_failure)

@@ -157,6 +157,14 @@ def test_an_error_does_not_keep_other_properties_from_being_checked(project: Pro
     assert "p: Error (in 3 " in checked.out
 
 
+def test_a_goal_that_an_exception_fails_is_not_drawn_as_holding(project: Project) -> None:
+    goal = "\n@reachable(counting, wrong=True)\ndef one(world):\n    return world['a'].n == 1\n"
+    project.write("p.py", WRONG.format(handler="raise KeyError") + BY_HAND + goal)
+    checked = project.run("check", "p.py", "--save", "traces")
+    assert checked.code == 1
+    assert "Holds" not in checked.out
+
+
 def test_a_handler_exception_is_shown_beside_a_violation(project: Project) -> None:
     tiny = "@always(counting, wrong=True)\ndef tiny(world):\n    return world['b'].n < 3\n"
     project.write("p.py", WRONG.format(handler="raise KeyError(7)") + tiny)
