@@ -100,7 +100,7 @@ CALLS = {
     "durable(factory=[])": "write durable([])",
     "Timing(clock_skew=1)": "did you mean offset=?",
     "import pytest\nalways(pytest.fixture(alone))": "remove @pytest.fixture",
-    "check(alone)": "alone looks like a scenario",
+    "check(alone)": "but looks like a scenario",
     "check([small])": "explore(scenario, *properties)",
     "explore(small)": "explore(scenario, prop)",
     "verify(small, strategy='bfs')": "did you mean by=?",

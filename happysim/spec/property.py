@@ -318,7 +318,7 @@ def check_property(prop: object) -> Property:
             )
         if isinstance(prop, FunctionType) and "World" in prop.__code__.co_names:
             raise PropertyError(
-                f"{prop.__name__} looks like a scenario, and not like a property; pass a function "
+                f"{prop.__name__} is not a property, but looks like a scenario; pass a function "
                 f"that is decorated with @always({prop.__name__}), or write "
                 f"explore({prop.__name__}, *properties)"
             )

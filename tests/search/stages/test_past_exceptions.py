@@ -228,7 +228,7 @@ class LateDial(Node):
 def test_an_exception_that_only_a_run_finds_ends_the_search_too():
     prop = always(lambda: World.of(*map(LateDial, "abcdefgh")))(lambda world: True)
     report = explore(prop.scenario, prop, by=DEFAULT, budget=Budget(1))
-    assert exception_in(report)
+    assert exception_in(report) is not None
     assert report.worlds < 50_000
 
 
