@@ -63,7 +63,7 @@ fuzz: $(READY) ## Take fresh generated model files through the commands, for 10 
 	@$(RUN) -m tests.generated.fuzz $(FUZZ)
 
 record: $(READY) ## Record the runs of fixed seeds again, after a deliberate change to a heuristic
-	@GOLDEN=write $(RUN) -m pytest -q tests/test_recorded_runs.py
+	@GOLDEN=write $(RUN) -m pytest -q -m "" tests/test_recorded_runs.py
 
 test-rust: $(READY) ## Run the unit tests of the native kernel, if Rust is installed
 	@$(RUN) .ci/rust.py test

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from happysim.front.cli import main
+from properties.support.sizes import sized
 
 EXAMPLES = Path(__file__).parents[1] / "examples"
 # The safety property of each example. That of its buggy variant has the suffix `_with_bug`.
@@ -57,7 +58,7 @@ def edited(name: str, old: str, new: str) -> str:
     return source(name).replace(old, new)
 
 
-@pytest.mark.parametrize("name", SAFETY)
+@pytest.mark.parametrize("name", sized(["two_phase_commit.py", "replicated_register.py"], SAFETY))
 def test_the_docstring_has_the_counterexample_that_is_printed(name: str, check: Check) -> None:
     code, output = check(source(name), f"{name}::{SAFETY[name]}_with_bug")
     assert code == 1, output

@@ -17,9 +17,28 @@ from happysim.kernel.switch import VARIABLE
 from properties.support.sizes import sized
 from tests.recorded.cases import CASES, GUIDED
 from tests.recorded.transcripts import transcript_of
+from tests.support.tables import slow_case
 
 RUNS = Path(__file__).parent / "recorded" / "runs"
 IS_RECORDING = os.environ.get("GOLDEN") == "write"
+# These are costly, and reach no code that the other tests of `make test` miss.
+SLOW = {
+    "budget_one_node",
+    "budget_shards",
+    "budget_window",
+    "cluster_election",
+    "count_heap",
+    "count_money",
+    "count_window",
+    "edit_double_booking",
+    "edit_not_durable_timed",
+    "fixed_lease",
+    "half_fix_lost_vote",
+    "stall_rivals",
+    "stuck_quic",
+    "timed_shedlock",
+    "whole_fix_double_vote",
+}
 
 CHANGED = """\
 The runs of a seed have changed in the case {name}:
@@ -44,7 +63,7 @@ def compare_with_record(name: str, transcript: str) -> None:
         pytest.fail(CHANGED.format(name=name, diff="\n".join(diff)), pytrace=False)
 
 
-@pytest.mark.parametrize("name", CASES)
+@pytest.mark.parametrize("name", [slow_case(name) if name in SLOW else name for name in CASES])
 def test_a_seed_gives_its_recorded_runs(name: str) -> None:
     transcript = transcript_of(CASES[name])
     if IS_RECORDING:

@@ -335,6 +335,7 @@ def test_a_search_of_programs_that_runs_out_of_time_says_that_it_was_vacuous(che
     assert any("is vacuous: no leader" in note for note in result["verdict"]["notes"])
 
 
+@pytest.mark.slow
 def test_a_sample_with_a_quiescent_state_passes(checked):
     _, (result,) = checked("""
 class Stopping(Counter):

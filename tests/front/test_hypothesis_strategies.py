@@ -170,6 +170,7 @@ class Size:
     adders: int = field(repr=False)
 
 
+@pytest.mark.slow
 @settings(DRAWN, max_examples=15)
 @given(runs(lambda size: adding(size.adders), steps=0, size=st.builds(Size, st.integers(1, 4))))
 def test_arguments_that_print_alike_have_their_own_worlds(run) -> None:

@@ -70,6 +70,7 @@ def test_time_goes_on_after_the_last_step(how) -> None:
     assert wait.at >= 5 * NS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seconds", [10, 0.3, 2 / 3, 400 * 24 * 3600])
 def test_a_step_at_the_deadline_is_in_time(seconds) -> None:
     prop = answered_before(seconds, delay=seconds)

@@ -74,6 +74,7 @@ def test_the_command_names_the_field_and_the_trace_and_gives_no_hint(command):
     assert "saved run" not in notes["other"]
 
 
+@pytest.mark.slow
 def test_nothing_is_said_of_a_run_that_seems_to_be_inside(command):
     assert command(VOTERS.replace("$TERM", "0"))[0] == 1
     assert _saved()

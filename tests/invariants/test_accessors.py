@@ -40,6 +40,7 @@ def pair(logs=(None, None)):
     return World.of(*(Server(name, log=adopt(log)) for name, log in zip("ab", logs, strict=True)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prefix", ["", "core."])
 @pytest.mark.parametrize("path", ["is_leader", "is_primary", "never", "status.leads"])
 def test_a_named_method_is_called(prefix, path):

@@ -202,6 +202,7 @@ STRATEGIES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("style", "strategy"),
     sized(
@@ -228,6 +229,7 @@ def tied():
 ties = converges(tied, value="entry", updates=Replica.write)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", ["default", "simulated"])
 def test_its_trace_replays(strategy):
     verdict = shrink(check(ties, **STRATEGIES[strategy]))
@@ -261,6 +263,7 @@ def test_correct_gossip_is_not_accused(style, faults, strategy):
     assert not check(prop, **STRATEGIES[strategy]).broken
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", [slow_case("default"), slow_case("uniform"), "simulated"])
 @pytest.mark.parametrize("network", [ordered(), duplicating()])
 def test_a_write_that_is_on_its_way_is_not_a_difference(network, strategy):
@@ -309,6 +312,7 @@ def test_a_node_that_is_down_is_given_up_only_if_it_cannot_restart(restarts):
     assert verdict.broken == (restarts == 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", sized(["default", "simulated"], STRATEGIES))
 def test_without_updates_an_invariant_that_cannot_fail_says_so(strategy):
     verdict = check(agree(None, breaks_ties=False), **STRATEGIES[strategy])
@@ -324,6 +328,7 @@ def test_correct_gossip_needs_no_warning_although_its_writes_go_on(strategy):
     assert not vacuity(verdict)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("strategy", sized(["default", "simulated"], STRATEGIES))
 def test_there_is_no_warning_if_it_could_have_failed(strategy):
     assert not vacuity(check(agree(), **STRATEGIES[strategy]))
@@ -336,6 +341,7 @@ def test_a_search_that_cannot_check_it_says_that_instead(tmp_path):
     assert [note.kind for note in verdict.notes if note.fails_strict] == [NoteKind.UNEXPLORED]
 
 
+@pytest.mark.slow
 def test_sets_of_states_find_a_tie_and_prove_endless_writes_only_within_a_bound():
     assert check(agree(breaks_ties=False), by=state_sets(), max_worlds=50).broken
     verdict = check(agree(), by=state_sets(), max_worlds=50)
@@ -344,6 +350,7 @@ def test_sets_of_states_find_a_tie_and_prove_endless_writes_only_within_a_bound(
     assert not vacuity(verdict)
 
 
+@pytest.mark.slow
 def test_a_write_that_updates_leaves_out_is_named_as_a_cause():
     nodes = Timed("a", breaks_ties=False), Replica("b", breaks_ties=False)
     prop = converges(lambda: World.of(*nodes), value="entry", updates="write")

@@ -38,6 +38,7 @@ def connected(use):
     return connect(lambda name: Pool(use), timeouts=["choose"])("a")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [None, bfs(), uniform(1, runs=2)], ids=str)
 @pytest.mark.parametrize("make", [connected, lambda use: Owner("a", impl=adopt(Pool, use))])
 @pytest.mark.parametrize("use", USES)

@@ -22,6 +22,7 @@ from happysim.model.waiting.compiler import expressions, live_locals, placeholde
 from happysim.specifications import UnorderedDict
 from properties.support.sizes import sized
 from tests.oracles.random_handlers import random_source
+from tests.support.kernels import one_kernel
 
 FIELDS = ("log", "items", "table", "unordered", "box", "total", "tags", "fuel", "is_running")
 STEPS = 80
@@ -177,6 +178,7 @@ def first_difference(seed):
     return None
 
 
+@one_kernel
 def test_random_handlers_agree_with_real_coroutines():
     assert list(filter(None, map(first_difference, range(sized(5, 300))))) == []
 

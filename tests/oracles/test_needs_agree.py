@@ -6,6 +6,7 @@ from happysim import Choice
 from properties.support.sizes import sized
 from tests.oracles.needs import Oracle
 from tests.oracles.random_races import judge
+from tests.support.kernels import one_kernel
 from tests.trace.explanation.races import lost_update, nothing_is_lost
 
 LOST_UPDATE = [
@@ -18,6 +19,7 @@ LOST_UPDATE = [
 ]
 
 
+@one_kernel
 def test_few_needs_are_refuted_and_few_are_missed():
     counts, mistakes = judge(range(sized(30, 600)))
     assert counts["needs"] >= counts["runs with a need"] > 10

@@ -67,6 +67,7 @@ def sound_tank() -> World:
 stays_dry = always(sound_tank)(no_leak)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "by",
     [portfolio(), bfs(), dfs(), smt(), uniform(runs=20), guided(runs=20)],

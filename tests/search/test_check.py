@@ -96,6 +96,7 @@ def path(verdict: Any) -> list[str]:
 # -- verdicts --------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @exhaustive
 @pytest.mark.parametrize(
     ("prop", "kind", "schedule"),
@@ -132,6 +133,7 @@ def test_all_properties_of_one_search_get_their_own_shortest_schedule() -> None:
     assert report[is_never_bad].shortest  # type: ignore[attr-defined]
 
 
+@pytest.mark.slow
 @exhaustive
 @pytest.mark.parametrize(
     "prop",
@@ -164,6 +166,7 @@ def test_the_search_ends_when_everything_is_decided() -> None:
 # -- bounds ----------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @exhaustive
 @pytest.mark.parametrize(
     ("prop", "depth", "kind", "bound"),
@@ -193,6 +196,7 @@ def test_depth_counts_the_initial_state_and_all_states_up_to_it_are_checked(
     assert getattr(verdict, "bounds", "") == bound
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("depth", [1, 2, 3, 4, 5, 6, 7, None])
 def test_dfs_finds_the_same_states_as_bfs_within_a_depth(
     depth: int | None,
@@ -573,6 +577,7 @@ def test_a_property_that_had_nothing_to_check_is_reported(prop: Property, warnin
     assert warning in check(prop).notes[0]
 
 
+@pytest.mark.slow
 def test_a_search_without_a_budget_ends_before_the_memory_and_says_how_to_bound_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

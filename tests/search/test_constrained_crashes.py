@@ -104,6 +104,7 @@ STRATEGIES = [portfolio(workers=1), bfs(), bfs(reduce=True), dfs(), state_sets()
 STRATEGIES += [uniform(runs=200), guided(runs=3000)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("by", "option"), combinations(STRATEGIES, ["within", "assuming"]), ids=str
 )

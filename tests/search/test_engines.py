@@ -134,6 +134,7 @@ def observed(prop, by, **bounds):
     return report[prop], (report.worlds, report.steps, report.runs, str(report[prop]))
 
 
+@pytest.mark.slow
 @one_kernel
 @pytest.mark.parametrize(
     ("subject", "kind", "name"),

@@ -96,6 +96,7 @@ def some_ask_is_on_its_way_or_was_granted(world: World) -> bool:
     return asked > 0 or world["g1"].served or world["g2"].served or bool(world["busy"].serves)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [*NETWORKS][:: sized(4, 1)])
 @pytest.mark.parametrize(
     "by",

@@ -132,6 +132,7 @@ class Buried:
             pass
 
 
+@pytest.mark.slow
 def test_an_interrupt_that_python_swallows_is_raised_again(monkeypatch: pytest.MonkeyPatch) -> None:
     heard: list[Any] = []
     monkeypatch.setattr(sys, "unraisablehook", heard.append)
@@ -189,6 +190,7 @@ def test_a_thread_that_is_not_the_main_one_is_ended_as_well() -> None:
     assert "Stubborn.tick of n1" in said[0]
 
 
+@pytest.mark.slow
 def test_without_a_limit_long_running_code_is_named_and_continues(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:

@@ -59,6 +59,7 @@ def assert_replays(verdict: Any) -> None:
 # -- a bound on the messages in flight ------------------------------------------------------------
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [bfs(), dfs(), None, guided(workers=1), uniform(workers=1)])
 def test_a_bound_on_messages_lets_ignored_ones_arrive(by: Any) -> None:
     verdict = check(few_beats, by=by)

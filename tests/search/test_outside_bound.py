@@ -55,6 +55,7 @@ def warnings_on(prop: Property, **options: Any) -> list[Note]:
     return [note for note in verdict.notes if note.kind is NoteKind.WARNING]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("symmetric", [(), ("a", "b")])
 @pytest.mark.parametrize(
     "by",

@@ -109,6 +109,7 @@ def test_an_accessor_raises_only_in_a_reachable_state(invariant, accessor):
         check(invariant(pair, copies=2, **accessor), by=state_sets())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("deed", "error"), DEEDS)
 def test_a_handler_is_rejected_only_in_a_reachable_state(deed, error):
     assert check(always(pair, on_surplus=deed)(lambda world: True), by=state_sets()).holds

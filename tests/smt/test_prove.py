@@ -735,6 +735,7 @@ def two_after_three(world: World) -> bool:
     return world["n"].count < 2 or world["m"].count >= 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("depth", [5, 6, 9])
 def test_a_step_that_enters_the_bound_late_counts_within_max_depth(depth: int) -> None:
     """The last of five steps is found in round 2, but is only inside the bound from round 4."""

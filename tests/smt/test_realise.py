@@ -191,6 +191,7 @@ def two_ticks(network: Any = None, faults: Faults | None = None) -> World:
 FIRE, HEAR = "fire sender tick", "deliver sender -> ear Tick(number=0)"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("schedule", "latency", "happens"),
     [

@@ -280,6 +280,7 @@ def is_saved(trace, verdict):
     return is_saved_failure(trace, verdict.of, verdict.reason, as_recorded=False)
 
 
+@pytest.mark.slow
 def test_a_trace_knows_its_check_after_a_harmless_edit(violated):
     trace = trace_of(violated(SOURCE, lost=(1,)))
     for name, edit in EDITS.items():
@@ -287,6 +288,7 @@ def test_a_trace_knows_its_check_after_a_harmless_edit(violated):
         assert not is_saved(trace, violated(SOURCE.replace(*edit), twice=(1,))), name
 
 
+@pytest.mark.slow
 def test_a_reworded_message_is_the_same_check(violated):
     trace = trace_of(violated(SOURCE.replace("False", "'it is bad'"), lost=(1,)))
     reworded = SOURCE.replace("False", "f'{node.name} went wrong'")
@@ -294,6 +296,7 @@ def test_a_reworded_message_is_the_same_check(violated):
     assert not is_saved(trace, violated(reworded, twice=(1,)))
 
 
+@pytest.mark.slow
 def test_known_limit_the_text_decides_for_an_old_trace_and_a_rewritten_check(violated):
     trace = trace_of(violated(SOURCE, lost=(1,)))
     for fields in {"lost": (2,)}, {"twice": (1,)}:

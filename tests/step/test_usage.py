@@ -249,6 +249,7 @@ def test_a_misuse_in_a_handler_names_its_remedy(load: Load, body: str, remedy: s
     assert f"usage_model.py:{BODY_LINE}, in hear\n      {body}" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("body", ["self.peers", "host.send(ping)", "host.send(ping, 'b')"])
 @pytest.mark.parametrize(
     ("edit", "run"),

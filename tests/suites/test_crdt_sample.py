@@ -276,6 +276,7 @@ class SetOrder(own.GCounter):
         self.value = {*self.value, *other.value}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "mode"), [(own.GCounter, Mode.SHARED), (Cells, Mode.COPIED), (SetOrder, Mode.EXACT)]
 )

@@ -139,6 +139,7 @@ def holds_a_job():
     return job
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("main", [drops_a_task, holds_a_task, holds_a_job, awaits_it_in_some_runs])
 def test_a_simulation_warns_of_a_failed_task_unless_some_run_awaits_it(main):
     prop = always(lambda: World.of(program("p", main)))(lambda world: True)

@@ -90,6 +90,7 @@ def test_the_openings_come_first(style):
     assert next(iter(suite(LOG, general.Log, style))).name.endswith("[openings]")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "most"),
     [

@@ -78,6 +78,7 @@ def log_in(style, **options):
     return suites.replicated_log(factory, request=str, **accessors, **options)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", Style)
 def test_a_scenario_of_nodes_is_either_checked_or_named_in_every_style(style):
     wanted = scenarios(log_in(Style.NODES, progress_under_cuts=True))

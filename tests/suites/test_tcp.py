@@ -66,6 +66,7 @@ def test_correct_servers_pass_with_evidence_of_resets(scenario, style):
     assert {"resets", "crashes"} <= report.evidence.faults
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("style", ["nodes", "timed"])
 def test_only_the_given_faults_are_injected(style):
     def verdict(faults, divisor):

@@ -157,6 +157,7 @@ def test_a_fix_that_leaves_the_settings_alone_is_quiet(tmp_path, is_older):
     assert not warning_after(tmp_path, STORE, *fix, is_older=is_older)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [('"tea", "tea"', '"tea", "jam"'), ("ITEMS, 1", "ITEMS, 0")])
 def test_other_arguments_of_a_program_are_not_a_fix(tmp_path, change):
     source = SHOP.replace("main))", "main, ITEMS, 1))") + 'ITEMS = ["tea", "tea"]\n'

@@ -178,6 +178,7 @@ HAND_EDITS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("edit", "broken", "exact"), HAND_EDITS.values(), ids=HAND_EDITS)
 def test_a_trace_edited_by_hand_replays_without(
     project: Project, edit: Callable[[str], str], broken: bool, exact: bool
@@ -253,6 +254,7 @@ CHANGES = {
 }  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new", "broken", "drift"),
     [*CHANGES.values()][:: sized(2, 1)],
@@ -387,6 +389,7 @@ reordered = in_order.over(worlds, low=0, high=2)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "start"), [("late", "1 sent"), ("reordered", "0 sent")])
 def test_a_run_starts_from_the_world_that_it_names(project: Project, name: str, start: str) -> None:
     project.write(STORE + MANY)

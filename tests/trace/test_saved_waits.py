@@ -47,6 +47,7 @@ def test_the_saved_trace_replays_as_recorded_and_is_saved_again_unchanged(projec
     assert steps_of((project.root / "saved.trace").read_text(encoding="utf-8")) == steps_of(TRACE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old", "new"),
     [
@@ -74,6 +75,7 @@ def test_it_is_not_as_recorded_after_an_edit_that_changes_a_request(project):
     assert not is_as_recorded(project)
 
 
+@pytest.mark.slow
 def test_a_fixed_trace_passes_and_its_answers_are_not_taken_for_stale_names(project):
     project.write("model.py", SOURCE.replace("min(self.puts + 1, 2)", "1"))
     said = project.run("replay", "saved.trace")

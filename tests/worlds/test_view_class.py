@@ -184,6 +184,7 @@ def real_nodes(lit):
     return [Lamp("a", lit, [7] * lit), Switch("s")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*EXPRESSIONS][:: sized(4, 1)])
 def test_an_expression_gives_the_same_on_a_view_as_on_the_node(name):
     expression = EXPRESSIONS[name]

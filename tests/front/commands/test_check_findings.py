@@ -65,6 +65,7 @@ def night(project, *options, verdict=TWO_BUGS, hook="pass", seed="1"):
     return said, json.loads(said.out)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_job_here")
 def test_a_finding_is_described_by_the_message_of_its_trace(project):
     path = project.root / "summary.md"
@@ -114,6 +115,7 @@ def test_a_trace_that_passes_is_listed_as_gone(project):
     assert "no longer fail" in said.err
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_job_here")
 def test_the_trace_of_a_fixed_bug_is_neither_taken_for_another_nor_replaced_by_it(project):
     [saved] = night(project, verdict="a < 4 or 'a overflows'")[1]["findings"]
@@ -166,6 +168,7 @@ def test_exitfirst_stops_at_the_first_violation(project):
     assert len([*project.root.rglob("*.trace")]) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("one_job_here")
 def test_a_property_without_a_message_is_named(project):
     said, document = night(project, verdict="a != 2 and b != 5")

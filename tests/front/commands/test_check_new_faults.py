@@ -10,6 +10,7 @@ from happysim.runner import seeded_jobs
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from tests.support.few_jobs import end_after_jobs
+from tests.support.tables import slow_case
 
 pytestmark = pytest.mark.usefixtures("short_replays")
 
@@ -107,13 +108,16 @@ def steps_of_new(project, document):
     return [step.split()[0] for step in read(project.root / new["trace"]).schedule]
 
 
-@pytest.mark.parametrize("strategy", ["portfolio()", "uniform(runs=50, steps=30)", SIMULATED])
+@pytest.mark.parametrize(
+    "strategy", ["portfolio()", slow_case("uniform(runs=50, steps=30)"), slow_case(SIMULATED)]
+)
 def test_needless_faults_in_a_sampled_run_do_not_make_a_bug_new(project, strategy):
     accept(project, STRATEGY=strategy)
     code, document = night(project, STRATEGY=strategy)
     assert (code, [finding["known"] for finding in document["findings"]]) == (0, [True])
 
 
+@pytest.mark.slow
 def test_needless_faults_in_the_saved_run_do_not_make_a_bug_new(project):
     write(project, STRATEGY="uniform(runs=50, steps=30)")
     with project.imported("model.py") as module:
@@ -123,7 +127,7 @@ def test_needless_faults_in_the_saved_run_do_not_make_a_bug_new(project):
     assert night(project, STRATEGY="uniform(runs=50, steps=30)")[0] == 0
 
 
-@pytest.mark.parametrize("strategy", ["portfolio()", SIMULATED])
+@pytest.mark.parametrize("strategy", ["portfolio()", slow_case(SIMULATED)])
 def test_a_deep_bug_without_faults_is_found_behind_a_shallow_known_one(project, strategy):
     accept(project, STRATEGY=strategy)
     code, document = night(project, AMOUNT=DEEP_BUG, STRATEGY=strategy)
@@ -132,6 +136,7 @@ def test_a_deep_bug_without_faults_is_found_behind_a_shallow_known_one(project, 
     assert night(project, AMOUNT=DEEP_BUG, STRATEGY=strategy)[0] == 0
 
 
+@pytest.mark.slow
 def test_a_bug_that_needs_another_kind_of_fault_is_new(project):
     accept(project)
     code, document = night(project, IS_NEW="add.number > 2 or add.number not in self.seen")
@@ -139,6 +144,7 @@ def test_a_bug_that_needs_another_kind_of_fault_is_new(project):
     assert (code, "duplicate" in steps, "crash" in steps) == (1, True, False)
 
 
+@pytest.mark.slow
 def test_a_bug_that_needs_one_crash_is_not_the_one_that_needs_two(project):
     accept(project, CRASHES="2")
     code, document = night(project)

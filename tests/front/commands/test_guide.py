@@ -92,6 +92,7 @@ def test_a_link_between_two_pages_of_a_folder_names_that_folder(guide, tmp_path,
     assert guide("a") == "[b](details/b.md#x), [guide](guide.md)\n"
 
 
+@pytest.mark.slow
 def test_each_page_that_the_package_or_the_manual_tells_to_print_exists():
     files = manual_files(ROOT)
     paths = [*(ROOT / "happysim").rglob("*.py"), *(ROOT / file.path for file in files)]

@@ -321,6 +321,7 @@ def test_interrupted_trials_leave_no_process() -> None:
     assert set(multiprocessing.active_children()) <= set(before)
 
 
+@pytest.mark.slow
 def test_the_body_of_a_handler_that_waits_is_mutated(lamp: Project) -> None:
     waiting = "async def switch(self, host):\n        await host.sleep(1)"
     lamp.edit("lamp.py", ("def switch(self, host):", waiting))

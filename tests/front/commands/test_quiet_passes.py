@@ -124,6 +124,7 @@ def set_size(path: Path, size: SearchSize | None) -> None:
     path.write_text(dumps(replace(read(path), search_size=size)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "strategy", sized(["bfs()", "dfs(), max_depth=6", "uniform(runs=50, steps=20)"], STRATEGIES)
 )

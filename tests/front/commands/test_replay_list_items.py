@@ -7,6 +7,7 @@ import pytest
 
 from happysim.trace.file.format import dumps
 from happysim.trace.file.storage import read
+from tests.support.tables import combinations
 
 MODEL = """
 from happysim import Node, World, action, always
@@ -61,8 +62,7 @@ def saved(project, form, is_old, fields=("term",)):
     return path
 
 
-@pytest.mark.parametrize("is_old", [False, True])
-@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize(("form", "is_old"), combinations(FORMS, [False, True]))
 def test_a_trace_follows_its_item_and_passes_once_the_bug_is_fixed(project, form, is_old):
     saved(project, form, is_old, ("term", "commit"))
     write(project, form, ("commit", "term"))

@@ -104,6 +104,7 @@ def runs_of(scenario, start, stop):
     return [(scenario, number) for number in range(start, stop)]
 
 
+@pytest.mark.slow
 def test_a_failure_waits_for_few_runs_and_skips_the_rest(check, made):
     code, output = check(FAILS)
     assert made == runs_of("first", 0, FIRST_RUNS) + runs_of("second", 0, 3)
@@ -113,6 +114,7 @@ def test_a_failure_waits_for_few_runs_and_skips_the_rest(check, made):
     assert "0 passed, 2 failed" in output  # The same step violates `low` and `modest`.
 
 
+@pytest.mark.slow
 def test_a_full_check_skips_nothing(check, made):
     code, output = check(FAILS, "full")
     assert code == 1
@@ -120,6 +122,7 @@ def test_a_full_check_skips_nothing(check, made):
     assert {*made} == {run for e in ("first", "second", "third") for run in runs_of(e, 0, RUNS)}
 
 
+@pytest.mark.slow
 def test_a_passing_suite_makes_each_run_once(check, made):
     code, _ = check(PASSES)
     assert code == 0
@@ -128,12 +131,14 @@ def test_a_passing_suite_makes_each_run_once(check, made):
     assert made == first_runs + rest
 
 
+@pytest.mark.slow
 def test_an_expected_failure_skips_nothing(check):
     code, output = check(f"{FAILS}.marked(pytest.mark.xfail, except_in=['first', 'third'])")
     assert code == 0
     assert "skipped" not in output
 
 
+@pytest.mark.slow
 def test_one_replay_on_two_instances_records_validates_and_saves_a_failing_run(project):
     events = []
     sys.addaudithook(lambda event, _: events.append(event) if event == "servers.rise" else None)
@@ -149,6 +154,7 @@ def results_of(project, *options):
     return json.loads(project.run("check", "--json", *options).out)["results"]
 
 
+@pytest.mark.slow
 def test_a_pause_does_not_change_a_verdict(project, monkeypatch):
     def texts():
         return [(e["name"], e["verdict"]) for e in results_of(project, "--workers", "1")]
@@ -159,6 +165,7 @@ def test_a_pause_does_not_change_a_verdict(project, monkeypatch):
     assert texts() == paused
 
 
+@pytest.mark.slow
 def test_workers_skip_the_same_members(project, monkeypatch):
     monkeypatch.setattr("happysim.runner.worker_searches._SECONDS_ALONE", 0)
     project.write(FILE, SERVERS + FAILS)
@@ -168,6 +175,7 @@ def test_workers_skip_the_same_members(project, monkeypatch):
     assert len(statuses) == 9
 
 
+@pytest.mark.slow
 def test_a_saved_violation_skips_the_rest_too(project, run, made):
     project.write(FILE, SERVERS + 'servers = Suite("s", [case("a", "rises", 0), case("b")])')
     run(*ALONE).assert_outcomes(failed=2, skipped=4)
@@ -182,6 +190,7 @@ def test_verify_fails_although_members_are_skipped(project, run):
     run(*ALONE).assert_outcomes(failed=1)
 
 
+@pytest.mark.slow
 def test_a_slow_session_draws_the_failure_before_it_goes_on(project, run, monkeypatch):
     monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
     project.write(FILE, SERVERS + FAILS + '\nothers = Suite("t", [case("only")])')
@@ -189,6 +198,7 @@ def test_a_slow_session_draws_the_failure_before_it_goes_on(project, run, monkey
     assert diagrams(output.partition("others::low[only]")[0]) == 1
 
 
+@pytest.mark.slow
 def test_pytest_gives_a_suite_of_nodes_the_same_work_as_the_command(project, run, monkeypatch):
     monkeypatch.setattr(failed_suites, "WORK_AFTER_FAILURE", 1)
     project.count(FILE, SUITE)
@@ -233,10 +243,12 @@ def test_a_caught_assertion_is_drawn_once_and_stays_a_warning(check, made, proje
     assert project.run("replay", str(trace)).code == 0
 
 
+@pytest.mark.slow
 def test_a_caught_assertion_fails_a_strict_check(check):
     assert check(ASSERTS, "strict")[0] != 0
 
 
+@pytest.mark.slow
 def test_a_search_of_states_draws_a_caught_assertion(check):
     scenario = 'def one():\n    return World.of(program("a", Server(), "asserts"))\n'
     code, output = check(f"{scenario}low = below(1)(one)")

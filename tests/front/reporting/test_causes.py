@@ -91,6 +91,7 @@ def _shorter_evidence(monkeypatch):
     monkeypatch.setattr(dead_states, "_LONG_WORK", 2000)
 
 
+@pytest.mark.slow
 def test_a_stuck_run_goes_on_to_the_damage_and_folds_the_polls_before_it() -> None:
     stays = eventually_always(club, fair=eventual_synchrony())(lambda w: w["member"].is_in)
     verdict = check(stays, by=replay(["act warden expel"]))

@@ -168,6 +168,7 @@ def test_a_local_that_is_not_deterministic_is_named():
         explore(scenario_with(Flaky), by=bfs())
 
 
+@pytest.mark.slow
 def test_a_bound_that_excludes_every_answer_says_so_in_words():
     cluster = bounded(within=lambda world: not world.in_flight_to("c"))(scenario_with(Retrier))
     report = explore(cluster, always(cluster)(lambda world: True), by=bfs(), max_depth=3)

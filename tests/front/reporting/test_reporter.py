@@ -103,6 +103,7 @@ def test_ctrl_c_while_shrinking_ends_the_search_that_still_runs(project, monkeyp
     assert (said.code, said.out.count("saved: ")) == (1, 1)
 
 
+@pytest.mark.slow
 def test_the_budget_of_a_search_does_not_interrupt_the_shrinking_inside_it():
     with Watchdog(0.01, None) as outer, suspended_watchdog(), Watchdog(0.01, None) as inner:
         assert inner._timer is not None

@@ -8,6 +8,7 @@ from happysim import ScenarioError, check, suites
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.invariants.accessors import value_of
 from happysim.suites.implementations.options import OWN_KEYWORDS
+from tests.support.tables import slow_case
 
 GLUE = """
 import asyncio, time
@@ -101,7 +102,9 @@ class Wrapper:
         return self.inner.read()
 
 
-@pytest.mark.parametrize("value", ["inner.read", "inner.fields.value", Wrapper.value])
+@pytest.mark.parametrize(
+    "value", ["inner.fields.value", slow_case("inner.read"), slow_case(Wrapper.value)]
+)
 def test_a_crdt_takes_the_accessors_of_the_other_suites(value):
     replica = Wrapper("a")
     replica.increase()

@@ -78,7 +78,7 @@ def test_a_wrong_verdict_breaks_its_law(tmp_path, monkeypatch, law):
     assert law in laws_broken_by(verdicts, design, tmp_path, monkeypatch)
 
 
-@pytest.mark.parametrize("seed", range(sized(4, 200)))
+@pytest.mark.parametrize("seed", range(sized(3, 200)))
 def test_a_seed_breaks_no_law(tmp_path, seed):
     checks = Checks(draw(seed), tmp_path)
     checks.run()

@@ -143,6 +143,7 @@ WAYS += replayed, to_two_objects, before_it_is_stored
 both = pytest.mark.parametrize("run", [searched, simulated])
 
 
+@pytest.mark.slow
 @both
 @pytest.mark.parametrize("give", [*WAYS, and_written_at_once])
 def test_a_write_that_would_miss_the_field_is_rejected(run, give):

@@ -245,6 +245,7 @@ def test_a_restart_keeps_only_the_durable_part(construct, durable, kept):
     assert (impl.count, impl.disk.count, impl.started_at, impl.volatile) == (kept, kept, kept, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("flushes", ["before", "after", "never"])
 @pytest.mark.parametrize("style", ["method", "callback", "no sync"])
 def test_a_crash_loses_what_was_announced_unless_a_sync_came_first(style, flushes):

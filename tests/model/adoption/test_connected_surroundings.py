@@ -264,6 +264,7 @@ def run_in(style, wait):
     return World.of(Plain("a", held=adopt(Waiter))).follow("act a")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("style", "name"), combinations(["connected", "adopted", "plain"], WAITS))
 def test_a_wait_that_blocks_is_an_error_that_names_it(name, style):
     with pytest.raises(ProtocolError, match=rf"waits in {name}\(\) \(test_.*program\(\.\.\.\)"):

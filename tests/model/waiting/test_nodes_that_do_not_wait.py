@@ -4,6 +4,8 @@ import asyncio
 import subprocess
 import sys
 
+import pytest
+
 from happysim import Node, World, action
 from tests.support.waiting import final
 
@@ -75,6 +77,7 @@ print(*sorted(name for name in sys.modules if "model.waiting." in name))
 """
 
 
+@pytest.mark.slow
 def test_it_imports_neither_the_compiler_nor_the_scheduler():
     done = subprocess.run([sys.executable, "-c", MODEL], capture_output=True, text=True, check=True)
     assert [name.rpartition(".")[2] for name in done.stdout.split()] == ["host", "methods", "text"]

@@ -51,6 +51,7 @@ DUPLICATING = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("duplicate", "by"), DUPLICATING)
 def test_no_copy_answers_another_call(duplicate, by):
     assert not check(always(pair, duplicate=duplicate)(lambda world: True), by=by).broken

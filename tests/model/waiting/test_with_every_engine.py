@@ -114,6 +114,7 @@ def test_each_strategy_finds_the_bug_and_passes_the_fix(name):
     assert fixed.holds or name not in PROVERS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options",
     [
@@ -148,6 +149,7 @@ def test_callees_that_are_named_by_plain_strings_are_still_symmetric():
     assert reduced.in_full == states().worlds > 2 * reduced.worlds
 
 
+@pytest.mark.slow
 @needs_native
 def test_a_checkpoint_resumes_with_the_same_states(tmp_path, monkeypatch):
     monkeypatch.setenv("HAPPYSIM_KERNEL", "native")
@@ -252,6 +254,7 @@ def test_handlers_that_wait_answer_scripts(keeps):
     assert check(every_call_is_answered(scenario), workers=1).holds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("options", [{"equivocates": 1}, {"traitor": True, "equivocates": 1}])
 @pytest.mark.parametrize("is_voting", [False, True])
 def test_a_byzantine_callee_can_lie_in_its_answer(options, is_voting):

@@ -216,6 +216,7 @@ def test_leq_agrees_with_merge(run: Run, pick: Any) -> None:
     assert run.of(x).leq(run.join(x, y))
 
 
+@pytest.mark.slow
 @law
 def test_states_delivered_in_any_order_and_twice_converge(run: Run, pick: Any) -> None:
     last = [replica.state() for replica in run.replicas]

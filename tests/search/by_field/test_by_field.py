@@ -257,6 +257,7 @@ def test_an_error_in_a_property_is_reported_as_usual(compared: Compare) -> None:
     assert "ZeroDivisionError" in str(compared(grid, broken, by=bfs()).result)
 
 
+@pytest.mark.slow
 def test_a_step_out_of_the_bound_is_checked_and_not_counted(compared: Compare) -> None:
     short = step_always(grid)(lambda old, new: new["grid"].x < 3)
     within = lambda world: max(world["grid"].x, world["grid"].y, world["grid"].z) < 3  # noqa: E731

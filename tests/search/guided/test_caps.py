@@ -147,6 +147,7 @@ def test_capped_runs_deliver_beyond_the_cap():
     assert max(sizes) == 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "make",
     [

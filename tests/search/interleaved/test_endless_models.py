@@ -111,6 +111,7 @@ def test_the_graph_of_a_monitor_stops_too():
     assert searched(prop, seconds=0.2).worlds == searched(prop, seconds=0.3).worlds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [unordered, slow_case(tcp), slow_case(causal)])
 def test_fields_that_keep_growing_stop_the_search_without_any_message(network, stops):
     prop = counting(Counter, "abcdef", None, network=network())
@@ -127,6 +128,7 @@ def short_greedy_runs(monkeypatch):
     monkeypatch.setattr(endless_growth, "_WORK_MAX", 20_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("names", ["ab", "abc"])
 @pytest.mark.usefixtures("short_greedy_runs")
 def test_a_search_stops_although_it_is_deeper_than_the_greedy_run(names, monkeypatch):
@@ -146,6 +148,7 @@ def test_a_counter_whose_limit_only_the_long_run_sees_keeps_its_proof(stops):
     assert not stops
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("most", [slow_case(None), 60])
 @pytest.mark.parametrize("kind", ["invariant", slow_case("monitor")])
 def test_counters_may_be_finite_only_if_they_stop(kind, most):
@@ -163,6 +166,7 @@ def test_a_search_that_will_end_is_not_stopped(kind, names, most, stops):
     assert not stops
 
 
+@pytest.mark.slow
 def test_the_search_goes_on_for_a_proof_or_a_run_that_was_asked_for(stops):
     prop = stored()
     searched(prop, seconds=0.01, wants_proof=True, must_yield=True)

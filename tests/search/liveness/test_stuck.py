@@ -170,6 +170,7 @@ def test_timed_runs_that_decide_little_get_a_warning():
     assert any("too long to decide" in each for each in verdict.notes)
 
 
+@pytest.mark.slow
 def test_a_delay_that_doubles_for_ever_is_no_excuse():
     assert check(KINDS["eventually"](growth=2), **FEW).stall is not None
 
@@ -240,6 +241,7 @@ def replicas(restarts):
     return World.of(Replica("a"), Replica("b"), faults=Faults(crashes=2, restarts=restarts))
 
 
+@pytest.mark.slow
 def test_the_goal_must_be_reached_whichever_faults_end():
     needs_a = eventually(replicas, fair=TIMELY, restarts=2)(lambda world: world["a"].is_ready)
     assert check(needs_a).holds
@@ -293,6 +295,7 @@ def calls(ignored):
     return World.of(Ignoring("server", ignored=ignored), *clients)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ignored", ["", "c1", "c2"])
 def test_one_client_may_starve_while_another_is_served(ignored):
     prop = every_call_is_answered(calls, fair=TIMELY, ignored=ignored)

@@ -97,6 +97,7 @@ def test_a_step_costs_more_once_the_state_has_grown(work_of_step):
     assert work_of_step(batch=LARGE) > 3 * work_of_step(batch=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("work_of_step", [guided_work, random_work, timed_guided_work])
 def test_a_step_costs_more_with_many_properties(work_of_step):
     assert work_of_step(properties=60) > 3 * work_of_step(properties=1)

@@ -101,6 +101,7 @@ def test_the_diagram_names_the_exception_that_its_run_goes_through(name):
     assert "raised KeyError: 'the slip'" in show(shrink(verdict, quick=True), width=200)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OF_NODES)
 def test_a_step_that_raises_leaves_nothing_half_done(name):
     def untouched(world):

@@ -31,6 +31,7 @@ def within_of(proof):
     return eval(f"lambda world: {proof.condition}", globals() | {"Writer": Writer})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("grows", "text"),
     [

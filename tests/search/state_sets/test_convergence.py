@@ -21,6 +21,7 @@ def convergence(*rules: str, value="kept", updates=None, **options):
     return converges(Protocol(rules, **options).scenario(), value=value, updates=updates)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("network", [unordered, duplicating, ordered])
 @pytest.mark.parametrize("gossip", ["tell x", "push {} x", "send {} y"])
 def test_it_is_proved_by_push_or_pull_and_through_a_third_node(gossip, network) -> None:

@@ -110,6 +110,7 @@ REFUSAL = (Vote, (bool, False))
 GRANT = (Vote, (bool, True))
 
 
+@pytest.mark.slow
 def test_refusals_become_free_but_not_the_votes_that_the_invariant_needs(used):
     assert checked(one_leader).holds
     assert REFUSAL in used[-1].kinds
@@ -124,6 +125,7 @@ def test_a_kind_is_given_up_if_it_raises_a_false_alarm_within_the_wider_bound(us
     assert REFUSAL not in used[-1].kinds
 
 
+@pytest.mark.slow
 def test_a_field_that_only_the_wider_bound_reads_is_not_lost(used):
     assert checked(one_leader, CountsOldVotesLater).broken
     assert used[0].resets

@@ -86,6 +86,7 @@ def test_a_timeout_in_ticks_is_admitted_at_once_and_alone():
     assert bounded_proof_of(verdict).text == "every `term` is at most 1"
 
 
+@pytest.mark.slow
 def test_a_bound_is_offered_once_it_has_a_second_leader():
     prop = single_leader_per_term(members, term="term", leads="leads", ticks=1)
     assert "no second leader" in after_bounds(prop, 1).notes[0]
@@ -166,6 +167,7 @@ class Queue(Node):
         self.jobs = [] if number else [*self.jobs, "job"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "reached"), [(Staged, "`stage` to 4"), (Locker, "`held` to 3 items")]
 )
@@ -176,6 +178,7 @@ def test_a_bound_that_cuts_a_finite_field_says_so_and_has_no_hint(kind, reached)
     assert not proved_bound_in(report)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [Counters, Queue])
 def test_a_bound_that_cuts_only_endless_fields_has_a_hint(kind):
     assert proved_bound_in(report_after_bounds(always(lambda: World.of(kind("a")))(is_up), 1))

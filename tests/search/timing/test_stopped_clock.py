@@ -65,6 +65,7 @@ def slow_writes():
     return writes(timing=Timing(latency=(0, 2)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [None, guided()], ids=["default", "guided"])
 def test_a_property_of_quiescent_states_may_read_the_time(by):
     @quiescent(slow_writes)

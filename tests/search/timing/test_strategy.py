@@ -104,6 +104,7 @@ def test_nothing_is_proved_once_another_search_has_seen_a_handler_raise():
     assert "a handler raised" in report.verdicts[prop].reason
 
 
+@pytest.mark.slow
 def test_a_model_that_reads_its_clock_is_only_sampled():
     assert check(one_holder.over(clock_lease, skew=3)).broken
     sampled = check(one_holder.over(clock_lease, skew=0.9), max_worlds=300)
@@ -135,6 +136,7 @@ def test_code_that_does_without_a_clock_still_gets_one(condition):
     assert not check(prop, by=bfs()).holds
 
 
+@pytest.mark.slow
 def test_a_property_may_read_the_time():
     def by(seconds):
         return always(lease)(
@@ -217,6 +219,7 @@ class Watcher(Node):
         self.suspects = True
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("options", "holds"),
     [

@@ -29,6 +29,7 @@ def warnings_of(verdict):
     return [note.brief for note in verdict.notes if note.fails_strict]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [None, bfs(), dfs(), state_sets()], ids=str)
 def test_a_bound_without_any_message_is_a_warning(by):
     assert warnings_of(checked(by=by, within=at_most(ticks=2))) == ["no message is handled"]

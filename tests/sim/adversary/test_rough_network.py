@@ -93,6 +93,6 @@ def test_each_seed_finds_what_the_timing_allows(name):
         assert violation(*BROKEN[name], seed, runs=3000) is not None, seed
 
 
-@pytest.mark.parametrize("name", CORRECT)
+@pytest.mark.parametrize("name", sized(["a copy is as quick", "paused"], CORRECT))
 def test_no_run_exceeds_the_timing(name):
     assert violation(*CORRECT[name], seed=1, runs=sized(200, 5000)) is None

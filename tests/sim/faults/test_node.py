@@ -27,6 +27,7 @@ from happysim.worlds.world import World
 from tests.support.watch import Watch, beats
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", [Skew(), Drift(), Jump(), FreezeClock(), Slow(), Pause()])
 def test_a_fault_without_a_node_draws_one_reproducibly(fault: Fault) -> None:
     def run(seed: int) -> list[str]:

@@ -39,6 +39,7 @@ def test_a_count_is_followed_to_its_limit(limit):
     assert forecast_for(Exact("waiter", limit=limit)).outlook is Outlook.RECOVERS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", [20, 2003])
 def test_a_run_is_stuck_once_it_has_passed_its_limit_in_vain(limit):
     stuck = forecast_for(Exact("waiter", limit=limit, never=True))

@@ -77,6 +77,7 @@ def write_skew():
     return World.of(Store("x", count=1), Store("y", count=1), Doctor("a", "x"), Doctor("b", "y"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scenario", "invariant", "lines"),
     [

@@ -316,6 +316,7 @@ class Copier(Node):
         self.on_start(host)
 
 
+@pytest.mark.slow
 def test_a_slow_recovery_counts():
     def scenario():
         master = Sender("master", "copier", (Resume(),))

@@ -15,6 +15,7 @@ from happysim.spec.bounded_proof import ITEMS, VALUES, Limit
 from happysim.trace.file.format import Step, Trace
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.saved_sizes import largest_size
+from properties.support.sizes import sized
 
 
 class Entry(NamedTuple):
@@ -72,7 +73,7 @@ def _sizes_in_saved_run(scenario, is_early):
     return [largest_size(trace, limit) for limit in proof.limits]
 
 
-@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("shape", sized(["negative", "defaultdict", "dataclass"], SHAPES))
 def test_a_size_is_read_from_a_saved_run(shape):
     def scenario():
         return World.of(Holder("a", shape, SHAPES[shape](0)))
@@ -80,6 +81,7 @@ def test_a_size_is_read_from_a_saved_run(shape):
     assert _sizes_in_saved_run(scenario, lambda world: len(world["a"].marks) < 5) == [5]
 
 
+@pytest.mark.slow
 def test_a_size_is_read_from_a_connected_object():
     server = connect(lambda name, peers: Clock(), receive="receive", outbox="outbox", tick="tick")
     sizes = _sizes_in_saved_run(lambda: World.of(server("a")), lambda w: w["a"].impl.ticks < 5)

@@ -190,6 +190,7 @@ def test_the_statements_of_sqlite_are_shown():
     assert "SQL: insert into stock values (?) (3,)" in steps_in(verdict_of(program("app", main)))
 
 
+@pytest.mark.slow
 @needs_redis
 def test_a_transaction_is_shown_whole_with_the_library_s_function_and_its_reply_once(ledger):
     def main():

@@ -143,6 +143,7 @@ def test_a_generator_whose_state_is_saved_or_seeded_repeats_its_sequence() -> No
     assert failing(main, bool).reason == repr((True, random.Random(5).random()))
 
 
+@pytest.mark.slow
 def test_a_step_records_few_of_many_draws_and_repeats_all() -> None:
     async def main():
         return len({random.random() for _ in range(500)}), random.getrandbits(20_000) % 1000
@@ -204,6 +205,7 @@ def counts_under_a_lock():
     return len(COUNTED)
 
 
+@pytest.mark.slow
 def test_threads_whose_order_does_not_matter_take_one_step_for_each_instant() -> None:
     small = shrink_in_time(failing(counts_under_a_lock, bool))
     assert len(small.schedule) == 2

@@ -121,6 +121,7 @@ def test_a_shrunk_run_says_how_long_it_waited():
     assert "the run waited" in shrink_in_time(check(node_ends, by=by())).reason
 
 
+@pytest.mark.slow
 def test_a_bad_header_is_an_error():
     with pytest.raises(TraceError, match=r"line \d+: `overtime` must be yes or no"):
         loads(saved(node_ends, False).replace("overtime: yes", "overtime: 5"))

@@ -132,6 +132,7 @@ def faults_in(broken: Broken) -> list[tuple[str, int | None]]:
     return [(str(each), each.at) for each in broken.schedule or () if each.kind in FAULT_KINDS]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault",
     [

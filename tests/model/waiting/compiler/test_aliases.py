@@ -47,6 +47,7 @@ class Appender(Node):
 TABLES = [[[]], ([],), {0: []}, deque([[]]), defaultdict(list), UnorderedDict({0: []})]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("by", [None, bfs(), simulated(runs=2, until=50)], ids=str)
 @pytest.mark.parametrize("table", TABLES, ids=lambda table: type(table).__name__)
 def test_a_write_through_a_local_reaches_the_field(table, by):

@@ -74,6 +74,7 @@ print(check(Shipment(sys.stdin.buffer.read()).job, by=bfs()).broken)
 """
 
 
+@pytest.mark.slow
 def test_a_worker_needs_no_source_for_a_class_that_is_sent_by_value():
     pytest.importorskip("cloudpickle")
     job = packed(cell(MODEL), without=object())
