@@ -13,8 +13,8 @@ from happysim.errors import FreezeError, ProtocolError
 _C = TypeVar("_C", bound=type[Any])
 
 
-@dataclass_transform(frozen_default=True)
 @explained_with("@message without parentheses; a message is always frozen")
+@dataclass_transform(frozen_default=True)
 def message(cls: _C) -> _C:
     """Turn a class into a message: a frozen dataclass that nodes can send.
 
