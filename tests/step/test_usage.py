@@ -139,7 +139,6 @@ CORRECT = [
     (BODY, "try: self.send\n        except AttributeError: pass"),
     (BODY, "sleep = len\n        sleep('')"),
     (BODY, "request = Store.put(1)\n        host.send('store', request)"),
-    ('Peer("b"), ', ""),  # A cluster of one may broadcast to nobody.
     ('to=["a"]', "to=host.peers"),
     ("class Leader", "class Unused(Peer):\n    def beat(self): ...\n\nclass Leader"),
 ]
@@ -321,7 +320,6 @@ DECLARATIONS = [
     ("when=lambda self: self.count == 1", "lambda self: True", "@action(when=lambda self: ...)"),
     ("self.count == 1", "self.peers", "there is no host here"),
     ("self.count == 1", "host.name", "a guard gets only its node"),
-    ('host.broadcast(Ping(1), to=["a"])', "host.broadcast(Ping(2))", "to=['a', 'b'])"),
     ("yield sleep(1)", "yield call(Ping(1))", "write call(to, message, timeout=...)"),
 ]
 

@@ -26,6 +26,7 @@ from happysim.search.vacuity.sources import (
     is_users,
     unused_parameters,
 )
+from happysim.search.vacuity.unheard_broadcasts import unheard_broadcasts
 from happysim.search.vacuity.unused_methods import unused_in_monitor, unused_in_node
 from happysim.search.vacuity.witnesses import has_checkpoint
 from happysim.spec.evidence_rule import nothing_to_check
@@ -92,6 +93,7 @@ def with_vacuity_notes(
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)
         notes += _dropped_in_scripts(starts[:1])
+        notes += (note for start in starts[:1] for note in unheard_broadcasts(start))
         notes += (note for prop in passing for note in _of_property(prop, report, starts))
         if starts and (scope := _scope(report, passing, bounds, starts[0])) is not None:
             notes += idle_handlers(report, classes, scope)
