@@ -40,6 +40,8 @@ class Server:
             assert fault != "asserts"
         except Exception:
             pass
+        if fault == "raises":
+            raise KeyError(fault)
         if fault == "rises":
             sys.audit("servers.rise")
             LEVEL = 2
@@ -112,6 +114,15 @@ def test_a_failure_waits_for_few_runs_and_skips_the_rest(check, made):
     assert diagrams(output) == 1
     assert SKIPPED in unwrapped(output)
     assert "0 passed, 2 failed" in output  # The same step violates `low` and `modest`.
+
+
+@pytest.mark.slow
+def test_an_exception_in_one_scenario_hides_no_violation_in_the_next(check):
+    code, output = check('servers = Suite("s", [case("a", "raises", 0), case("b", "rises", 1)])')
+    assert code == 1
+    assert "KeyError" in output
+    assert "low" in output
+    assert "skipped b" not in unwrapped(output)
 
 
 @pytest.mark.slow
