@@ -192,6 +192,12 @@ def test_a_receiver_that_is_not_known_yet_is_a_violation(load: Load, run: Any, b
     assert "the receiver is None" in verdict.reason
 
 
+def test_a_misspelled_field_is_a_violation_that_names_the_right_one(load: Load) -> None:
+    verdict = check(load((BODY, "self.cuont + 1")))
+    assert isinstance(verdict, Broken)
+    assert "did you mean self.count?" in verdict.reason
+
+
 def test_a_bug_below_a_decorator_that_removes_an_argument_is_a_violation(load: Load) -> None:
     handler = "@without_sender\n    def hear(self, host, ping):"
     assert check(load((HEAR, handler), (BODY, "1 + ''"))).broken
@@ -206,7 +212,6 @@ IN_HANDLERS = [
     ("sender.term", "is only the name of a node"),
     ("self.heard.add(sender)", "write set() for an empty set"),
     ("host.set_timer('beat', repeat=True)", "again in the timer's handler"),
-    ("self.cuont + 1", "did you mean self.count?"),
     ("self.votes += 1", "`votes: ... = ...`"),
     ("self.votes = 1", "`votes: ... = ...`"),
     ("self.host.name", "write `host`"),

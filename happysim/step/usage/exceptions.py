@@ -13,7 +13,7 @@ from dataclasses import FrozenInstanceError, fields, is_dataclass
 from types import FunctionType
 from typing import Any
 
-from happysim.content.wrong_names import advice, likely_names
+from happysim.content.wrong_names import advice, likely_names, misspelled
 from happysim.errors import ProtocolError
 from happysim.model import script
 from happysim.model.host import Host
@@ -82,7 +82,7 @@ def _other_misuse(error: BaseException, code: FailedCode, kind: type[Node] | Non
         case FrozenInstanceError():
             return _changed_message(code, kind)
         case AttributeError(obj=Node() as node) if code.opname in READS:
-            return missing_on_node(node.__class__, error.name or "")
+            return _missing_member(error, node.__class__)
         case AttributeError():
             return _name_as_node(error, code) or _wrong_default(error, code, kind)
     return ""
@@ -147,6 +147,17 @@ def _has_mixed_up(error: AttributeError, function: FunctionType, convention: Con
 
 
 # -- attributes of the node ----------------------------------------------------------------------
+
+
+def _missing_member(error: AttributeError, kind: type[Node]) -> str:
+    """Explain `self.name`, unless that misspells a field, which is an ordinary bug of a handler."""
+    name = error.name or ""
+    problem = missing_on_node(kind, name)
+    meant = misspelled(name, own_fields(kind))
+    if problem and meant and name not in HOST.members():
+        error.happysim_advice = f"; did you mean self.{meant}?"  # type: ignore[attr-defined]
+        return ""
+    return problem
 
 
 def missing_on_node(kind: type[Node], name: str, has_host: bool = True) -> str:

@@ -191,7 +191,7 @@ def test_the_runs_of_top_ups_add_up(project, session, style):
     runs = [int(re.search(r"([\d,]+) new run", said)[1].replace(",", "")) for said in later]
     assert 0 < runs[0] < runs[1]
     before = _runs_in_header(first)
-    listed = re.findall(r"([\d,]+) (?:random|guided|timed) run", first)
+    listed = re.findall(r"(?<!last) ([\d,]+) (?:random|guided|timed) run", " ".join(first.split()))
     assert before == sum(int(count.replace(",", "")) for count in listed)
     assert _runs_in_header(later[1]) == before + runs[1]
     assert "happysim: 1 sampled, no violation; 1 cached" in later[1]
