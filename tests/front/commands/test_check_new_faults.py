@@ -109,7 +109,7 @@ def steps_of_new(project, document):
 
 
 @pytest.mark.parametrize(
-    "strategy", ["portfolio()", slow_case("uniform(runs=50, steps=30)"), slow_case(SIMULATED)]
+    "strategy", ["portfolio()", slow_case("uniform(runs=50, steps=30)"), SIMULATED]
 )
 def test_needless_faults_in_a_sampled_run_do_not_make_a_bug_new(project, strategy):
     accept(project, STRATEGY=strategy)
@@ -127,7 +127,7 @@ def test_needless_faults_in_the_saved_run_do_not_make_a_bug_new(project):
     assert night(project, STRATEGY="uniform(runs=50, steps=30)")[0] == 0
 
 
-@pytest.mark.parametrize("strategy", ["portfolio()", slow_case(SIMULATED)])
+@pytest.mark.parametrize("strategy", ["portfolio()", SIMULATED])
 def test_a_deep_bug_without_faults_is_found_behind_a_shallow_known_one(project, strategy):
     accept(project, STRATEGY=strategy)
     code, document = night(project, AMOUNT=DEEP_BUG, STRATEGY=strategy)
