@@ -73,7 +73,7 @@ OLD_BUG = {
 }
 DEEP_BUG = "1 + (len(self.seen) == 4)"
 FAULTS = "randomly(Crash(), every=0.4, lasting=0.01), randomly(Pause(), every=1, lasting=0.1)"
-SIMULATED = pytest.param(f"simulated(runs=3, until=9, faults=[{FAULTS}])", id="simulated")
+SIMULATED = slow_case(f"simulated(runs=3, until=9, faults=[{FAULTS}])", id="simulated")
 
 
 @pytest.fixture(autouse=True)

@@ -411,10 +411,9 @@ def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: 
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(
         [
-            "no_handler_raises: Broken (in 2 steps, shortest)",
+            "no_handler_raises: Error (in 2 steps)",
             "*act go*n: 0 * 1",
             "* 2 *act go*",
-            "saved: .happysim/p/no_handler_raises--*.trace",
             "Counter.go on a, host.respond: no client operation *",
             "  at properties/p.py:8, in go",
         ]

@@ -213,7 +213,7 @@ def test_an_exception_leaves_a_tenth_of_the_states(by):
 def test_an_exception_leaves_a_tenth_of_the_default_budget():
     prop = always(lambda: World.of(*map(Dial, "bdefg")))(lambda world: world["b"].count >= 0)
     usual = explore(prop.scenario, prop, by=DEFAULT, budget=Budget(1))
-    assert explore(dials, positive, by=DEFAULT, budget=Budget(1)).worlds < usual.worlds / 3
+    assert explore(dials, positive, by=DEFAULT, budget=Budget(1)).runs < usual.runs / 3
 
 
 class LateDial(Node):

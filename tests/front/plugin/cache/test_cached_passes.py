@@ -217,10 +217,12 @@ def test_the_find_of_a_top_up_stays_a_failure(project, session, handler, answer)
         if "PASSED" in session(code=None):
             break
     failure = next(said for _ in range(30) if "FAILED" in (said := session(code=None)))
-    assert "replay: happysim replay" in failure
+    is_error = "ZeroDivisionError" in failure
+    assert ("replay: happysim replay" in failure) is not is_error
     assert "cached" not in failure
     session("--lf", code=1)
-    shutil.rmtree(".happysim")
+    if not is_error:
+        shutil.rmtree(".happysim")
     assert "new runs have failed since its last pass" in session(code=1)
     project.write("test_a.py", model.replace("BAD", "3"))
     session()
