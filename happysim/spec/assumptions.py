@@ -6,6 +6,7 @@ from collections.abc import Collection
 from itertools import permutations
 
 from happysim.model.note import Note, NoteKind
+from happysim.model.waivers import WAIVERS
 from happysim.spec.property import Property, Sort
 from happysim.worlds.tables.tables import Tables
 
@@ -15,10 +16,13 @@ def assumption(
 ) -> str:
     """Return a note on a verdict's unchecked assumptions, or "" if there are none.
 
-    `allows` are the side effects that handlers may use, and `links` the link behaviours that the
-    search ignored. `is_drawn` is true if the scenario function used randomness.
+    `allows` are the side effects that handlers may use and the waived witnesses, and `links` the
+    link behaviours that the search ignored. `is_drawn` is true if the scenario function used
+    randomness.
     """
-    assumed = [f"no handler depends on {' or '.join(allows)}"] if allows else []
+    effects = [word for word in allows if word not in WAIVERS]
+    assumed = [f"no handler depends on {' or '.join(effects)}"] if effects else []
+    assumed += [f"{WAIVERS[word]} ({word})" for word in allows if word in WAIVERS]
     assumed += [f"no link {does} a message" for does in links]
     if is_drawn:
         assumed.append("the scenario's random draws are representative")

@@ -140,7 +140,9 @@ class World(WorldQueries, WorldValue):
                 several such tuples.
             allows: The kinds of side effects that handlers may have because no behaviour depends on
                 them: `"time"`, `"chance"` (randomness), `"files"`, `"network"`, `"processes"`,
-                `"threads"` and `"state"` (outside the fields). The verdict notes this assumption.
+                `"threads"` and `"state"` (outside the fields). `"unconfirmed-handlers"` and
+                `"unconfirmed-proofs"` waive the second witness of handlers that wait, and of proofs
+                over sets of states. The verdict notes each of these assumptions.
             timing: Bounds on latency and clocks. With them, timers keep their delays in a search,
                 and handlers may read their clocks. By default a timer can fire at any step.
 

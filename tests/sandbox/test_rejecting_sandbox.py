@@ -239,6 +239,17 @@ def test_a_scenario_can_allow_a_kind_and_the_verdict_says_so() -> None:
         one_node(lambda node, host: random.seed(1), allows="time").choices()
 
 
+@pytest.mark.parametrize("waiver", ["unconfirmed-handlers", "unconfirmed-proofs"])
+def test_a_scenario_can_waive_a_witness_and_the_verdict_says_so(waiver: str) -> None:
+    def waived() -> Any:
+        return one_node(lambda node, host: None, allows=["time", waiver])
+
+    note = check(always(waived)(lambda world: True)).notes[0]
+    assert note.startswith("assuming that no handler depends on time and ")
+    assert note.endswith(f"({waiver})")
+    assert waiver in waived().tables.allows
+
+
 def test_an_unknown_kind_is_rejected_with_the_valid_ones() -> None:
     with pytest.raises(ScenarioError, match=r"'clocks' is not a kind .*; choose from time, chance"):
         one_node(lambda node, host: None, allows=["clocks"])

@@ -206,7 +206,7 @@ class LocalSteps:
 
     @property
     def allows(self) -> tuple[str, ...]:
-        """The kinds of side effects that handlers may have; see `World.of`."""
+        """The side effects that handlers may have, and the waived witnesses; see `World.of`."""
         return tuple(sorted(self.processes[0].site.allows))
 
     def using_up(self, uses_up: bool) -> overriding:
