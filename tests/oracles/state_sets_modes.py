@@ -14,10 +14,11 @@ import pytest
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets import attempt, dead_fields, local_graph, modes, prover, trials
 from happysim.search.state_sets.attempt import Attempt
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.free_messages import FreeMode, kind_of
 from happysim.search.state_sets.modes import RegionSearch
 from happysim.search.state_sets.prover import Prover
-from happysim.search.state_sets.region import Declined, Region
+from happysim.search.state_sets.region import Region
 
 WORK_MAX = SECOND // 8
 EXACT = "exact"

@@ -30,10 +30,11 @@ from happysim.search.schedule import follow_under
 from happysim.search.state_sets.checks import Check, ConstraintCheck, PropertyCheck, RaiseCheck
 from happysim.search.state_sets.convergence import AgreementCheck, why_messages_may_stay
 from happysim.search.state_sets.counterexample import RunBuilder, schedule_of
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.link_order import in_link_order
 from happysim.search.state_sets.model import Mode, Model, repeats_all
 from happysim.search.state_sets.obstacles import no_replay
-from happysim.search.state_sets.region import Declined, Region
+from happysim.search.state_sets.region import Region
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.run_rules import UNTIMED

@@ -20,9 +20,10 @@ from happysim.model.faults import unlimited
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import bound
 from happysim.search.runs.work import SECOND
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.local_graph import LocalGraph, Transition
 from happysim.search.state_sets.modes import declining_hangs
-from happysim.search.state_sets.region import Declined, Region
+from happysim.search.state_sets.region import Region
 from happysim.search.state_sets.sizes import Quantity, Sizes
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.worlds.world import World

@@ -19,9 +19,9 @@ from happysim.kernel.state_sets.contract import NONE, Start, Step
 from happysim.kernel.state_sets.process import Arc
 from happysim.search.state_sets.checks import Check
 from happysim.search.state_sets.dead_fields import FieldReset, is_flag
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.local_graph import LocalGraph, Transition
 from happysim.search.state_sets.model import Mode
-from happysim.search.state_sets.region import Declined
 from happysim.step.local_step import is_response
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.world import World

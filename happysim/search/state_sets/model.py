@@ -12,8 +12,9 @@ from happysim.kernel.state_sets.process import Arc
 from happysim.search.exhaustive.message_liveness import MessageLiveness
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.checks import Check
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.local_graph import LocalGraph, Transition
-from happysim.search.state_sets.region import Declined, Region
+from happysim.search.state_sets.region import Region
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.client_history.events import HistoryError
 from happysim.worlds.tables.tables import Tables

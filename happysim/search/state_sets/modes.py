@@ -12,10 +12,11 @@ from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.attempt import SLICE, Attempt, Findings
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.free_messages import FreeMode, Refuted
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.model import Mode, repeats_all
-from happysim.search.state_sets.region import Declined, Region
+from happysim.search.state_sets.region import Region
 from happysim.search.state_sets.trials import Trials
 from happysim.search.unreachable_states import CALL_SECONDS_MAX
 from happysim.spec.memoization.memoized_property import MemoizedProperty

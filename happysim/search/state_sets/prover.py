@@ -18,11 +18,12 @@ from happysim.search.state_sets.attempt import Attempt, Findings
 from happysim.search.state_sets.bound_evidence import BoundEvidence, Limits
 from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_bound
 from happysim.search.state_sets.covered import coverage_note, covered_faults
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.modes import Modes, RegionSearch
 from happysim.search.state_sets.obstacles import obstacle_in, obstacle_of
-from happysim.search.state_sets.region import NOT_PER_NODE, Declined, Region
+from happysim.search.state_sets.region import NOT_PER_NODE, Region
 from happysim.search.state_sets.run_sizes import exceeded
 from happysim.search.state_sets.sizes import Quantity, Sizes
 from happysim.search.state_sets.widening import Widening

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from happysim.search.property_checker import OUTSIDE_BOUND
 from happysim.search.runs import work as prices
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.sizes import Quantity
@@ -13,10 +14,6 @@ from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 
 NOT_PER_NODE = "the state constraint is not a condition on each node alone"
-
-
-class Declined(Exception):
-    """The search cannot cover the scenario. The message says why."""
 
 
 class Exit(NamedTuple):

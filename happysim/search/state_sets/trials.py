@@ -17,11 +17,12 @@ from happysim.kernel.state_sets.contract import NONE
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.attempt import SLICE, Attempt
 from happysim.search.state_sets.dead_fields import resets_for
+from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.free_messages import FreeMode, Refuted, kind_of
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.model import Mode
-from happysim.search.state_sets.region import Declined, Region
+from happysim.search.state_sets.region import Region
 from happysim.search.state_sets.sizes import Sizes
 from happysim.spec.property import Property
 from happysim.step.script_process import ScriptProcess

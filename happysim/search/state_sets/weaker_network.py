@@ -11,21 +11,33 @@ connection to every other, and one that has ended. Data comes on the first, so t
 lost, and a notice on the second, so that its handler runs. The rules of `model/tcp/` then give a
 notice to each end that a crash, a reset or a close could give one. A half-open connection only
 delays that notice. This does not cover a handler that reads the numbers of connections.
+
+Handlers that wait forget their connections too, so no answer is lost. Any of a node's calls to a
+peer may have been on the connection that ends. So a step that can end one is taken once for each
+way to put those calls on the connections.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from itertools import product
+from math import prod
 
 from happysim.model.tcp.connections import FIRST, Connection, End, Pair, Status
 from happysim.model.tcp.notices import CLOSE_NOTICE, HALF_OPEN_NOTICE, RESET_NOTICE, is_notice
+from happysim.search.state_sets.declined import Declined
+from happysim.search.state_sets.task_connections import TaskConnections
 from happysim.worlds.tables.rows import NOWHERE, Effect
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # The number of the connection that has ended.
 _ENDED = FIRST + 1
+# That of a connection which neither a notice nor a close ends.
+_OTHER = FIRST - 1
+# The most ways to put the calls of one local state on connections. Each costs a handler call.
+_WAYS_MAX = 1024
 _CONNECTIONS = Pair(
     (
         Connection(_ENDED, Status.RESET, here=End.OLD, there=End.GONE),
@@ -85,10 +97,18 @@ class TcpSteps(UnorderedSteps):
             tuple([(peer, _CONNECTIONS) for peer in sorted(tables.names) if peer != name])
             for name in tables.names
         ]
+        self._states: dict[tuple[int, int], int] = {}
 
     def state(self, slot: int, state: int) -> int:
-        states = self._tables.states[slot]
-        return states.number(states.values[state]._replace(network=self._pairs[slot] or None))
+        if (slot, state) not in self._states:
+            value = self._tasks(slot, state).moved({})
+            value = value._replace(network=self._pairs[slot] or None)
+            self._states[slot, state] = self._tables.states[slot].number(value)
+        return self._states[slot, state]
+
+    def _tasks(self, slot: int, state: int) -> TaskConnections:
+        tables = self._tables
+        return TaskConnections(tables.processes[slot], tables.states[slot].values[state])
 
     def messages(self, messages: Iterable[int]) -> list[int]:
         envelopes = self._tables.envelopes
@@ -108,19 +128,59 @@ class TcpSteps(UnorderedSteps):
         return found
 
     def own_effects(self, slot: int, state: int) -> tuple[list[Effect], list[Effect]]:
-        own, faults = self._tables.own_effects(slot, state)
-        return self._weakened(slot, own), self._weakened(slot, faults)
+        own: list[Effect] = []
+        faults: list[Effect] = []
+        for variant in self._variants(slot, state, NOWHERE):
+            more_own, more_faults = self._tables.own_effects(slot, variant)
+            own += self._weakened(slot, more_own)
+            faults += self._weakened(slot, more_faults)
+        return _distinct(own), _distinct(faults)
 
     def delivery_effects(self, slot: int, state: int, message: int) -> list[Effect]:
-        deliver = partial(self._tables.delivery_effects, slot, state)
-        effects = self._on_any_connection(slot, message, deliver)
-        return [
+        effects: list[Effect] = []
+        for variant in self._variants(slot, state, message):
+            deliver = partial(self._tables.delivery_effects, slot, variant)
+            effects += self._on_any_connection(slot, message, deliver)
+        return _distinct(
             effect for effect in effects if effect.state != state or effect.own or effect.record
-        ]
+        )
 
     def hidden_crashes(self, slot: int, state: int, message: int, part: str) -> list[Effect]:
-        deliver = partial(self._tables.hidden_crashes, slot, state, part=part)
-        return self._on_any_connection(slot, message, deliver)
+        effects: list[Effect] = []
+        for variant in self._variants(slot, state, message):
+            deliver = partial(self._tables.hidden_crashes, slot, variant, part=part)
+            effects += self._on_any_connection(slot, message, deliver)
+        return _distinct(effects)
+
+    def _variants(self, slot: int, state: int, message: int) -> list[int]:
+        """Return `state` with its tasks on the connections that its next step can distinguish.
+
+        That step delivers `message`, or nothing if that is `NOWHERE`. Raises `Declined`.
+        """
+        tables = self._tables
+        needs = tables.processes[slot].site.needs
+        for_closes = [FIRST, _OTHER] if needs is not None and needs.open else [FIRST]
+        # After a crash inside a handler, the history variables depend on whether it has answered.
+        of_origins = [FIRST] if tables.pasts is None else [FIRST, _ENDED]
+        lost_peer = None
+        if message != NOWHERE and is_notice(tables.envelopes.values[message].message):
+            lost_peer = tables.names[tables.envelopes.values[message].source]
+        if lost_peer is None and for_closes == of_origins == [FIRST]:
+            return [state]
+
+        tasks = self._tasks(slot, state)
+        requests = tasks.requests
+        options = [
+            [*for_closes, _ENDED] if request.callee == lost_peer else for_closes
+            for request in requests
+        ]
+        if prod(map(len, options)) > _WAYS_MAX:
+            raise Declined("too many calls of one node may fail with a connection")
+        values = (
+            tasks.moved(dict(zip(requests, numbers, strict=True)), number)
+            for number, *numbers in product(of_origins, *options)
+        )
+        return list(dict.fromkeys(map(tables.states[slot].number, values)))
 
     def _on_any_connection(
         self, slot: int, message: int, deliver: Callable[[int], list[Effect]]
@@ -152,6 +212,10 @@ class TcpSteps(UnorderedSteps):
             after = self.state(slot, effect.state)
             weakened.append(effect._replace(state=after, own=sent, sends=()))
         return weakened
+
+
+def _distinct(effects: Iterable[Effect]) -> list[Effect]:
+    return list(dict.fromkeys(effects))
 
 
 def steps_of(tables: Tables) -> UnorderedSteps:

@@ -9,6 +9,7 @@ from random import Random
 
 from happysim import Faults, duplicating, ordered, unlimited, unordered
 from happysim.networks import tcp
+from tests.oracles.models.calling import calling
 from tests.oracles.models.phased import (
     COUNT_MAX,
     FIELDS,
@@ -155,4 +156,5 @@ FAMILIES: dict[str, Callable[[int], Protocol]] = {
     "voting": voting,
     "gossip": gossip,
     "ticking": ticking,
+    "calling": calling,
 }

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Faults, Host, Node, World, action, always, check, ordered, reachable
+from happysim import Faults, Host, Node, World, action, always, bfs, check, ordered, reachable
 from happysim.networks import tcp
 from happysim.proofs import bounded_proof_of, state_sets
+from happysim.search.state_sets import weaker_network
+from tests.oracles.models.calling import Caller, Closer
 from tests.oracles.models.phased import Connected, Phased, Protocol, condition
 
 SENDS_TWO = "act a: send n1 x, send n1 y, go b"
@@ -70,6 +72,50 @@ def test_each_end_of_a_connection_gives_a_notice(ending, faults) -> None:
 
 def test_one_reset_gives_one_notice() -> None:
     assert verdict_on("world['n1'].count <= 1", RESENDS, "lost a: count", resets=1).holds
+
+
+def verdict_on_callers(expression, *rules, **faults):
+    protocol = Protocol(rules, faults=Faults(**faults), network=tcp, kind=Closer)
+    return check(always(protocol.scenario())(condition(expression)), by=state_sets())
+
+
+@pytest.mark.parametrize(
+    ("rules", "faults"),
+    [
+        (("act: call n1", ""), {"resets": 1}),
+        (("act: call n1", ""), {"crashes": 1, "crashable": ("n1",)}),
+        (("act: call n1", "ask: close n0"), {}),
+        (("act: start, sleep, close n1; aside: call n1", ""), {}),
+    ],
+)
+def test_each_end_of_a_connection_fails_a_call(rules, faults) -> None:
+    assert verdict_on_callers("world['n0'].phase != 'd'", *rules, **faults).broken
+
+
+def test_a_call_on_a_new_connection_outlives_the_notice_of_an_old_one() -> None:
+    rules = "act: start, call n1; aside: until, count, go, look n1; ask: count", "act: call n0"
+    protocol = Protocol(rules, faults=Faults(resets=1), network=tcp, kind=Caller)
+
+    @reachable(protocol.scenario())
+    def outlives(world: World) -> bool:
+        # The second call sets the phase `b` as it begins, and its answer sets `count` to 1.
+        node = world["n0"]
+        return node.phase == "d" and list(node.log) == [2] and node.count == 1
+
+    assert check(outlives, by=bfs()).holds
+    assert not check(outlives, by=state_sets()).broken
+
+
+def test_calls_that_may_fail_are_proved() -> None:
+    assert verdict_on_callers("len(world['n0'].log) <= 1", "act: call n1", "", resets=1).holds
+
+
+def test_it_declines_if_too_many_calls_may_fail_at_once() -> None:
+    rules = f"act: {', '.join(['start'] * 3)}; aside: call n1", ""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(weaker_network, "_WAYS_MAX", 4)
+        verdict = verdict_on_callers("True", *rules, resets=1)
+    assert "too many calls" in verdict.reason
 
 
 class Numbered(Node):

@@ -1,0 +1,67 @@
+"""Changes the connections that the waiting handlers of a node have noted, for the weaker `tcp()`.
+
+A call notes the connection of each callee, and fails if that ends. A handler notes the connection
+of its request, and its answer is lost if that has ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from happysim.content.freeze import freeze, thaw
+from happysim.model.tcp.connections import FIRST
+from happysim.model.waiting.tasks import Calling, Origin, Task
+from happysim.step.local_step import NodeState
+from happysim.step.process import NodeProcess, Process
+
+
+class Request(NamedTuple):
+    """The request to `callee` of the call with this `number`."""
+
+    number: int
+    callee: str
+
+
+class TaskConnections:
+    """The tasks of `process` in the local `state`. A script or a plain node has none."""
+
+    def __init__(self, process: Process, state: NodeState) -> None:
+        self._state = state
+        self._tasks: tuple[Task, ...] = ()
+        if isinstance(process, NodeProcess):
+            kind = process.at(state).kind
+            if kind.happysim_routines is not None:
+                self._index = kind.happysim_fields.index("awaiting")
+                self._tasks = thaw(state.fields[self._index])
+
+    @property
+    def requests(self) -> list[Request]:
+        """The requests whose calls would fail with their connections."""
+        calls = [task.wait for task in self._tasks if isinstance(task.wait, Calling)]
+        return sorted(
+            Request(call.number, callee) for call in calls for callee, _ in call.connections or ()
+        )
+
+    def moved(self, of_requests: Mapping[Request, int], of_origins: int = FIRST) -> NodeState:
+        """Return the state with other connections. A request that is not listed gets the first."""
+        if not self._tasks:
+            return self._state
+        fields = list(self._state.fields)
+        fields[self._index] = freeze(
+            tuple([_moved(task, of_requests, of_origins) for task in self._tasks])
+        )
+        return self._state._replace(fields=tuple(fields))
+
+
+def _moved(task: Task, of_requests: Mapping[Request, int], of_origins: int) -> Task:
+    wait = task.wait
+    if isinstance(wait, Calling) and wait.connections:
+        connections = frozenset(
+            (callee, of_requests.get(Request(wait.number, callee), FIRST))
+            for callee, _ in wait.connections
+        )
+        task = task._replace(wait=wait._replace(connections=connections))
+    if isinstance(task.origin, Origin) and task.origin.connection is not None:
+        task = task._replace(origin=task.origin._replace(connection=of_origins))
+    return task
