@@ -15,7 +15,7 @@ from happysim.sandbox.annotations import annotations_of
 
 _T = TypeVar("_T")
 # As in `durable[int]` and `Annotated[int, durable]`, but not in `Literal["durable"]`.
-_MARK_IN_TEXT = re.compile(r"(^|, )(?P<mark>durable|ghost)\b")
+_MARK_IN_TEXT = re.compile(r"(^|, )(?P<mark>durable|ghost)\b(?!\.)")
 
 
 @overload

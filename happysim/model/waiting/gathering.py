@@ -116,7 +116,7 @@ class Gatherer(TaskList):
 
     def cancel(self, method: Any) -> None:
         """Cancel the tasks that run `method`, except the running one and those that wait for it."""
-        routines = self._routines.indexes_named(getattr(method, "__name__", None))
+        routines = self._routines.indexes_of(method, self._node.__class__)
         if not routines or not callable(method):
             raise Misuse(
                 f"{self._host._use('cancel')}: pass an `async def` method of this node without "

@@ -8,15 +8,19 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterator
+from dis import Instruction
 from itertools import pairwise
-from types import FunctionType
+from types import CodeType, FunctionType
 from typing import Any
 
-from happysim.sandbox.cpython import closure_of, instructions, nested_code
+from happysim.sandbox.cpython import closure_of, instructions, names_in, nested_code
 from happysim.sandbox.function_marks import HANDLES
 
 # The handler for the requests of a remote method has that method's name, followed by this.
 SERVER_SUFFIX = " (remote)"
+_ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
+# `COPY` follows the object in an augmented assignment.
+_ATTRIBUTE_USES = (*_ATTRIBUTE_LOADS, "LOAD_SUPER_ATTR", "STORE_ATTR", "DELETE_ATTR", "COPY")
 
 
 class RemoteMember:
@@ -76,15 +80,20 @@ def used_coroutines(kind: type) -> list[FunctionType]:
     ):
         return []
     names = {name for name, member in _members(kind) if HANDLES.of(member)} | {"on_start"}
-    used: set[FunctionType] = set()
-    pending = [function for name, function in methods if name in names]
+    # Each function, with the names of its variables that are known to hold the node.
+    seen: set[tuple[FunctionType, tuple[str, ...]]] = set()
+    pending = [
+        (function, _first_parameter(function)) for name, function in methods if name in names
+    ]
     while pending:
-        function = pending.pop()
-        if function not in used:
-            used.add(function)
-            attributes, helpers = _uses_of(function)
-            pending += [method for name, method in methods if name in attributes]
+        call = pending.pop()
+        if call not in seen:
+            seen.add(call)
+            attributes, helpers = _uses_of(*call)
+            called = [method for name, method in methods if name in attributes]
+            pending += [(method, _first_parameter(method)) for method in called]
             pending += helpers
+    used = {function for function, _ in seen}
     own = [function for _, function in methods if function in used and is_coroutine(function)]
     return own + list(filter(_is_helper_that_waits, used))
 
@@ -109,18 +118,81 @@ def _members(kind: type) -> Iterator[tuple[str, Any]]:
         yield from vars(base).items()
 
 
-def _uses_of(function: FunctionType) -> tuple[set[str], list[FunctionType]]:
-    """Return the methods that `function` may call on a node, and its helpers in the same module."""
+def _first_parameter(function: FunctionType) -> tuple[str, ...]:
+    return function.__code__.co_varnames[:1]
+
+
+def _uses_of(
+    function: FunctionType, nodes: tuple[str, ...]
+) -> tuple[set[str], list[tuple[FunctionType, tuple[str, ...]]]]:
+    """Return the methods that `function` may call on the node, and its helpers in the same module.
+
+    The variables `nodes` may hold the node. Each helper comes with such variables of its own.
+    """
+    codes = list(nested_code(function.__code__))
+    is_passed_on = any(_passes_on(code, nodes) for code in codes)
+    if is_passed_on:
+        nodes += _variables_of(function)
     attributes = set()
     helpers = []
-    for code in nested_code(function.__code__):
-        for previous, step in pairwise(instructions(code)):
-            is_attribute = step.opname in ("LOAD_ATTR", "LOAD_METHOD", "LOAD_SUPER_ATTR")
-            # In `self.file.close()`, the method is not the node's.
-            if is_attribute and previous.opname != "LOAD_ATTR":
+    for code in codes:
+        for previous, step in pairwise(_steps(code)):
+            if step.opname == "LOAD_SUPER_ATTR" or (
+                step.opname in _ATTRIBUTE_LOADS and _may_load_node(previous, function, nodes)
+            ):
                 attributes.add(step.argval)
             elif step.opname == "LOAD_GLOBAL":
                 value = function.__globals__.get(step.argval)
                 if isinstance(value, FunctionType) and value.__module__ == function.__module__:
-                    helpers.append(value)
+                    helpers.append((value, _variables_of(value) if is_passed_on else ()))
     return attributes, helpers
+
+
+def _steps(code: CodeType) -> list[Instruction]:
+    return [step for step in instructions(code) if step.opname != "EXTENDED_ARG"]
+
+
+def _variables_of(function: FunctionType) -> tuple[str, ...]:
+    """Return the variables of `function` and of the functions in it, except the host."""
+    codes = nested_code(function.__code__)
+    names = {name for code in codes for name in (*code.co_varnames, *code.co_cellvars)}
+    return tuple(sorted(names - {"host"}))
+
+
+def _loaded_variables(step: Instruction, code: CodeType) -> tuple[str, ...]:
+    """Return the variables whose values `step` loads. From Python 3.13 on, there may be two."""
+    if step.opname == "LOAD_DEREF":
+        return (step.argval,)
+    if "LOAD_FAST" not in step.opname:
+        return ()
+    names = step.argval if type(step.argval) is tuple else (step.argval,)
+    if step.opname.startswith("STORE_"):
+        names = names[1:]
+    # For a variable of a closure, this instruction loads the cell.
+    return tuple(name for name in names if name not in (*code.co_cellvars, *code.co_freevars))
+
+
+def _passes_on(code: CodeType, nodes: tuple[str, ...]) -> bool:
+    """Return whether `code` uses one of the variables `nodes` for more than its attributes."""
+    for step, following in pairwise(_steps(code)):
+        names = _loaded_variables(step, code)
+        if following.opname in _ATTRIBUTE_USES:
+            names = names[:-1]
+        if any(name in nodes for name in names):
+            return True
+    return False
+
+
+def _may_load_node(step: Instruction, function: FunctionType, nodes: tuple[str, ...]) -> bool:
+    """Return whether `step` of `function` may load the node, its `super()` or one of its classes."""
+    if step.opname == "LOAD_GLOBAL":
+        # The node's own class is not defined yet.
+        value = function.__globals__.get(step.argval, object)
+        return isinstance(value, type)
+    if step.opname.startswith("CALL"):
+        return not {"super", "type"}.isdisjoint(names_in(function.__code__))
+    if step.opname == "LOAD_DEREF" and step.argval in function.__code__.co_freevars:
+        return isinstance(closure_of(function).get(step.argval, object), type)
+    if step.opname == "LOAD_DEREF" or "LOAD_FAST" in step.opname:
+        return (step.argval[-1] if type(step.argval) is tuple else step.argval) in nodes
+    return False

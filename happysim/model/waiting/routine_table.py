@@ -9,6 +9,7 @@ from typing import Any
 from happysim.model.waiting.compiler.routines import Routine, compile_routine
 from happysim.model.waiting.methods import functions_of, is_coroutine
 from happysim.model.waiting.tasks import Frame
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import closure_of, nested_code
 from happysim.sandbox.function_marks import FunctionMark
 
@@ -56,9 +57,18 @@ class Routines(dict[int, Routine]):
                 return index
         return None
 
-    def indexes_named(self, name: object) -> list[int]:
-        """Return the index of the method `name`, and those of the methods that it overrides."""
-        return [index for index, method in enumerate(self.names) if method == name]
+    def indexes_of(self, method: object, kind: type) -> list[int]:
+        """Return the indexes of `method` of the class `kind`, and of the methods that it overrides.
+
+        A decorator may give several methods one `__name__`, so the function itself is looked up.
+        """
+        function = getattr(method, "__func__", method)
+        methods = _methods_of(kind)
+        names = {name for name, layer in methods if layer is function}
+        if isinstance(method, type):  # A remote method that is read from its class.
+            names.add(method.__name__)
+        layers = {layer for name, layer in methods if name in names}
+        return [index for index, layer in enumerate(self.functions) if layer in layers]
 
     def local_names(self, frame: Frame) -> tuple[str, ...]:
         """Return the user's name or code for each value that `frame` has saved, or else ""."""
@@ -69,6 +79,11 @@ class Routines(dict[int, Routine]):
     def inner_code(self, index: int) -> list[CodeType]:
         """Return the code of method `index`, and that of the functions which are written in it."""
         return list(nested_code(self[index].resume.__code__))
+
+
+@cache_by_node_class
+def _methods_of(kind: type) -> list[tuple[str, FunctionType]]:
+    return list(functions_of(kind))
 
 
 def takes_host(function: FunctionType) -> bool:

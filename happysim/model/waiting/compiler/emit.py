@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import ast
-import sys
 import warnings
 from types import CellType, CodeType, FunctionType
 
 from happysim.errors import ProtocolError
 from happysim.model.waiting.compiler import intrinsics
+from happysim.model.waiting.compiler.definitions import OF_PYTEST, future_flags, rewrite_assertions
 from happysim.model.waiting.compiler.source import Source
 from happysim.model.waiting.compiler.syntax import (
     NOWHERE,
@@ -19,8 +19,11 @@ from happysim.model.waiting.compiler.syntax import (
     with_followers,
 )
 
-# A global that pytest's rewritten `assert` statements use.
-_OF_PYTEST = "@pytest_ar"
+_AS_COROUTINE = """
+    try: BODY
+    except _hs.StopIteration as _hs_raised:
+        raise _hs.stopped(_hs_raised) from _hs_raised
+"""
 _PASSING_EXCEPT = """
     try: pass
     except _hs.Misuse:
@@ -44,10 +47,10 @@ def function_with(source: Source, body: Block) -> FunctionType:
     module = _module_with(source, list(cells), _with_misuses_passing(body))
     # Python has warned about the user's code already, and it would about a `break` in `finally`.
     with warnings.catch_warnings(action="ignore"):
-        if _OF_PYTEST in original.__globals__:
-            _rewrite_assertions(module)
+        if OF_PYTEST in original.__globals__:
+            rewrite_assertions(module)
         try:
-            made = compile(module, code.co_filename, "exec", dont_inherit=True)
+            made = compile(module, source.file, "exec", future_flags(code), dont_inherit=True)
         except SyntaxError as error:
             line = max(error.lineno or 0, source.tree.lineno)
             raise ProtocolError(
@@ -75,6 +78,7 @@ def _module_with(source: Source, free_names: list[str], body: Block) -> ast.Modu
     start = template(
         "_hs_is_leaving = False\n_hs_misuse = None\n_hs_unbound = _hs.UNBOUND", NOWHERE
     )
+    body = template(_AS_COROUTINE, NOWHERE, BODY=body)
     return ast.Module(template(text, source.tree, BODY=start + body), [])
 
 
@@ -88,11 +92,6 @@ def _with_misuses_passing(body: Block) -> Block:
             node.body = template(_PASSING_WITH, NOWHERE, BODY=node.body)
             checked[node] = template("if _hs_misuse is not None: raise _hs_misuse", node)
     return with_followers(body, checked)
-
-
-def _rewrite_assertions(module: ast.Module) -> None:
-    """Let each `assert` explain its failure, as those of the other handlers in a test file do."""
-    sys.modules["_pytest.assertion.rewrite"].rewrite_asserts(module, b"")
 
 
 def _renamed(code: CodeType, old: str, new: str) -> CodeType:

@@ -162,7 +162,13 @@ class Expressions:
             )
         self._rename_variables(node)
         empty, add = _BUILDERS[type(node)]
-        if isinstance(node, ast.DictComp):
+        # From Python 3.15 on, a comprehension may unpack its items.
+        if isinstance(node, ast.DictComp) and node.value is None:
+            body = template("RESULT.update({**ITEMS})", node, RESULT=result, ITEMS=node.key)
+        elif isinstance(getattr(node, "elt", None), ast.Starred):
+            extend = "extend" if isinstance(node, ast.ListComp) else "update"
+            body = template(f"RESULT.{extend}(ITEMS)", node, RESULT=result, ITEMS=node.elt.value)
+        elif isinstance(node, ast.DictComp):
             body = template(add, node, RESULT=result, KEY=node.key, ITEM=node.value)
         else:
             body = template(add, node, RESULT=result, ITEM=node.elt)

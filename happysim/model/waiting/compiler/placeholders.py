@@ -180,7 +180,7 @@ class _Unpacker:
         if kind is Caught:
             error = self._made[id(value)] = self.unpack(value.failure).error
             if value.cause is not None:
-                error.__cause__ = self.unpack(value.cause)
+                BaseException.__setattr__(error, "__cause__", self.unpack(value.cause))
             return error
         parts = _parts(value)
         if not parts:

@@ -1,30 +1,20 @@
-"""Finds the syntax tree of a method, and the objects that the global names in it stand for."""
+"""The syntax tree of a method, and the objects that the global names in it stand for."""
 
 from __future__ import annotations
 
 import ast
-import linecache
+import builtins
 import sys
-import warnings
-from collections.abc import Iterator
 from contextlib import suppress
 from copy import deepcopy
-from functools import lru_cache
 from pathlib import Path
 from types import FunctionType, ModuleType
-from typing import Any, NamedTuple
+from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.waiting.compiler.definitions import definition_of
 from happysim.model.waiting.compiler.scopes import locals_of, name_bound_by, parameters_of
 from happysim.model.waiting.compiler.syntax import PREFIX
-from happysim.sandbox.loaded_sources import SUBSTITUTED_TREES
-
-
-class _Definition(NamedTuple):
-    """An `async def`, and the name of the innermost class around it, or ""."""
-
-    tree: ast.AsyncFunctionDef
-    owner: str
 
 
 class Source:
@@ -34,15 +24,17 @@ class Source:
         function: The method.
         tree: A copy of its definition, which the passes rewrite.
         owner: The name of the class in which it is written, or "".
+        file: The file that has its text.
         self_name: The name of its first parameter.
         host_name: The name of its second parameter.
     """
 
     def __init__(self, function: FunctionType) -> None:
-        definition = _definition_of(function)
+        definition = definition_of(function)
         self.function = function
         self.tree = deepcopy(definition.tree)
         self.owner = definition.owner
+        self.file = definition.file
         self.self_name, self.host_name = (part.arg for part in parameters_of(self.tree)[:2])
         self._locals = frozenset(locals_of(self.tree))
         self._outer = _outer_variables(function, self.tree)
@@ -50,7 +42,7 @@ class Source:
     def where(self, line: int) -> str:
         """Return the start of an error message about `line`."""
         code = self.function.__code__
-        return f"{Path(code.co_filename).name}, line {line}, in {code.co_qualname}"
+        return f"{Path(self.file).name}, line {line}, in {code.co_qualname}"
 
     def error(self, node: Any, text: str) -> ProtocolError:
         """Return an error that says `text` about the code `node`."""
@@ -78,51 +70,9 @@ class Source:
         return None
 
 
-def _definition_of(function: FunctionType) -> _Definition:
-    code = function.__code__
-    file = code.co_filename
-    if file in SUBSTITUTED_TREES:
-        definitions = dict(_definitions_in(SUBSTITUTED_TREES[file], ""))
-    else:
-        linecache.checkcache(file)
-        definitions = _parsed("".join(linecache.getlines(file, function.__globals__)))
-    found = definitions.get(code.co_firstlineno)
-    if found is not None and found.tree.name == code.co_name:
-        return found
-    start = f"{code.co_qualname}: an `async def` method of a node is compiled from its source"
-    if Path(file).is_file():
-        raise ProtocolError(f"{start}, but {file} has changed since its import; import it again")
-    raise ProtocolError(
-        f"{start}, and {file} has none; define the class in a .py file or in a cell of a notebook, "
-        "without a cell magic such as %%time"
-    )
-
-
-@lru_cache(maxsize=8)
-def _parsed(text: str) -> dict[int, _Definition]:
-    """Return the definitions in the module `text`. Python has shown its warnings already."""
-    try:
-        with warnings.catch_warnings(action="ignore"):
-            return dict(_definitions_in(ast.parse(text), ""))
-    except SyntaxError:  # The file is being edited.
-        return {}
-
-
-def _definitions_in(node: ast.AST, owner: str) -> Iterator[tuple[int, _Definition]]:
-    """Yield each `async def` in `node` after its first line, which may be that of a decorator."""
-    if isinstance(node, ast.AsyncFunctionDef):
-        first = node.decorator_list[0] if node.decorator_list else node
-        yield first.lineno, _Definition(node, owner)
-    elif isinstance(node, ast.ClassDef):
-        owner = node.name
-    for child in ast.iter_child_nodes(node):
-        if not isinstance(child, ast.expr):
-            yield from _definitions_in(child, owner)
-
-
 def _outer_variables(function: FunctionType, tree: ast.AsyncFunctionDef) -> dict[str, Any]:
-    """Return the globals, closure and imports of `function`, except what a local may hide."""
-    found = dict(function.__globals__)
+    """Return the built-ins, globals, closure and imports of `function` that no local hides."""
+    found = {**vars(builtins), **function.__globals__}
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         found.pop(name, None)
         with suppress(ValueError):  # The cell is still empty.
