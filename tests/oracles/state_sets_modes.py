@@ -14,6 +14,7 @@ import pytest
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets import attempt, dead_fields, local_graph, modes, prover, trials
 from happysim.search.state_sets.attempt import Attempt
+from happysim.search.state_sets.confirmation import disagreement
 from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.free_messages import FreeMode, kind_of
 from happysim.search.state_sets.modes import RegionSearch
@@ -28,6 +29,8 @@ BOTH = "both"
 FREE = "free"
 # Both, and what trials choose if they begin at once.
 TRIED = "tried"
+# In a tally: the proofs that the product would have withheld, because a run has left them.
+UNCONFIRMED = "unconfirmed proofs"
 
 
 @dataclass
@@ -87,7 +90,12 @@ def limited(
         usual = modes_of(graph)
         return [mode for mode in usual if mode.is_loose == (name == LOOSE)] or usual
 
+    def counted_disagreement(*arguments: Any) -> None:
+        # The proof must stand, so that the oracle judges it on its own.
+        record.tally[UNCONFIRMED] += disagreement(*arguments) is not None
+
     with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(prover, "disagreement", counted_disagreement)
         patch.setattr(Prover, "_start", recording_start)
         patch.setattr(Prover, "_conclude", recording_conclude)
         patch.setattr(Prover, "is_full", property(must_stop))

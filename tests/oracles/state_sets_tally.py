@@ -13,6 +13,7 @@ from collections import Counter
 
 from tests.oracles.models.families import FAMILIES
 from tests.oracles.state_sets_comparison import Case, Disagreement
+from tests.oracles.state_sets_modes import UNCONFIRMED
 
 
 def main() -> int:
@@ -42,6 +43,9 @@ def main() -> int:
         except Exception as error:
             error.add_note(f"in Case({seed}, {family!r})")
             raise
+        if tally[UNCONFIRMED]:
+            disagreements += 1
+            sys.stdout.write(f"Case({seed}, {family!r}): a run has left a proof\n\n")
         protocols.update(tally.keys())
         totals.update(tally)
     lines = ["protocols    total"]

@@ -19,6 +19,7 @@ from happysim.kernel.switch import VARIABLE
 from properties.support.sizes import sized
 from tests.oracles.models.families import FAMILIES
 from tests.oracles.state_sets_comparison import Case
+from tests.oracles.state_sets_modes import UNCONFIRMED
 from tests.support.kernels import needs_native, one_kernel
 
 pytestmark = one_kernel
@@ -44,6 +45,7 @@ def test_verdicts_and_reachable_combinations_are_those_of_bfs() -> None:
     for seed in SEEDS:
         tally += Case(seed).compare()
     print(*(f"{name}: {count}" for name, count in sorted(tally.items())), sep="\n")  # noqa: T201
+    assert not tally[UNCONFIRMED]
     assert tally["both decided"] >= len(SEEDS) / 2
     assert tally["exact sets equal"] >= len(SEEDS) / 2
     assert min(tally["both Holds"], tally["both Broken"]) >= len(SEEDS)
@@ -68,6 +70,7 @@ def test_the_other_families_agree_with_bfs(family: str, exercised: str) -> None:
     for seed in sized(range(1, 4), range(40)):
         tally += Case(seed, family, is_light=sized(True, False)).compare()
     assert tally[exercised]
+    assert not tally[UNCONFIRMED]
 
 
 @pytest.mark.slow

@@ -89,11 +89,12 @@ class ProofTurns:
 
     @cached_property
     def reached(self) -> Reached | None:
-        """The record for the guided runs, if the prover may choose a bound to compare with them."""
+        """The record for the guided runs, with which the prover compares its bounds and proofs."""
         search = self._search
-        if not self._is_wanted or search.bounds.has_size_bound or obstacle_in(search):
+        if not self._is_wanted or obstacle_in(search):
             return None
-        return Reached(search.properties)
+        # Only a bound of the prover's own choice needs the second winners of the properties.
+        return Reached(() if search.bounds.has_size_bound else search.properties, search.tables)
 
     @property
     def found(self) -> Mapping[Property, Verdict]:
@@ -295,4 +296,5 @@ class ProofTurns:
             prover.check_stateless()
         warned = {getattr(each, "subject", "") for each in report.warnings}
         cut_off = [e for e in prover.cut_off_warnings(verdicts) if e.subject not in warned]
-        return replace(report, verdicts=verdicts, warnings=(*report.warnings, *cut_off))
+        warnings = (*report.warnings, *cut_off, *prover.warnings)
+        return replace(report, verdicts=verdicts, warnings=warnings)

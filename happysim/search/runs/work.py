@@ -107,6 +107,8 @@ SET_CALL_SHARE = 0.6
 SET_TRACKED_SHARE = 0.8
 # A delivery that is memoized by those fields.
 SET_REPEATED = 6
+# A step that is listed in a run which confirms a proof.
+SET_LISTED_STEP = 10
 # What its kernel does, in hundredths; see `Prices` in `kernel/state_sets/contract.py`.
 SET_KERNEL = {"arc": 1, "closure": 200, "successor": 60, "box": 400, "combination": 12}
 

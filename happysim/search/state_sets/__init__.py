@@ -30,6 +30,8 @@ one, in `free_messages.py`, assumes that some kinds of message are always in fli
 beside the other nodes' initial states. It then evaluates `within` on every combination that it has
 kept or cut, and declines if one disagrees. Without `within`, `widening.py` supplies growing bounds.
 
+A proof counts only if it covers the states of some real runs; see `confirmation.py`.
+
 `prover.py` gives the verdicts, `modes.py` lets the modes take turns, `attempt.py` is one search in
 one mode and bound, and the loops are in `kernel/state_sets/`.
 """

@@ -24,6 +24,7 @@ from happysim.spec.memoization.memoized_property import (
 )
 from happysim.spec.property import Property, Sort
 from happysim.worlds.tables.rows import Numbering
+from happysim.worlds.world import World
 
 # The mask in which the bit of every field is set.
 ALL_FIELDS = -1
@@ -209,6 +210,12 @@ class PropertyCheck(Check):
         self.scope = Scope(states=has_hidden_steps or not is_of_steps, steps=is_of_steps)
         self.prop, self.is_outside = prop, False
         self.checks_outside = outside_bound.is_checked(prop)
+
+    def has_passed(self, *worlds: World) -> bool:
+        """Return whether the function has passed on states that it cannot tell from `worlds`."""
+        assert self._function is not None
+        result = self._function.cached(*worlds)
+        return result is not None and result.wrong is None
 
     def _is_of_interest(self, slot: int, before: int, after: int) -> bool:
         leaving = self._exit_of(slot, before, after)

@@ -16,6 +16,8 @@ import copy
 import enum
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
+from functools import reduce
+from operator import or_
 from typing import Any
 
 from happysim.kernel.bits import bits
@@ -165,6 +167,11 @@ class FieldReset:
         self.fields = fields
         self._dead = fields.dead_in(roles)
         self._results: dict[int, int] = {}
+
+    @property
+    def mask(self) -> int:
+        """The fields that it resets in any role."""
+        return reduce(or_, self._dead.values(), 0)
 
     def of(self, state: int) -> int:
         """Return the local `state` with the initial value in each dead field."""

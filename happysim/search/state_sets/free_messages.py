@@ -118,6 +118,9 @@ class FreeMode(Mode):
         if resets != self.resets:
             raise Refuted(FreeMode(self.graph, self.is_loose, self.kinds, resets))
 
+    def reset_fields(self, slot: int) -> int:
+        return self.resets[slot].mask if slot in self.resets else 0
+
     def completed(self, start: Start, arcs: list[Arc]) -> list[Arc]:
         """Let each client make its first request at once, if that is free and `arcs` needs it."""
         delivered = self.free.intersection(arc.message for arc in arcs)

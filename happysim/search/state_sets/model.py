@@ -74,6 +74,10 @@ class Mode:
     def check_fields(self, checks: Sequence[Check]) -> None:
         """Raise `Declined` if it has reset a field that a step or one of `checks` reads."""
 
+    def reset_fields(self, slot: int) -> int:
+        """Return a mask of the fields of process `slot` that it resets in some local states."""
+        return 0
+
     def completed(self, start: Start, arcs: list[Arc]) -> list[Arc]:
         """Return the run `arcs` from `start`, with steps that send messages which it assumes."""
         return arcs

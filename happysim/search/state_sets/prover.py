@@ -17,6 +17,7 @@ from happysim.search.stages.option_notes import symmetry_notes
 from happysim.search.state_sets.attempt import Attempt, Findings
 from happysim.search.state_sets.bound_evidence import BoundEvidence, Limits
 from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_bound
+from happysim.search.state_sets.confirmation import UNCONFIRMED, disagreement
 from happysim.search.state_sets.covered import coverage_note, covered_faults
 from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.growth import Growth
@@ -71,6 +72,7 @@ class Prover(CheckedSearch):
         found: The verdict on each property that it has violated or reached first.
         decided: The properties that have a run, from this search or another.
         proved: The verdict on each property for which a finished search has found no run.
+        warnings: The warning that a run has left a proof, if one has; see `confirmation.py`.
     """
 
     def __init__(
@@ -88,11 +90,14 @@ class Prover(CheckedSearch):
         self.proved: dict[Property, Verdict] = {}
         self.found: dict[Property, Verdict] = {}
         self.decided: set[Property] = set()
+        self.warnings: tuple[Note, ...] = ()
         self._bounded: dict[Property, _Bounded] = {}
         self._modes: Modes | None = None
         # The widest bound is the first.
         self._widenings: list[Widening] = []
         self._turns = 0
+        # The work, with that of the guided runs, when it last confirmed a bounded proof.
+        self._work_at_confirmation = 0
         self._is_outside = False
         self._graph: LocalGraph | None = None
         obstacle = obstacle_in(self)
@@ -289,16 +294,41 @@ class Prover(CheckedSearch):
         left = [e for e in self.properties if e in attempt.open or e.sort is Sort.NO_RAISE]
         left = [each for each in left if each not in self.decided]
         if growth is None or not cuts:
+            if not self._confirm(attempt, {}):
+                return
             self._is_outside = attempt.constraint.has_cut or len(self._names) < len(self.starts)
             self.proved |= {each: self._verdict_without_run(each) for each in left}
             self._close(left)
             return
-        ordered = sorted(cuts, key=Quantity.sort_key)
-        bounded = _Bounded(bounded_proof(self.scenario, growth, cuts), growth.limits(ordered))
+        limits = growth.limits(sorted(cuts, key=Quantity.sort_key))
+        if not self._confirm(attempt, limits):
+            return
+        bounded = _Bounded(bounded_proof(self.scenario, growth, cuts), limits)
         for prop in left:
             if not exceeded(self._bounded.get(prop, bounded).limits, bounded.limits):
                 self._bounded[prop] = bounded
         self._widen(widening, left, cuts, bounded.limits)
+
+    def _confirm(self, attempt: Attempt, limits: Limits) -> bool:
+        """Return whether real runs within `limits` stay inside the finished `attempt`.
+
+        If they do not, none of its proofs can be trusted, so it withdraws them and gives up.
+        """
+        if self.has_raised:  # Then it proves nothing.
+            return True
+        work = self.work + self._reached.work
+        if limits:  # Its bounds share one part of the work.
+            work -= self._work_at_confirmation
+            self._work_at_confirmation += work
+        warning = disagreement(self, attempt, limits, self._reached, work)
+        if warning is None:
+            return True
+        self.warnings = (warning,)
+        self._obstacles = dict.fromkeys(self.properties, UNCONFIRMED)
+        self.proved.clear()
+        self._bounded.clear()
+        self.stop_widening()
+        return False
 
     def _widen(
         self, widening: Widening, proved: Collection[Property], cuts: Limits, limits: Limits
@@ -426,7 +456,7 @@ class Prover(CheckedSearch):
         if exploration.stopped != "interrupt":
             self.check_stateless()
         cut_off = self.cut_off_warnings(verdicts)
-        report = super().report(exploration, verdicts, (*warnings, *cut_off))
+        report = super().report(exploration, verdicts, (*warnings, *cut_off, *self.warnings))
         evaluations = sum(part.evaluations for parts in self._functions.values() for part in parts)
         return replace(report, evaluations=evaluations)
 

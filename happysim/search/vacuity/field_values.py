@@ -23,6 +23,11 @@ class FieldValues(Generic[_Run]):
     def __init__(self) -> None:
         self._runs: defaultdict[Field, dict[Hashable, _Run]] = defaultdict(dict)
 
+    @property
+    def runs(self) -> list[_Run]:
+        """The runs to the values of all fields."""
+        return [run for runs in self._runs.values() for run in runs.values()]
+
     def runs_of(self, field: Field) -> list[_Run]:
         """Return the runs to the values of `field`, or none if it has many values."""
         runs = [*self._runs.get(field, {}).values()]

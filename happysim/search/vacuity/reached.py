@@ -35,6 +35,8 @@ _BEGINNING_STEPS = 40
 _LONGER = 1.25
 # The most steps of a run that is kept whole. They suffice for timeouts that are counted in ticks.
 _STEPS_MAX = 400
+# The most steps of all runs that are kept for their local states. Each takes 8 bytes.
+_STEPS_TO_STATES_MAX = 1_000_000
 
 
 class Path(NamedTuple):
@@ -59,11 +61,15 @@ class Reached:
         open_contests: The other contests.
         varied_runs: Some runs with different beginnings, and of very different lengths.
         values: A run to each value of the fields that have few.
+        local_states: For each process and local state that runs in `tables` have reached, the
+            first such run.
         work: The work of all runs; see `runs/work.py`.
         error: The error or hang of the user's code that has ended a sample early, or None.
     """
 
-    def __init__(self, properties: Sequence[Property] = ()) -> None:
+    def __init__(self, properties: Sequence[Property] = (), tables: Tables | None = None) -> None:
+        self.tables = tables
+        self.local_states: dict[tuple[int, int], Path] = {}
         self.paths: list[tuple[Handler | Property, Path]] = []
         self.contested: list[Property] = []
         self.open_contests = [
@@ -81,6 +87,11 @@ class Reached:
     def facts(self) -> set[Handler | Property]:
         """The handlers and witnesses that have a run."""
         return {fact for fact, _ in self.paths}
+
+    @property
+    def runs(self) -> list[Path]:
+        """All runs that it has kept: first those to facts, then to values, then the varied ones."""
+        return [*(path for _, path in self.paths), *self.values.runs, *self.varied_runs]
 
     @property
     def notes(self) -> list[Note]:
@@ -105,6 +116,10 @@ class Recorder:
         self._with_new_value: dict[int, tuple[int, int]] = {}
         # By process: the local states that have no such value. Many steps lead to each.
         self._without_new_value: defaultdict[int, set[int]] = defaultdict(set)
+        # Likewise of each step that leads to a new local state.
+        self._with_new_state: dict[int, tuple[int, int]] = {}
+        # The further steps that it may keep of runs to those. Other tables have other numbers.
+        self._steps_left = _STEPS_TO_STATES_MAX if tables is reached.tables else 0
         self._depths: dict[Handler, int] = {}
         self._longest = 0
         self._beginnings: set[tuple[int, ...]] = set()
@@ -123,6 +138,8 @@ class Recorder:
                 continue
             if self._has_new_value(slot, effect.state):
                 self._with_new_value[number] = slot, effect.state
+            if self._steps_left > 0 and (slot, effect.state) not in self._reached.local_states:
+                self._with_new_state[number] = slot, effect.state
             if effect.cost:
                 continue
             if handler := handler_of(self._tables, slot, state, envelope, effect.choice):
@@ -169,9 +186,20 @@ class Recorder:
         for index in sorted(map(steps.index, self._with_new_value.keys() & steps)):
             slot, state = self._with_new_value.pop(steps[index])
             reached.values.add(self._tables, slot, state, partial(path_of, steps[: index + 1]))
+        if self._steps_left > 0:
+            self._add_local_states(steps, path_of)
         if length := self._steps_to_keep(steps):
             start, schedule = path_of(steps[:length])
             reached.varied_runs.append(Path(start, schedule[:_STEPS_MAX]))
+
+    def _add_local_states(self, steps: list[int], path_of: Callable[[Sequence[int]], Path]) -> None:
+        known = self._reached.local_states
+        taken = sorted(self._with_new_state.keys() & steps)
+        new = [local for local in map(self._with_new_state.pop, taken) if local not in known]
+        if new:
+            path = path_of(steps)
+            known.update(dict.fromkeys(new, path))
+            self._steps_left -= len(path.schedule)
 
     def _steps_to_keep(self, steps: list[int]) -> int:
         length = min(len(steps), _STEPS_MAX)

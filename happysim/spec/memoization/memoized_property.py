@@ -133,6 +133,11 @@ class MemoizedProperty:
         """Repeat some earlier calls. Raises `PropertyError` if a result differs."""
         self.again.ask_at_end()
 
+    def cached(self, *worlds: World) -> Evaluation | None:
+        """Return the result for `worlds` if an earlier call has decided it, or else None."""
+        result: Evaluation | None = _find(self.root, worlds)[0]
+        return result
+
     def __call__(self, *worlds: World) -> Evaluation:
         at, last, content = _find(self.root, worlds)
         if at is None:
