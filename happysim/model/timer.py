@@ -14,6 +14,9 @@ from happysim.content.freeze import Frozen
 
 # The handler for this name gets the undeclared timers of a node. Their data is their name.
 ANY_TIMER = "*"
+# The timer of a handler that has waited and can go on. It has no delay, and is not a timeout.
+# Saved traces have this name.
+WAKE = "wake-in"
 
 # The name, and the least and most seconds, of each timer that a handler has set.
 Delays = tuple[tuple[str, float, float], ...]
@@ -66,6 +69,11 @@ def name_of(timer: str) -> str:
 def named(name: str, timers: Iterable[str]) -> list[str]:
     """Return the `timers` that are called `name` and carry data."""
     return [each for each in timers if type(each) is DataTimer and each.name == name]
+
+
+def is_wake(text: str) -> bool:
+    """Return whether `text` is a `WAKE` timer, with or without its data."""
+    return text == WAKE or text.startswith(f"{WAKE} ")
 
 
 def is_named(text: str, names: Collection[str]) -> bool:

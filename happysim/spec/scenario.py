@@ -16,7 +16,14 @@ from happysim.model.external_control import one_scenario
 from happysim.model.faults import FAULT_LIMITS
 from happysim.model.program_form import TIMED
 from happysim.model.raised import AfterRaise
-from happysim.model.site import OLD_CLOCKS, OLD_NAMES, OLD_PACE, OLD_SEND_ORDER, RAISES_CAUGHT
+from happysim.model.site import (
+    OLD_CLOCKS,
+    OLD_NAMES,
+    OLD_PACE,
+    OLD_SEND_ORDER,
+    OLD_WAKES,
+    RAISES_CAUGHT,
+)
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
@@ -155,6 +162,8 @@ class Scenario:
     # For a trace of an earlier release: a crash numbers the sends of an external node in the order
     # in which its process printed them.
     has_old_send_order: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # For a trace of an earlier release: a handler goes on in the step that wakes or starts it.
+    has_old_wakes: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether an exception ends a run, or crashes its node.
@@ -317,6 +326,7 @@ class Scenario:
         clocks, pace = OLD_CLOCKS.set(self.has_old_clocks), OLD_PACE.set(self.has_old_pace)
         names = OLD_NAMES.set(self.has_old_names)
         send_order = OLD_SEND_ORDER.set(self.has_old_send_order)
+        wakes = OLD_WAKES.set(self.has_old_wakes)
         fault_limits = FAULT_LIMITS.set(self.fault_limits)
         raises_caught = RAISES_CAUGHT.set(self.raises_caught_assertions)
         try:
@@ -327,6 +337,7 @@ class Scenario:
             OLD_PACE.reset(pace)
             OLD_NAMES.reset(names)
             OLD_SEND_ORDER.reset(send_order)
+            OLD_WAKES.reset(wakes)
             FAULT_LIMITS.reset(fault_limits)
             RAISES_CAUGHT.reset(raises_caught)
         vars(self)["is_drawn"] = "chance" in sandbox.kinds

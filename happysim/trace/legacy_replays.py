@@ -24,6 +24,7 @@ from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_cur
 from happysim.trace.file.format import Trace
 from happysim.trace.file.resolve import resolve
 from happysim.trace.replayed import Replayed
+from happysim.worlds.world import World
 
 _Replay = Callable[[Trace, Property], Replayed]
 
@@ -54,6 +55,8 @@ def follow_under_best_rules(trace: Trace, prop: Property, replay: _Replay) -> Re
         as_printed = replace(prop.scenario, has_old_send_order=True)
         older = replace(prop, scenario=as_printed, case_of=prop)
         best = _if_exact(replay(trace, older), otherwise=best)
+    if not best.exact and (older := with_old_wakes(prop, best.run.worlds[0])):
+        best = _with_joined_steps(best, replay(trace, older))
     if best.missing and prop.sort is Sort.NO_RAISE and programs_of(best.run.worlds[0]):
         # The search for a liveness property may have found it, in which daemons go on.
         endless = replace(prop, scenario=prop.scenario.with_endless_daemons(True), case_of=prop)
@@ -61,6 +64,24 @@ def follow_under_best_rules(trace: Trace, prop: Property, replay: _Replay) -> Re
     if not best.exact and (older := with_old_clocks(prop, trace)):
         best = min(best, replay(trace, older), key=_distance)
     return best
+
+
+def with_old_wakes(prop: Property, world: World) -> Property | None:
+    """Return `prop` with a handler going on in the step that wakes it, if any in `world` waits."""
+    if not world.tables.has_waiting_handlers:
+        return None
+    return replace(prop, scenario=replace(prop.scenario, has_old_wakes=True), case_of=prop)
+
+
+def _with_joined_steps(today: Replayed, joined: Replayed) -> Replayed:
+    """Return the better of two replays of a trace. `joined` has followed it `with_old_wakes`."""
+    if _distance(joined) >= _distance(today):
+        return today
+    # A property of steps may reject two handlers in one step, although it accepts each.
+    if joined.broken and joined.prop.sort is not Sort.STEP_ALWAYS:
+        return joined
+    # The search that follows must have all of today's states.
+    return replace(today, drift=joined.drift, missing=joined.missing)
 
 
 def _distance(replayed: Replayed) -> tuple[int, bool]:

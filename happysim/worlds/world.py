@@ -53,6 +53,7 @@ from happysim.model.script import Script
 from happysim.model.timing import Timing
 from happysim.model.topology import Network
 from happysim.worlds.assembly import tables_of
+from happysim.worlds.omitted_wakes import wakes_before
 from happysim.worlds.start import initial_world, record_if_setting_up
 from happysim.worlds.step_lookup import (
     IS_SEARCHING,
@@ -216,12 +217,16 @@ class World(WorldQueries, WorldValue):
     def step(self, choice: Choice | str) -> World:
         """Return the state after `choice`, which is a `Choice` or its text.
 
+        If a text is enabled only after waiting handlers have gone on, their steps are taken first.
+
         Raises:
             ScheduleError: If the choice is not enabled.
             HandlerRaised: If the handler raises an exception.
         """
         self._log_read_of_all()
         found = find(self, choice)
+        if found is None and isinstance(choice, str) and (wakes := wakes_before(self, choice)):
+            return self.after(*wakes).step(choice)
         if found is None:
             raise ScheduleError(not_enabled(choice, self))
         enabled_choice, slot, move = found
@@ -262,6 +267,7 @@ class World(WorldQueries, WorldValue):
         world = self
         for number, prefix in enumerate(prefixes, 1):
             try:
+                world = world.after(*wakes_before(world, prefix))
                 world = world.step(find_by_prefix(world, prefix))
             except (ScheduleError, HandlerRaised) as error:
                 error.add_note(f"at step {number} of {len(prefixes)}")

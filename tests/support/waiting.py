@@ -1,6 +1,7 @@
 """Small nodes with remote methods, and short ways to run worlds whose handlers wait."""
 
 from happysim import Node, World, action, always, bfs, check, remote
+from happysim.model.timer import is_wake
 
 
 class Store(Node):
@@ -57,11 +58,26 @@ def after(world, *steps):
     return world
 
 
+def settled(world):
+    """Return `world` after each handler that can go on has done so."""
+    while wakes := [choice for choice in world.choices() if is_wake(choice.what)]:
+        world = world.step(wakes[0])
+    return world
+
+
+def promptly(world, *steps):
+    """Like `after`, but the handlers that can go on do so before and after each step."""
+    world = settled(world)
+    for step in steps:
+        world = settled(after(world, step))
+    return world
+
+
 def final(*nodes, **options):
-    """Return the state at the end of the run that always takes the first step."""
-    world = World.of(*nodes, **options)
+    """Return the last state of the run that takes the first step whenever it is `settled`."""
+    world = settled(World.of(*nodes, **options))
     while choices := world.choices():
-        world = world.step(choices[0])
+        world = settled(world.step(choices[0]))
     return world
 
 

@@ -96,6 +96,7 @@ class Caller(Gatherer):
             return
         result = answer.value
         error = result.error if type(result) is Failure else None
+        self._callees_error = error
         is_last = answer.kept_by is None
         self._settle(index, answer.kept_by or sender, result, error, is_last)
 

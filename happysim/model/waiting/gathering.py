@@ -9,8 +9,10 @@ from asyncio import CancelledError
 from collections.abc import Iterator
 from typing import Any
 
-from happysim.model.waiting.calls import NodeCall
+from happysim.errors import HappysimError
+from happysim.model.waiting.calls import ErrorClass, NodeCall
 from happysim.model.waiting.compiler.intrinsics import UNBOUND
+from happysim.model.waiting.compiler.outline import caught_at
 from happysim.model.waiting.conditions import saved_function
 from happysim.model.waiting.host import Misuse
 from happysim.model.waiting.misuse import SourceLine
@@ -86,7 +88,7 @@ class Gatherer(TaskList):
         index = self._caller_of(part)
         frames, wait, origin, locks, _ = self._tasks[index]
         if error is not None and not wait.return_exceptions:
-            self._detach(index)
+            self._detach(index, error)
             self._wake(index, error=error)
             return
         routine, label, saved = frames[-1]
@@ -99,8 +101,8 @@ class Gatherer(TaskList):
                 return
         self._wake(index, tuple(results), CancelledError() if wait.is_cancelled else None)
 
-    def _detach(self, index: int) -> None:
-        """Let the parts for which task `index` waits go on without it."""
+    def _detach(self, index: int, error: BaseException) -> None:
+        """Let the parts for which task `index` waits go on without it, as it gets `error`."""
         parts = self._parts_of(self._tasks[index].wait)
         if not parts:
             return
@@ -110,9 +112,41 @@ class Gatherer(TaskList):
             # Several tasks have the call now, so that it may get several answers.
             origin = origin._replace(operation=origin.operation.kept(self._node.name))
             self._tasks[root] = self._tasks[root]._replace(origin=origin)
-        detached = origin._replace(action=None, is_detached=True)
+        expects = self._expected_by(index, error)
+        detached = origin._replace(action=None, is_detached=True, expects=expects)
         for part in parts:
             self._tasks[part] = self._tasks[part]._replace(origin=detached)
+
+    def _expected_by(self, index: int, error: BaseException) -> tuple[ErrorClass, ...]:
+        """Return the class of `error`, and those that task `index` or its callers catch by name."""
+        kinds = [type(error)]
+        for caller in index, *self._callers_of(self._tasks[index]):
+            for frame in self._tasks[caller].frames:
+                if frame.label > 0:
+                    clauses = self._routines[frame.routine].except_clauses
+                    function = self._routines.functions[frame.routine]
+                    kinds += caught_at(self._line_of(frame).line, clauses, function)
+        return tuple(map(ErrorClass, dict.fromkeys(kinds)))
+
+    def _is_expected(self, error: BaseException, origin: Origin) -> bool:
+        """Return whether `error`, of a detached part with this `origin`, is dropped as in asyncio.
+
+        Any other exception is a bug that nobody would ever see, and so a violation.
+        """
+        if isinstance(error, AssertionError | HappysimError):
+            return False
+        if error is self._callees_error:
+            return True
+        kinds: list[type[BaseException]] = [TimeoutError, ConnectionError]
+        kinds += [expected.kind for expected in origin.expects]
+        kinds += self._node.happysim_raises.get(origin.remote, ())
+        # A part may have waited between getting a callee's exception and passing it on. A built-in
+        # class does not count then, because it is as likely to come from a bug.
+        for handlers in filter(None, self._host._site.receivers.values()):
+            for request in handlers.messages:
+                declared = getattr(request, "happysim_raises", ())
+                kinds += [kind for kind in declared if kind.__module__ != "builtins"]
+        return isinstance(error, tuple(kinds))
 
     def cancel(self, method: Any) -> None:
         """Cancel the tasks that run `method`, except the running one and those that wait for it."""
@@ -136,4 +170,5 @@ class Gatherer(TaskList):
             return
         self._set_wait(index, wait._replace(is_cancelled=True))
         for part in self._parts_of(wait):
+            self._turn += 1  # They get the exception in order.
             self._cancel(part)

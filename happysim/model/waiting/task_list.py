@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from happysim.content.error_lines import at_line
 from happysim.errors import ProtocolError
+from happysim.model.timer import WAKE
 from happysim.model.waiting.compiler import aliases
 from happysim.model.waiting.misuse import SourceLine
 from happysim.model.waiting.routine_table import Routines
@@ -17,6 +18,7 @@ from happysim.model.waiting.tasks import (
     UNTIL_TIMEOUT,
     Calling,
     Frame,
+    Gathering,
     Locking,
     Origin,
     Sleeping,
@@ -32,6 +34,20 @@ if TYPE_CHECKING:
 new = tuple.__new__
 
 
+class Woken(NamedTuple):
+    """The `result` or the `error` with which a task can go on. The rest is as in `Ready`.
+
+    A part of a `gather` that has not begun has its `Wait` as the result. It `is_new` if this step
+    has woken it.
+    """
+
+    result: Any
+    error: BaseException | None
+    turn: int
+    is_new: bool
+    wake: str | None
+
+
 class TaskList:
     """The base of `Scheduler`. It takes the tasks out of `node`, whose handler has `host`.
 
@@ -41,9 +57,11 @@ class TaskList:
         origin: What began the running task, or the handler whose `gather` it is a part of. It is
             None while a plain handler runs.
         is_checking: Whether the function of an `until` or a `call_all` runs.
+        has_run_code: Whether this step has run a handler of the user, or a part of one.
     """
 
     __slots__ = (
+        "_callees_error",
         "_frames",
         "_host",
         "_locks",
@@ -53,8 +71,10 @@ class TaskList:
         "_routines",
         "_running",
         "_tasks",
+        "_turn",
         "_unawaited",
         "dropped",
+        "has_run_code",
         "is_checking",
         "origin",
     )
@@ -72,14 +92,18 @@ class TaskList:
         # False while the locals of all tasks are as they were stored, and have no aliases.
         self._must_pack = bool(stored) and stored[0].is_packed
         self._tasks: list[Any] = aliases.load(node) if stored else []
-        # By index, in the order in which they will run: the result or the error of a task's await.
-        # A part of a `gather` that has not begun has its `Wait` as the result.
-        self._ready: dict[int, tuple[Any, BaseException | None]] = {}
+        # By index, in the order of their turns.
+        self._ready: dict[int, Woken] = {}
+        # That of the next task to be woken. The turns of stored tasks are lower.
+        self._turn = len(stored)
+        # The exception that the answer of this step has brought.
+        self._callees_error: BaseException | None = None
         self._unawaited: list[Wait] = []
         # For each coroutine that was dropped before it began: what is wrong, and its line.
         self.dropped: tuple[tuple[str, SourceLine], ...] = ()
         self.origin: Origin | None = None
         self.is_checking = False
+        self.has_run_code = False
 
     def _waiting_for(self, kind: type) -> Iterator[tuple[int, Any]]:
         """Yield the index and the wait of each task whose wait is of this `kind`."""
@@ -92,32 +116,43 @@ class TaskList:
         self._tasks[index] = new(Task, (frames, wait, origin, locks, False))
 
     def _add(self, task: Task, wait: Wait | None = None) -> None:
-        """Add a `task` that begins in this step, with its first frame or else with `wait`."""
-        self._ready[len(self._tasks)] = wait, None
+        """Add a `task` that begins with its first frame or else with `wait`, in its own turn."""
+        self._ready[len(self._tasks)] = new(Woken, (wait, None, self._turn + 1, True, None))
+        self._turn += 2
         self._tasks.append(task)
 
     def _wake(
         self, index: int, result: Any = None, error: BaseException | None = None, fired: str = ""
     ) -> None:
-        """Let the await of task `index` return `result` or raise `error` later in this step.
+        """Let the await of task `index` return `result` or raise `error`, when it is its turn.
 
         This cancels the task's timers, except the one that has `fired`.
         """
-        wait = self._tasks[index].wait
-        self._set_wait(index, None)
-        self._ready[index] = result, error
+        frames, wait, origin, locks, _ = self._tasks[index]
+        if wait is None:  # It was ready, and is cancelled now. It keeps its turn.
+            woken = self._ready[index]
+            self._ready[index] = new(Woken, (result, error, woken.turn, True, woken.wake))
+            return
         kind = type(wait)
+        if kind is Gathering:
+            frames = frames[:-1]  # That frame has collected the results.
+        self._tasks[index] = new(Task, (frames, None, origin, locks, False))
+        self._ready[index] = new(Woken, (result, error, self._turn, True, None))
         if kind is Calling:
             if wait.has_timeout and not fired:
                 self._host.cancel_timer(CALL_TIMEOUT, wait.number)
             if wait.resend is not None:
                 self._host.cancel_timer(RESEND, wait.number)
+        elif kind is Sleeping and not fired:
+            self._host.cancel_timer(SLEEP, wait.timer)
+        elif kind is Until and wait.timer is not None and fired != UNTIL_TIMEOUT:
+            self._host.cancel_timer(UNTIL_TIMEOUT, wait.timer)
         elif kind is Locking:
             for other, queued in self._waiting_for(Locking):
                 if queued.name == wait.name and queued.place > wait.place:
-                    self._set_wait(other, Locking(queued.name, queued.place - 1))
-        elif kind in (Sleeping, Until) and wait.timer is not None and not fired:
-            self._host.cancel_timer(SLEEP if kind is Sleeping else UNTIL_TIMEOUT, wait.timer)
+                    self._set_wait(other, queued._replace(place=queued.place - 1))
+        if kind in (Until, Locking) and wait.wake is not None:
+            self._host.cancel_timer(WAKE, wait.wake)
 
     def _set_own_timer(self, timer: str, seconds: Any) -> str:
         """Set `timer` for the running task. Its data is the method's name, numbered if in use."""

@@ -19,6 +19,7 @@ from happysim.model.waiting.tasks import (
     Locking,
     Origin,
     Part,
+    Ready,
     Sleeping,
     Task,
     Until,
@@ -26,19 +27,21 @@ from happysim.model.waiting.tasks import (
 
 
 class WaitsFor(enum.StrEnum):
-    """The host's method that a handler awaits."""
+    """The host's method that a handler awaits, or else its `TURN` to begin or to go on."""
 
     CALL = "call"
     CALL_ALL = "call_all"
     GATHER = "gather"
     LOCK = "lock"
     SLEEP = "sleep"
+    TURN = "turn"
     UNTIL = "until"
 
 
 _AWAITED = {
     WaitsFor.GATHER: "the parts of its gather",
     WaitsFor.SLEEP: "the end of its sleep",
+    WaitsFor.TURN: "its turn",
     WaitsFor.UNTIL: "its condition",
 }
 
@@ -86,6 +89,8 @@ class Waiter(NamedTuple):
         sender: The sender of the message or the request that it handles.
         serves: The name of the remote method whose request it has yet to answer.
         caller: For a part of a `gather`, the index of the waiter that waits for it.
+        wake: If it can go on, the data of its timer `WAKE`.
+        has_begun: False if none of its code has run yet.
     """
 
     places: tuple[Place, ...]
@@ -97,6 +102,8 @@ class Waiter(NamedTuple):
     sender: str | None
     serves: str | None
     caller: int | None
+    wake: str | None
+    has_begun: bool
 
     @property
     def method(self) -> str:
@@ -162,6 +169,8 @@ def _waiter(task: Task, tasks: list[Task], routines: Any) -> Waiter:
         sender=origin.sender,
         serves=origin.remote if caller is None and not origin.is_detached else None,
         caller=caller,
+        wake=wait.wake if isinstance(wait, Ready | Until | Locking) else None,
+        has_begun=task.frames[0].label != 0,
     )
 
 
@@ -178,7 +187,7 @@ def _place(frame: Frame, routines: Any) -> Place:
 
     routine = routines[frame.routine]
     pairs = zip(routines.local_names(frame), frame.saved, strict=True)
-    bound = [(name, value) for name, value in pairs if value is not UNBOUND and frame.label > 0]
+    bound = [(name, value) for name, value in pairs if value is not UNBOUND and frame.label >= 0]
     return Place(
         method=routines.names[frame.routine],
         file=routine.resume.__code__.co_filename,
@@ -194,6 +203,7 @@ def _waits_for(wait: object) -> WaitsFor:
     kinds: dict[type, WaitsFor] = {
         Gathering: WaitsFor.GATHER,
         Locking: WaitsFor.LOCK,
+        Ready: WaitsFor.TURN,
         Sleeping: WaitsFor.SLEEP,
         Until: WaitsFor.UNTIL,
     }

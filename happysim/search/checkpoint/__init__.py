@@ -112,6 +112,7 @@ class Checkpointer:
             "judged": evaluation_journal.as_data(self.tables, self.checker.journaled),
             "uses_up": self.tables.uses_up,
             "crash_points": True,
+            "wakes": True,
             "all_crashes": self.all_crashes,
             "constrained": sorted(self.tables.constrained),
             "quiescent": self.checker.quiescent_worlds,
@@ -210,6 +211,11 @@ class Checkpoint:
         try:
             attempt(to)
         except CheckpointError:
+            if "wakes" not in self.head and to.tables.has_waiting_handlers:
+                # Up to 0.10.0, a handler went on in the step that woke it.
+                old = replace(to.search.scenario, has_old_wakes=True)
+                self._compare(replace(to, search=replace(to.search, scenario=old)))
+                raise LacksSteps("the states between a handler and one that it wakes") from None
             if "all_crashes" in self.head:
                 raise
             # Up to 0.4.0, an adopted object's monotonic clock showed the wall clock's time.

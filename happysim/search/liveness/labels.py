@@ -10,6 +10,10 @@ neither makes the action enabled nor counts as taking it, so it gets an optional
 
 A step that resets a timer satisfies that timer's fairness, because heartbeats can postpone an
 election forever. The timer must still fire only if a `strongly_fair` rule names it.
+
+A handler that can go on is as urgent as a message: no `patient` rule holds it back, and each lets
+it go first. It is strongly fair, because its condition may be true only now and then, and only a
+message that arrives in that very instant could overtake it.
 """
 
 from __future__ import annotations
@@ -22,7 +26,7 @@ from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
 from happysim.model.message_class import declared_class
 from happysim.model.script import CHOOSE
-from happysim.model.timer import ANY_TIMER, is_named, name_of
+from happysim.model.timer import ANY_TIMER, WAKE, is_named, name_of
 from happysim.model.waiting.text import answer_names, is_answer, is_answer_name
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.spec.liveness.fairness import Duty, Fairness
@@ -54,6 +58,10 @@ class Label(NamedTuple):
     name: str
     content: str
     is_optional: bool
+
+    @property
+    def is_wake(self) -> bool:
+        return self.kind is Kind.FIRE and self.name == WAKE
 
     def fits(self, rule: Fairness) -> bool:
         if rule.how == "eventual_synchrony":
@@ -202,8 +210,10 @@ class Labels:
         step = self.values[other]
         node = self.values[timer].node
         awaits = self._patience[timer].awaits
-        if step.kind is not Kind.DELIVER or not self.flags[other] & OWED:
+        if not (step.kind is Kind.DELIVER or step.is_wake) or not self.flags[other] & OWED:
             return False
+        if step.is_wake:
+            return True
         return awaits is None or step.source == node or (step.node == node and step.name in awaits)
 
     def awaits(self, timer: int, message: str) -> bool:
@@ -232,8 +242,10 @@ class Labels:
         for rule in filter(label.fits, self.rules):
             if rule.how != "patient":
                 owed, is_named_by_rule = _FLAGS[rule.how], bool(rule.steps)
-            elif label.kind is Kind.FIRE:
+            elif label.kind is Kind.FIRE and not label.is_wake:
                 self._patience[number] = rule
+        if label.is_wake and owed:
+            owed |= STRONG
         if is_named_by_rule and owed & STRONG:
             self._insistent.add(number)
         flags = (FAULT if label.kind.is_fault else 0) | (PATIENT if number in self._patience else 0)

@@ -5,18 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, ClassVar
 
+from happysim.errors import ScheduleError
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
+from happysim.model.timer import is_wake
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.lassos import follow_stall
 from happysim.search.property_checker import Finding
-from happysim.search.schedule import follow, initial_world
+from happysim.search.schedule import Run, follow, initial_world
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.worlds.omitted_wakes import with_all_wakes
+from happysim.worlds.world import World
 
 # Matches a step of a program in a simulation, which uses another node class than a search.
 _SIMULATED_STEP = re.compile(r"fire \S+ next .* reading -?\d+")
@@ -60,7 +65,7 @@ class Replay:
         skipped = self.timed_cuts if tables.faults.cuts else ()
         schedule = [each for at, each in enumerate(self.schedule) if at not in skipped]
         for prop in search.properties:
-            run = follow(world, schedule, prop, within=bounds.assumption)
+            run = _followed(world, schedule, prop, bounds)
             longest = max(longest, len(run.worlds))
             if prop.is_of_liveness and prop.liveness.is_synchronous:
                 run = follow_stall(search.rules, world, schedule, prop)
@@ -103,3 +108,18 @@ def replay(schedule: Sequence[Choice | str], start: str | None = None) -> Replay
     cuts = (at for at, e in enumerate(steps) if isinstance(e, Choice) and e.link and e.is_timed)
     times = tuple(getattr(each, "at", None) for each in steps)
     return Replay(tuple(map(str, steps)), start, frozenset(cuts), times)
+
+
+def _followed(world: World, schedule: list[str], prop: Property, bounds: Bounds) -> Run:
+    """Follow `schedule`. If it shows no violation, add the steps of woken handlers to it."""
+    take = partial(follow, world, prop=prop, within=bounds.assumption)
+    choices = filter(None, map(Choice.parse, schedule))
+    if not world.tables.has_waiting_handlers or any(is_wake(choice.what) for choice in choices):
+        return take(schedule)
+    try:
+        run = take(schedule)
+    except ScheduleError:
+        return take(with_all_wakes(world, schedule))
+    if run.wrong is None:
+        return take(with_all_wakes(world, schedule), skip_missing=True)
+    return run

@@ -14,7 +14,7 @@ from happysim.content.snapshots.snapshot import displayed
 from happysim.content.styled_text import clip
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
-from happysim.model.timer import DataTimer
+from happysim.model.timer import WAKE, DataTimer
 from happysim.model.waiting.measures import runs_a_method, variables_of
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
 from happysim.model.waiting.text import result_of
@@ -72,6 +72,9 @@ def timers_of_waits(world: World, name: str) -> dict[str, TimerWords]:
     """Return the words for each timer that a wait in the node `name` may have, by its text."""
     found: dict[str, TimerWords] = {}
     for waiter in _waiters_in(world, name):
+        if waiter.wake is not None:
+            event = f"{waiter.method} {'goes on' if waiter.has_begun else 'begins'}"
+            found[DataTimer(WAKE, waiter.wake)] = TimerWords(f"turn of {waiter.method}", event)
         if waiter.call is not None:
             number, request = waiter.call.number, waiter.call.request
             timeout = TimerWords(f"timeout of {request}", f"call times out: {request}")
@@ -132,6 +135,8 @@ def _wait_note(waiter: _Shown, gone: Sequence[_Shown], come: Sequence[_Shown]) -
         # Its request shows where it waits.
         if any(old.call == waiter.call and {*waiter.missing} < {*old.missing} for old in earlier):
             yield waiter.progress
+        return
+    if waiter.waits_for is WaitsFor.TURN:
         return
     has_stayed = bool(earlier) and waiter.waits_for is not WaitsFor.SLEEP
     has_requests = waiter.waits_for is WaitsFor.GATHER and any(other.call for other in come)

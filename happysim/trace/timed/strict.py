@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from happysim.errors import ScheduleError
 from happysim.model.choice import Choice
+from happysim.model.timer import is_wake
 from happysim.sim.given_times import Seconds
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import Property, Sort
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of, with_saved_draws
+from happysim.trace.legacy_replays import with_old_wakes
 
 
 @dataclass(frozen=True)
@@ -52,6 +56,23 @@ def replay_trace(
     """
     schedule = tuple(_choice(trace, step) for step in trace.steps)
     prop = with_saved_draws(resolve(trace, root), trace)
+    older = with_old_wakes(prop, start_of(trace, prop))
+    names_a_wake = any(is_wake(choice.what) for choice in schedule)
+    replay = partial(_replayed, trace, schedule, timers)
+    if older is None or names_a_wake:
+        return replay(prop)
+    with suppress(TraceError):  # It may be of a release whose steps had the woken handlers.
+        if (strict := replay(prop)).broken:
+            return strict
+    return replay(older)
+
+
+def _replayed(
+    trace: Trace,
+    schedule: tuple[Choice, ...],
+    timers: Mapping[str, tuple[Seconds, Seconds | None]] | None,
+    prop: Property,
+) -> StrictReplay:
     world = start_of(trace, prop)
     try:
         run = replay_in_time(world, schedule, prop, timers=timers, complete=False)

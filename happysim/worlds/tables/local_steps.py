@@ -191,6 +191,12 @@ class LocalSteps:
         """
         return joined(kind.happysim_gap() for kind in self._program_kinds())
 
+    @property
+    def has_waiting_handlers(self) -> bool:
+        """Whether a node has `async def` handlers, now or after an upgrade."""
+        versions = (version for node in self.nodes for version in (node, *node.upgrades))
+        return any(version.kind.happysim_routines is not None for version in versions)
+
     def _program_kinds(self) -> list[type[ProgramNode]]:
         return [each.kind for each in self.nodes if issubclass(each.kind, ProgramNode)]
 

@@ -5,7 +5,7 @@ import pytest
 from happysim import Faults, Node, World, action, message, on, simulated
 from happysim.faults import Reset, randomly
 from happysim.networks import Disconnected, tcp
-from tests.support.waiting import Store, after, endings, verdict
+from tests.support.waiting import Store, after, endings, settled, verdict
 
 RESETS = {"network": tcp(), "faults": Faults(resets=1)}
 
@@ -57,7 +57,7 @@ def test_the_handler_for_the_notice_runs_before_the_call_raises():
             self.outcome_at_notice = self.outcome
 
     world = World.of(Listener("c"), Store("s"), **RESETS)
-    node = after(world, "reset c s", "s -> c Disconnected")["c"]
+    node = settled(after(world, "reset c s", "s -> c Disconnected"))["c"]
     assert (node.outcome_at_notice, node.outcome) == ("", "lost")
 
 
@@ -68,7 +68,7 @@ def test_closing_the_connection_fails_the_own_call():
             host.disconnect("s")
 
     world = World.of(Closer("c"), Store("s"), network=tcp())
-    assert world.step("act c close")["c"].outcome == "lost"
+    assert settled(world.step("act c close"))["c"].outcome == "lost"
 
 
 def test_call_all_counts_a_lost_connection_as_an_exception():

@@ -6,7 +6,7 @@ from contextlib import suppress
 import pytest
 
 from happysim import Node, World, action, bfs, explore, remote
-from tests.support.waiting import Store, after, endings, final, verdict
+from tests.support.waiting import Store, after, endings, final, never_raises, promptly, verdict
 
 
 class Logger(Node):
@@ -29,7 +29,7 @@ def logs(node, *others):
     return endings(lambda world: tuple(world["n"].log), node, *others)
 
 
-def test_parts_begin_in_one_step_and_their_results_keep_their_order():
+def test_parts_begin_in_order_and_their_results_keep_their_order():
     class Both(Logger):
         results: tuple = ()
 
@@ -40,7 +40,7 @@ def test_parts_begin_in_one_step_and_their_results_keep_their_order():
                 self.nap(host, "a"), host.call("s", Store.echo(1)), inner, self.nap(host, "b")
             )
 
-    world = World.of(Both("n"), Store("s"))
+    world = promptly(World.of(Both("n"), Store("s")))
     assert (world["n"].log, len(world.in_flight)) == (["a begins", "b begins"], 2)
     found = endings(lambda world: repr(world["n"].results), Both("n"), Store("s"))
     assert found == {"('a', 1, (None, {'s': 2}), 'b')"}
@@ -56,9 +56,12 @@ def test_the_first_exception_is_raised_and_the_other_parts_go_on():
             except KeyError as error:
                 self.log.append(error.args[0])
 
-    assert {log[2:] for log in logs(Failing("n"))} == {
+    ends = {tuple(each for each in log if "begins" not in str(each)) for log in logs(Failing("n"))}
+    assert ends == {
         ("a ends", 1, "b ends"),
+        ("a ends", "b ends", 1),
         ("b ends", 2, "a ends"),
+        ("b ends", "a ends", 2),
     }
 
 
@@ -72,6 +75,68 @@ def test_a_failed_assertion_of_a_later_part_is_still_a_violation():
             raise KeyError
 
     assert "AssertionError: late" in verdict(lambda world: True, Failing("n")).reason
+
+
+class Refused(Exception): ...
+
+
+class Unheard(Exception): ...
+
+
+class Picky(Node):
+    @remote(raises=(Refused, KeyError))
+    def ask(self, host, kind):
+        raise {"own": Refused, "built-in": KeyError}[kind]
+
+
+class Late(Node):
+    """Its `gather` raises `OSError` at once. The other part fails later, in the given way."""
+
+    way: str
+
+    async def on_start(self, host):
+        try:
+            await host.gather(self.fail(host), self.fail_later(host))
+        except (OSError, ArithmeticError):
+            return
+
+    async def fail(self, host):
+        raise OSError
+
+    async def fail_later(self, host):
+        await host.sleep(1)
+        if self.way == "timeout":
+            await host.until(lambda: False, timeout=1)
+        if self.way == "built-in":
+            await host.call("p", Picky.ask("built-in"))
+        if self.way == "own":
+            try:
+                await host.call("p", Picky.ask("own"))
+            finally:
+                await host.sleep(1)
+        raise {"same": OSError, "named": OverflowError, "bug": KeyError, "new": Unheard}[self.way]
+
+
+@pytest.mark.parametrize("way", ["timeout", "built-in", "own", "same", "named"])
+def test_a_later_exception_that_the_caller_expects_is_dropped(way):
+    assert never_raises(Late("n", way), Picky("p"))
+
+
+@pytest.mark.parametrize(("way", "name"), [("bug", "KeyError"), ("new", "Unheard")])
+def test_any_other_later_exception_is_a_violation(way, name):
+    assert name in verdict(lambda world: True, Late("n", way), Picky("p")).reason
+
+
+def test_the_exception_of_a_part_names_its_own_line_although_the_caller_raises_it_later():
+    class Failing(Node):
+        async def on_start(self, host):
+            await host.gather(self.look_up(host), host.sleep(1))
+
+        async def look_up(self, host):
+            return {}["missing"]
+
+    line = Failing.look_up.__code__.co_firstlineno + 1
+    assert f"line {line}, in look_up" in verdict(lambda world: True, Failing("n")).reason
 
 
 def test_exceptions_can_be_returned():
@@ -101,7 +166,7 @@ def test_cancelling_the_caller_cancels_the_parts_first(return_exceptions):
         def stop(self, host):
             host.cancel(self.on_start)
 
-    node = World.of(Stopped("n")).step("act n stop")["n"]
+    node = promptly(World.of(Stopped("n")), "act n stop")["n"]
     assert node.log[2:] == ["a is cancelled", "b is cancelled", "the caller is cancelled"]
     assert node.timers == ()
 

@@ -19,7 +19,7 @@ from happysim import (
     simulate,
 )
 from happysim.faults import byzantine
-from tests.support.waiting import Store, final, verdict
+from tests.support.waiting import Store, final, settled, verdict
 
 
 async def outside(host): ...
@@ -237,7 +237,7 @@ def test_a_mistake_says_what_to_write_and_where(mistake, run):
 def test_a_clock_in_until_is_rejected_under_a_timing_too():
     world = World.of(Store("s"), Mistaken("n", "reads_clock"), timing=Timing())
     with pytest.raises(ProtocolError, match="would never wake it"):
-        world.step("act n act")
+        settled(world.step("act n act"))
 
 
 def test_a_bug_in_the_arguments_of_a_gather_is_not_a_forgotten_await():

@@ -6,7 +6,7 @@ import pytest
 
 from happysim import Node, World, bfs, check, no_deadlock, remote, simulated
 from happysim.model.waiting.waiters import Call, WaitsFor, waiters_in
-from tests.support.waiting import Store, after
+from tests.support.waiting import Store, promptly
 
 
 class Front(Node):
@@ -24,7 +24,7 @@ class Front(Node):
 
 
 def test_a_waiter_has_its_place_its_locals_and_what_it_waits_for():
-    world = after(World.of(Front("n", [0]), Store("s"), Store("t")), "n -> s", "s -> n")
+    world = promptly(World.of(Front("n", [0]), Store("s"), Store("t")), "n -> s", "s -> n")
     caller, sleep, read = waiters_in(world["n"])
     assert (caller.method, caller.waits_for, caller.holds) == (
         "on_start",

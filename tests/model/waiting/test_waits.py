@@ -2,12 +2,21 @@
 
 from asyncio import CancelledError
 from functools import wraps
+from itertools import permutations
 
 import pytest
 
 from happysim import Faults, Node, World, action, ghost
 from happysim.networks import tcp
-from tests.support.waiting import LockServer, LockUser, after, endings, final, is_exclusive, verdict
+from tests.support.waiting import (
+    LockServer,
+    LockUser,
+    endings,
+    final,
+    is_exclusive,
+    promptly,
+    verdict,
+)
 
 
 @pytest.mark.parametrize("options", [{}, {"symmetric": [("a", "b", "c")]}, {"network": tcp()}])
@@ -15,7 +24,7 @@ def test_a_server_holds_requests_and_the_loop_is_finite(options):
     assert verdict(is_exclusive, LockServer("lock"), *map(LockUser, "abc"), **options).holds
 
 
-def test_waiters_wake_in_order_of_their_methods_and_then_of_arrival():
+def test_waiters_for_one_condition_go_on_in_each_order():
     class Gate(Node):
         is_open: bool = False
         log: list = []
@@ -33,11 +42,12 @@ def test_waiters_wake_in_order_of_their_methods_and_then_of_arrival():
             await host.until(lambda: self.is_open)
             self.log.append(name)
 
-        @action
+        @action(when=lambda self: not self.is_open)
         def open(self, host):
             self.is_open = True
 
-    assert World.of(Gate("n")).step("act n open")["n"].log == ["first", "x", "y"]
+    found = endings(lambda world: tuple(world["n"].log), Gate("n"))
+    assert found == set(permutations(["first", "x", "y"]))
 
 
 def test_until_times_out_or_raises_the_exception_of_its_condition():
@@ -119,7 +129,7 @@ class Queue(Node):
 )
 def test_a_lock_has_one_holder_in_order_of_arrival(steps, entered):
     world = World.of(Queue("n"), faults=Faults(crashes=1))
-    assert after(world, *steps)["n"].entered == entered
+    assert promptly(world, *steps)["n"].entered == entered
 
 
 def test_a_holder_that_asks_again_goes_behind_the_others():
@@ -165,17 +175,17 @@ class Beater(Node):
 
 
 def test_start_and_cancel_take_effect_after_the_current_handler():
-    node = World.of(Beater("n")).step("act n stop")["n"]
+    node = promptly(World.of(Beater("n")), "act n stop")["n"]
     assert (node.log, node.timers) == (["started", "beats", "stop", "finally"], ())
 
 
 def test_a_run_that_is_cancelled_before_it_begins_does_not_run():
-    node = World.of(Beater("n")).step("act n start_and_stop")["n"]
+    node = promptly(World.of(Beater("n")), "act n start_and_stop")["n"]
     assert node.log == ["started", "beats", "finally"]
 
 
 def test_a_crash_removes_the_handlers_without_their_finally_blocks():
-    node = World.of(Beater("n"), faults=Faults(crashes=1)).step("crash n")["n"]
+    node = promptly(World.of(Beater("n"), faults=Faults(crashes=1)), "crash n")["n"]
     assert (node.log, node.awaiting, node.timers) == (["started", "beats"], (), ())
 
 
@@ -187,7 +197,12 @@ def test_cancel_reaches_a_method_that_another_one_awaits():
             except CancelledError:
                 self.log.append("caught")
 
-    assert World.of(Patient("n")).step("act n stop")["n"].log[1:] == ["stop", "finally", "caught"]
+    world = promptly(World.of(Patient("n")), "act n stop")
+    assert world["n"].log[1:] == [
+        "stop",
+        "finally",
+        "caught",
+    ]
 
 
 def test_a_method_that_cancels_itself_stops_only_its_other_runs():
@@ -200,7 +215,7 @@ def test_a_method_that_cancels_itself_stops_only_its_other_runs():
             await host.sleep(1)
             self.finished.append(job)
 
-    assert after(World.of(Latest("n")), "run(1)", "run(2)", "fire")["n"].finished == [2]
+    assert promptly(World.of(Latest("n")), "run(1)", "run(2)", "fire")["n"].finished == [2]
 
 
 def locked(method):

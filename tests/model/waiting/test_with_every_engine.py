@@ -310,7 +310,7 @@ def test_the_default_proves_a_resent_call_whose_callee_answers_at_once():
     assert check(prop, workers=1).holds
 
 
-def test_a_crash_at_a_sync_after_a_wait_keeps_the_answer_that_was_sent_before():
+def test_a_crash_at_a_sync_after_a_wait_keeps_the_message_that_was_sent_before():
     class Hasty(Node):
         is_saved: bool = durable(False)
 
@@ -318,9 +318,7 @@ def test_a_crash_at_a_sync_after_a_wait_keeps_the_answer_that_was_sent_before():
         async def save(self, host):
             await host.sleep(1)
             self.is_saved = True
-            host.start(self.flush(host))
-
-        async def flush(self, host):
+            host.send("c", Saver.hear())
             host.sync()
 
     class Saver(Node):
@@ -328,6 +326,9 @@ def test_a_crash_at_a_sync_after_a_wait_keeps_the_answer_that_was_sent_before():
 
         async def on_start(self, host):
             await host.call("s", Hasty.save())
+
+        @remote
+        def hear(self, host):
             self.has_saved = True
 
     def is_durable(world):

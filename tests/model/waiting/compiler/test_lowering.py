@@ -142,7 +142,7 @@ class Watcher(Node):
 def test_a_condition_keeps_the_values_with_which_it_was_made(form):
     world = World.of(Watcher("n", form))
     assert not world["n"].has_woken
-    assert world.step("act n advance")["n"].has_woken
+    assert world.follow("act n advance", "fire n wake-in")["n"].has_woken
 
 
 def test_the_host_is_read_in_order_with_the_awaits():
