@@ -18,7 +18,10 @@ from dataclasses import dataclass
 import pytest
 
 from happysim import Node, World, action, remote
+from happysim.content.overriding import overriding
+from happysim.model.timer import is_wake
 from happysim.model.waiting.compiler import expressions, live_locals, placeholders
+from happysim.model.waiting.gathering import Gatherer
 from happysim.specifications import UnorderedDict
 from properties.support.sizes import sized
 from tests.oracles.random_handlers import random_source
@@ -153,28 +156,57 @@ def next_event(rng, node, host):
     return rng.choice(actions if rng.random() < 0.25 else sorted(host.calls))
 
 
+def settled_worlds(world):
+    """Yield each state that `world` has once its woken handlers have gone on, in any order."""
+    seen = {world}
+    pending = [world]
+    while pending:
+        world = pending.pop()
+        wakes = [choice for choice in world.choices() if is_wake(choice.what)]
+        if not wakes:
+            yield world
+        for wake in wakes:
+            if (after := world.step(wake)) not in seen:
+                seen.add(after)
+                pending.append(after)
+
+
+def difference(world, node, host):
+    """Return how `world` differs from the real `node` and its `host`, or None."""
+    got = {field: getattr(world["n"], field) for field in FIELDS}
+    got["calls"] = sorted(requests_in(world))
+    wanted = {**vars(node), "calls": sorted(host.calls)}
+    for key, value in got.items():
+        if value != wanted[key]:
+            return f"{key} is {value}, not {wanted[key]}"
+    return None
+
+
 def first_difference(seed):
-    """Run the program `seed` both ways. Return what differed first, or None."""
+    """Run the program `seed` both ways. Return what differed first, or None.
+
+    asyncio runs its ready tasks in one order, which must be among those of the model.
+    """
     compiled, real = subjects_of(seed)
     rng = random.Random(seed)
-    world = World.of(compiled("n"), Mirror("m"))
+    worlds = [World.of(compiled("n"), Mirror("m"))]
     node = real()
-    with closing(RealHost()) as host:
+    # asyncio drops each later exception of a `gather`, and the programs raise many.
+    drops_all = overriding(Gatherer, "_is_expected", lambda *_: True)
+    with closing(RealHost()) as host, drops_all:
         for step in range(STEPS):
             event = next_event(rng, node, host)
             if isinstance(event, str):
-                world = world.step(f"act n {event}")
+                worlds = [world.step(f"act n {event}") for world in worlds]
                 getattr(node, event)(host)
             else:
-                world = after_call(world, event)
+                worlds = [after_call(world, event) for world in worlds]
                 host.respond(event)
             host.settle()
-            got = {field: getattr(world["n"], field) for field in FIELDS}
-            got["calls"] = sorted(requests_in(world))
-            wanted = {**vars(node), "calls": sorted(host.calls)}
-            for key, value in got.items():
-                if value != wanted[key]:
-                    return f"seed {seed}, step {step}: {key} is {value}, not {wanted[key]}"
+            settled = [each for world in worlds for each in settled_worlds(world)]
+            worlds = [each for each in dict.fromkeys(settled) if not difference(each, node, host)]
+            if not worlds:
+                return f"seed {seed}, step {step}: {difference(settled[0], node, host)}"
     return None
 
 

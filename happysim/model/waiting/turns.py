@@ -55,10 +55,10 @@ class Turns(Caller):
             return self._next_of_all()
         if not ready:
             return None
-        new = [index for index, woken in ready.items() if woken.is_new]
-        for index in new:
+        for index in ready:
             if self._is_unobservable(index):
                 return index
+        new = [index for index, woken in ready.items() if woken.is_new]
         if len(new) == 1 and not self.has_run_code:
             has_begun = self._tasks[new[0]].frames[0].label > 0
             return new[0] if has_begun else None
@@ -68,12 +68,13 @@ class Turns(Caller):
         """Return whether the ready task `index` runs no code, or only code that goes to sleep."""
         routine, label, _ = self._tasks[index].frames[0]
         woken = self._ready[index]
-        if label == 0:
-            return woken.error is not None or self._routines[routine].begins_with_sleep
-        if label < 0:
+        is_next = index == next(iter(self._ready))
+        if label == 0 and woken.error is None:
+            return is_next and self._routines[routine].begins_with_sleep
+        if type(woken.result) is Wait:
             # The requests of a `gather` leave in its caller's step, unless a method comes first.
-            return type(woken.result) is not Wait or index == next(iter(self._ready))
-        return False
+            return is_next and woken.is_new
+        return label <= 0
 
     def _next_of_all(self) -> int | None:
         """Return the next task of any that can go on, as a trace of 0.10.0 has them in one step."""
