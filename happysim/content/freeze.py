@@ -96,13 +96,16 @@ def can_freeze(values: dict[str, Any], names: tuple[str, ...]) -> bool:
 
 
 def thaw_attributes(
-    values: dict[str, Any], names: tuple[str, ...], fields: tuple[Frozen, ...]
+    values: dict[str, Any],
+    names: tuple[str, ...],
+    fields: tuple[Frozen, ...],
+    may_share: bool = True,
 ) -> None:
     """Thaw each of `fields`, and store it in `values` under the matching one of `names`.
 
-    Its frozensets and floats may be those of earlier results.
+    If it `may_share`, its tuples, frozensets and floats may be those of earlier results.
     """
-    if _CODEC is not None and _CODEC.thaw_fields(values, names, fields):
+    if may_share and _CODEC is not None and _CODEC.thaw_fields(values, names, fields):
         return
     for name, frozen in zip(names, fields, strict=True):
         values[name] = thaw(frozen) if type(frozen) is tuple else frozen

@@ -45,6 +45,9 @@ _DESCRIPTORS_IN_C = (types.GetSetDescriptorType, types.MemberDescriptorType)
 _GET_DICT = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.py_object, ctypes.c_void_p)(
     ("PyObject_GenericGetDict", ctypes.pythonapi)
 )
+_SET_HANDLED = ctypes.PYFUNCTYPE(None, ctypes.py_object)(
+    ("PyErr_SetHandledException", ctypes.pythonapi)
+)
 _OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
 
@@ -216,6 +219,11 @@ def awaits_next(frame: types.FrameType) -> bool:
     """Return whether `frame` awaits the result of the call that it is making."""
     later = (each for each in frame.f_code.co_code[frame.f_lasti + 2 :: 2] if each not in _OF_CALL)
     return next(later, None) == dis.opmap["GET_AWAITABLE"]
+
+
+def set_handled(error: BaseException | None) -> None:
+    """Make `error` the exception that is being handled, until the current `except` block ends."""
+    _SET_HANDLED(ctypes.py_object(error))
 
 
 def locals_of(frame: types.FrameType) -> dict[str, Any]:

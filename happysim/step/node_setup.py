@@ -9,7 +9,7 @@ from typing import TypeVar
 from happysim.content.freeze import Frozen, thaw_attributes
 from happysim.model.adoption.adopted import assumed_of
 from happysim.model.faults import Faults
-from happysim.model.node import Node
+from happysim.model.node import Node, may_share_values
 from happysim.model.program_node import is_program
 from happysim.model.raised import AfterRaise
 from happysim.model.site import Site
@@ -124,7 +124,7 @@ class NodeSetup:
         node = object.__new__(self.kind)
         values = node.__dict__
         values["name"] = self.name
-        thaw_attributes(values, self.kind.happysim_fields, fields)
+        thaw_attributes(values, self.kind.happysim_fields, fields, may_share_values(self.kind))
         return node
 
     _freeze = staticmethod(freeze_fields)

@@ -48,8 +48,8 @@ def _use_by(definition: Any) -> IdentityUse:
     roots = [definition]
     if isinstance(definition, type):
         roots = [*_members(definition)]
-    reached = ReachableCode(root for root in roots if not _is_trusted(root))
-    functions = [function for function in reached.functions if not _is_trusted(function)]
+    reached = ReachableCode(root for root in roots if not is_trusted(root))
+    functions = [function for function in reached.functions if not is_trusted(function)]
     sentinels = {sentinel for function in functions for sentinel in _sentinels_of(function)}
     depends = (
         bool(sentinels)
@@ -76,7 +76,8 @@ def _members(kind: type) -> Iterator[Any]:
                 yield member
 
 
-def _is_trusted(value: Any) -> bool:
+def is_trusted(value: Any) -> bool:
+    """Return whether `value` is a function whose use of `is` no copy can affect."""
     if type(value) is not FunctionType:
         return False
     # A method that a decorator generated has no file, and depends on the version of Python.
@@ -121,13 +122,19 @@ def _bypasses_frozen(code: CodeType) -> bool:
 
 
 def _sentinels_of(function: FunctionType) -> Iterator[Constant]:
+    for value, name in compared_globals(function):
+        if isinstance(value, tuple | frozenset):
+            yield Constant(value, name)
+
+
+def compared_globals(function: FunctionType) -> Iterator[tuple[Any, str]]:
+    """Yield the value and the dotted name of each global that follows an `is` in `function`."""
     for code in nested_code(function.__code__):
         for path in filter(None, _identity_operands(code)):
             value = function.__globals__.get(path[0])
             for name in path[1:]:
                 value = getattr(value, "__dict__", {}).get(name)
-            if isinstance(value, tuple | frozenset):
-                yield Constant(value, ".".join(path))
+            yield value, ".".join(path)
 
 
 @lru_cache(maxsize=8192)

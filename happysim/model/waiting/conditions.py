@@ -58,7 +58,7 @@ def saved_function(
         return (function.__name__,)
     if type(function) is not FunctionType or function.__kwdefaults__:
         return None
-    keys = [key for key, code in enumerate(routines.inner_code(index)) if code is function.__code__]
+    keys = [key for key, code in enumerate(routines.inner_code(index)) if code == function.__code__]
     if not keys:
         return None
     outer = _cells_of(routines[index].resume)

@@ -184,7 +184,7 @@ def _passes_on(code: CodeType, nodes: tuple[str, ...]) -> bool:
 
 
 def _may_load_node(step: Instruction, function: FunctionType, nodes: tuple[str, ...]) -> bool:
-    """Return whether `step` of `function` may load the node, its `super()` or one of its classes."""
+    """Return whether `step` of `function` may load the node, its `super()` or its class."""
     if step.opname == "LOAD_GLOBAL":
         # The node's own class is not defined yet.
         value = function.__globals__.get(step.argval, object)

@@ -6,6 +6,7 @@ from collections.abc import Collection, Mapping
 from types import CodeType, FunctionType
 from typing import Any
 
+from happysim.model.waiting.compiler.observations import observations_of
 from happysim.model.waiting.compiler.routines import Routine, compile_routine
 from happysim.model.waiting.methods import functions_of, is_coroutine
 from happysim.model.waiting.tasks import Frame
@@ -74,7 +75,14 @@ class Routines(dict[int, Routine]):
         """Return the user's name or code for each value that `frame` has saved, or else ""."""
         if frame.label < 0:
             return ("",) * len(frame.saved)
-        return self[frame.routine].points[frame.label].texts
+        texts = self[frame.routine].points[frame.label].texts
+        # The exceptions that it is handling may follow its locals.
+        return texts + ("",) * (len(frame.saved) - len(texts))
+
+    @staticmethod
+    def observes_identity(kind: type) -> bool:
+        """Return whether the code of the class `kind` can tell equal immutable values apart."""
+        return observations_of(kind).identity
 
     def inner_code(self, index: int) -> list[CodeType]:
         """Return the code of method `index`, and that of the functions which are written in it."""

@@ -136,7 +136,7 @@ def waiters_of(kind: Any, fields: Mapping[str, Frozen]) -> list[Waiter]:
     from happysim.model.waiting.compiler import aliases  # noqa: PLC0415
 
     node = SimpleNamespace(**{name: thaw(value) for name, value in fields.items()})
-    tasks = aliases.load(node)
+    tasks = aliases.load(node, kind)
     return [_waiter(task, tasks, kind.happysim_routines) for task in tasks]
 
 
@@ -184,6 +184,7 @@ def _caller_of(task: Task, tasks: list[Task]) -> int | None:
 
 def _place(frame: Frame, routines: Any) -> Place:
     from happysim.model.waiting.compiler.intrinsics import UNBOUND  # noqa: PLC0415 - as above
+    from happysim.model.waiting.compiler.loops import shown  # noqa: PLC0415 - as above
 
     routine = routines[frame.routine]
     pairs = zip(routines.local_names(frame), frame.saved, strict=True)
@@ -192,7 +193,7 @@ def _place(frame: Frame, routines: Any) -> Place:
         method=routines.names[frame.routine],
         file=routine.resume.__code__.co_filename,
         line=routine.points[abs(frame.label)].line,
-        locals={name: value for name, value in bound if name},
+        locals={name: shown(value) for name, value in bound if name},
         unnamed=tuple(value for name, value in bound if not name),
     )
 

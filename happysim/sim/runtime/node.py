@@ -23,6 +23,7 @@ from happysim.errors import (
 from happysim.model.actions import Action, action_name, arguments_of, chose_too_late
 from happysim.model.choice import Kind
 from happysim.model.crash_point import RETURN
+from happysim.model.node import may_share_values
 from happysim.model.program_node import ProgramNode, is_program
 from happysim.model.raised import AfterRaise
 from happysim.model.script import Operation
@@ -175,7 +176,7 @@ class LiveNode:
 
     def set_fields(self, fields: tuple[Frozen, ...]) -> None:
         """Set every field to a thawed copy of its value in `fields`."""
-        thaw_attributes(self.values, self.kind.happysim_fields, fields)
+        thaw_attributes(self.values, self.kind.happysim_fields, fields, may_share_values(self.kind))
 
     def fields(self) -> tuple[Frozen, ...]:
         """Return the frozen fields, as a search stores them."""

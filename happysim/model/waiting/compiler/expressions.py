@@ -160,7 +160,7 @@ class Expressions:
                 "a generator expression cannot wait; put it in square brackets, as in "
                 "`sum([await host.call(...) for ...])`",
             )
-        self._rename_variables(node)
+        self.rename_variables(node)
         empty, add = _BUILDERS[type(node)]
         # From Python 3.15 on, a comprehension may unpack its items.
         if isinstance(node, ast.DictComp) and node.value is None:
@@ -179,7 +179,7 @@ class Expressions:
         out += self._block(template(f"RESULT = {empty}", node, RESULT=result) + body)
         return expression("RESULT", node, RESULT=result)
 
-    def _rename_variables(self, comprehension: Any) -> None:
+    def rename_variables(self, comprehension: Any) -> None:
         """Make temporaries of the variables of `comprehension`, which must not leak out of it."""
         loops = comprehension.generators
         outermost = deepcopy(loops[0].iter)

@@ -1,32 +1,42 @@
 """Turns the locals of waiting methods into plain data and back, and keeps their aliases.
 
 A state is a tree of values, in which no list occurs twice. So between steps, each further reference
-to a mutable object is replaced by the path of the first. Exceptions and ranges are replaced too.
+to a mutable object is replaced by the path of the first. Exceptions, ranges and constants
+are replaced too.
 """
 
 from __future__ import annotations
 
 import operator
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from copy import copy
-from dataclasses import dataclass, is_dataclass
+from dataclasses import dataclass, replace
 from types import FunctionType, ModuleType
 from typing import Any
 
-from happysim.content.codec import cache_by_class, field_names
 from happysim.content.freeze import freeze_plain
-from happysim.content.unordered_dict import UnorderedDict
 from happysim.model.waiting.calls import Failure
+from happysim.model.waiting.compiler.constants import Constant, Constants
+from happysim.model.waiting.compiler.copied_loops import detached
+from happysim.model.waiting.compiler.identities import relink
+from happysim.model.waiting.compiler.loops import Items, Watch
+from happysim.model.waiting.compiler.observations import Observations
+from happysim.model.waiting.compiler.values import (
+    CONTAINERS,
+    Path,
+    changed,
+    is_mutable,
+    is_opaque,
+    part_at,
+    parts_of,
+)
+from happysim.model.waiting.tasks import Links
+from happysim.model.waiting.text import UNLISTED
 from happysim.sandbox.cpython import EXACT_ATOMS, attributes_of
 
-# A field's name, or the number of a frame, and then indexes, keys and attributes.
-Path = tuple[Any, ...]
 # The saved locals of one frame.
 Saved = tuple[Any, ...]
 
-_CONTAINERS = (tuple, list, dict, deque)
-_MUTABLE = (list, dict, set, deque, bytearray, BaseException)
 _LEAVES = EXACT_ATOMS | {bool, float}
 # The `__hash__` of a class whose instances may change.
 _BY_IDENTITY: tuple[Any, ...] = (None, object.__hash__)
@@ -58,6 +68,14 @@ class Span:
     step: int
 
 
+@dataclass
+class Watched:
+    """Stands for a `Watch`."""
+
+    container: Any
+    has_changed: bool
+
+
 class UntrackedAlias(Exception):
     """The local at `path` shares a mutable object with the inside of an `owner`.
 
@@ -83,26 +101,36 @@ def is_plain(values: tuple[Any, ...]) -> bool:
     return freeze_plain(_Box(values)) is not NotImplemented
 
 
-def pack(frames: list[Saved], fields: Callable[[], dict[str, Any]]) -> list[Saved]:
+def pack(
+    frames: list[Saved], fields: Callable[[], dict[str, Any]], observations: Observations
+) -> list[Saved]:
     """Return `frames` with placeholders, or `frames` itself if it needs none.
 
     `fields` returns the fields of the node that a local may share an object with. No value is
     changed in place, because it may belong to a global constant.
     """
-    packer = _Packer(fields)
+    packer = _Packer(fields, observations)
     packed = [packer.pack(saved, (number,)) for number, saved in enumerate(frames)]
     return frames if all(map(operator.is_, packed, frames)) else packed
 
 
-def unpack(frames: Sequence[Saved], node: Any) -> list[Saved]:
-    """Return the packed `frames` of `node` without their placeholders."""
-    unpacker = _Unpacker(frames, node)
-    return [unpacker.unpack(saved) for saved in frames]
+def unpack(
+    frames: Sequence[Saved], node: Any, constants: Constants, links: Links | None
+) -> list[Saved]:
+    """Return the packed `frames` of `node` without their placeholders, and restore the `links`."""
+    unpacker = _Unpacker(frames, node, constants)
+    unpacked = [unpacker.unpack(saved) for saved in frames]
+    if links is not None:
+        relink(links, node, unpacked, constants)
+    for watch in unpacker.watches:
+        watch.restart()
+    return unpacked
 
 
 class _Packer:
-    def __init__(self, fields: Callable[[], dict[str, Any]]) -> None:
+    def __init__(self, fields: Callable[[], dict[str, Any]], observations: Observations) -> None:
         self._fields: Callable[[], dict[str, Any]] | None = fields
+        self._observations = observations
         # By address: the path of each mutable object, or else the opaque object that holds it.
         self._paths: dict[int, Path] = {}
         self._owners: dict[int, object] = {}
@@ -111,20 +139,37 @@ class _Packer:
         kind = type(value)
         if kind is range:
             return Span(value.start, value.stop, value.step)
-        if _is_mutable(kind):
+        if kind is Watch:
+            value = Watched(value.container, value.has_changed())
+        elif isinstance(value, Items):
+            return self._pack_items(value, path)
+        elif is_mutable(kind):
             if first := self._earlier_path(value, path):
                 return Alias(first)
             if isinstance(value, BaseException):
-                value = Caught(Failure.of(value), value.__cause__)
-            elif _is_opaque(kind):
+                value = _caught(value, self._observations.exception)
+            elif is_opaque(kind):
                 self._enter_opaque_local(value, path)
                 return value
+        return self._pack_parts(value, path)
+
+    def _pack_items(self, items: Items, path: Path) -> Any:
+        """Pack the `items` of a loop. They are copied if they come from an opaque object."""
+        try:
+            return self._pack_parts(items, path)
+        except UntrackedAlias as alias:
+            for address, first in list(self._paths.items()):
+                if first[: len(path)] == path:
+                    del self._paths[address]
+            return self._pack_parts(detached(items, alias.owner), path)
+
+    def _pack_parts(self, value: Any, path: Path) -> Any:
         changes = {}
         for key, old in _parts(value):
             new = self.pack(old, (*path, key))
             if new is not old:
                 changes[key] = new
-        return _changed(copy(value), changes) if changes else value
+        return changed(copy(value), changes) if changes else value
 
     def _earlier_path(self, value: Any, path: Path) -> Path | None:
         """Return the path at which the mutable `value` was seen, or else record `path`."""
@@ -133,9 +178,12 @@ class _Packer:
                 if type(field) not in EXACT_ATOMS:
                     self._enter_field(field, (name,))
             self._fields = None
+            self._observations.constants.refresh()
         address = id(value)
         if address in self._paths:
             return self._paths[address]
+        if constant := self._observations.constants.path_of(value):
+            return constant
         # An object that is hashed by its value does not change, so a copy is as good.
         if address in self._owners and type(value).__hash__ in _BY_IDENTITY:
             raise UntrackedAlias(path, self._owners[address])
@@ -144,10 +192,10 @@ class _Packer:
 
     def _enter_field(self, value: Any, path: Path) -> None:
         kind = type(value)
-        if _is_mutable(kind):
+        if is_mutable(kind):
             if self._paths.setdefault(id(value), path) is not path:
                 return  # The step fails anyway, because two fields share it.
-            if _is_opaque(kind):
+            if is_opaque(kind):
                 self._owners.update(dict.fromkeys(map(id, _mutable_inside(value)), value))
                 return
         for key, part in _parts(value):
@@ -163,9 +211,11 @@ class _Packer:
 class _Unpacker:
     """Follows paths in the packed `frames`, so it must not change those."""
 
-    def __init__(self, frames: Sequence[Saved], node: Any) -> None:
+    def __init__(self, frames: Sequence[Saved], node: Any, constants: Constants) -> None:
         self._frames = frames
         self._node = node
+        self._constants = constants
+        self.watches: list[Watch] = []
         # By the address of a packed mutable object: the object that is made of it.
         self._made: dict[int, Any] = {}
 
@@ -175,6 +225,10 @@ class _Unpacker:
             return self._target(value.path)
         if kind is Span:
             return range(value.start, value.stop, value.step)
+        if kind is Watched:
+            watch = Watch(self.unpack(value.container), value.has_changed)
+            self.watches.append(watch)
+            return watch
         if id(value) in self._made:
             return self._made[id(value)]
         if kind is Caught:
@@ -186,85 +240,54 @@ class _Unpacker:
         if not parts:
             return value
         made = copy(value)
-        if _is_mutable(kind):
+        if is_mutable(kind):
             self._made[id(value)] = made
-        return _changed(made, {key: self.unpack(part) for key, part in parts})
+        return changed(made, {key: self.unpack(part) for key, part in parts})
 
     def _target(self, path: Path) -> Any:
         root, *keys = path
-        is_local = type(root) is int
-        found = self._frames[root] if is_local else getattr(self._node, root)
-        for key in keys:
-            found = found[key] if isinstance(found, _CONTAINERS) else getattr(found, key)
-        return self.unpack(found) if is_local else found
+        if type(root) is Constant:
+            return self._constants.at(path)
+        if type(root) is int:
+            return self.unpack(part_at(self._frames[root], keys))
+        return part_at(getattr(self._node, root), keys)
 
 
-@cache_by_class
-def _is_mutable(kind: Any) -> bool:
-    if issubclass(kind, _MUTABLE) or hasattr(kind, "__freeze__"):
-        return True
-    return hasattr(kind, "__dataclass_params__") and not kind.__dataclass_params__.frozen
-
-
-@cache_by_class
-def _is_opaque(kind: type) -> bool:
-    return hasattr(kind, "__freeze__") and kind is not UnorderedDict
-
-
-@cache_by_class
-def _attributes(kind: type) -> tuple[str, ...]:
-    """Return the fields of the dataclass `kind`, or none if it is something else, or a node."""
-    is_record = is_dataclass(kind) and not hasattr(kind, "happysim_store_instead")
-    return field_names(kind) if is_record else ()
+def _caught(error: BaseException, keeps_context: bool) -> Caught:
+    failure = Failure.of(error)
+    if keeps_context:
+        names = ("__context__", "__suppress_context__")
+        more = [(UNLISTED + name, getattr(error, name)) for name in names]
+        failure = replace(failure, attributes=(*failure.attributes, *more))
+    return Caught(failure, error.__cause__)
 
 
 def _parts(value: Any) -> list[tuple[Any, Any]]:
     """Return the parts of `value` that may be or hold something mutable, each after its key."""
-    keys: Iterable[Any]
-    if _is_opaque(type(value)):
-        return []
-    if isinstance(value, dict):
-        keys = value
-        parts = tuple(value.values())
-    elif isinstance(value, _CONTAINERS):
-        keys = range(len(value))
-        parts = tuple(value)
-    else:
-        keys = _attributes(type(value))
-        parts = tuple([getattr(value, name) for name in keys])
-    if is_plain(parts):
-        return []
-    return [pair for pair in zip(keys, parts, strict=True) if type(pair[1]) not in _LEAVES]
-
-
-def _changed(value: Any, changes: dict[Any, Any]) -> Any:
-    """Return `value` with `changes` by key. It is a copy, so it changes in place if it can."""
-    if isinstance(value, tuple):
-        return tuple.__new__(type(value), [changes.get(key, old) for key, old in enumerate(value)])
-    for key, new in changes.items():
-        if isinstance(value, _CONTAINERS):
-            value[key] = new  # type: ignore[index]
-        else:
-            object.__setattr__(value, key, new)
-    return value
+    if isinstance(value, CONTAINERS):
+        items = tuple(value.values() if isinstance(value, dict) else value)
+        if is_plain(items):
+            return []
+    parts = [pair for pair in parts_of(value) if type(pair[1]) not in _LEAVES]
+    return [] if is_plain(tuple([part for _, part in parts])) else parts
 
 
 def _mutable_inside(owner: Any) -> Iterator[Any]:
     """Yield the mutable objects in the opaque `owner`, each once."""
     if hasattr(type(owner), "happysim_settled"):
-        yield from (part for part in owner._happysim.parts() if _is_mutable(type(part)))
+        yield from (part for part in owner._happysim.parts() if is_mutable(type(part)))
         return
     seen = {id(owner)}
     pending = [owner]
     while pending:
         value = pending.pop()
         parts = list(attributes_of(value).values())
-        if isinstance(value, _CONTAINERS):
+        if isinstance(value, CONTAINERS):
             parts += value.values() if isinstance(value, dict) else value
         for part in parts:
             kind = type(part)
             if kind not in _LEAVES and not issubclass(kind, _CODE) and id(part) not in seen:
                 seen.add(id(part))
                 pending.append(part)
-                if _is_mutable(kind):
+                if is_mutable(kind):
                     yield part

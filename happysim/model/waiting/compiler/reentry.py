@@ -22,16 +22,35 @@ def restoring(names: list[str]) -> Block:
     return template("\n".join(lines), NOWHERE)
 
 
-def with_reentry(body: Block, saved: dict[ast.Await, tuple[str, ...]]) -> Block:
+def restoring_handled(errors: list[str], count: int) -> Block:
+    """Return the statements that take the temporaries `errors` from behind `count` saved locals."""
+    if not errors:
+        return []
+    source = f"""
+        {" = ".join(errors)} = None
+        if _hs_saved[{count}:]:
+            {", ".join(errors)}, = _hs_saved[{count}].errors
+            _hs_saved = _hs_saved[:{count}]
+    """
+    return template(source, NOWHERE)
+
+
+def with_reentry(
+    body: Block, saved: dict[ast.Await, tuple[str, ...]], handled: dict[ast.Await, list[str]]
+) -> Block:
     """Return the flattened `body`, which can be left and entered at each of its awaits.
 
     `saved` has those in order, each with the locals that it saves. Their labels start at 1.
+    `handled` has the temporaries that an await also saves, as `Handled`.
     """
-    return _Reentry(saved).block(body)
+    return _Reentry(saved, handled).block(body)
 
 
 class _Reentry:
-    def __init__(self, saved: dict[ast.Await, tuple[str, ...]]) -> None:
+    def __init__(
+        self, saved: dict[ast.Await, tuple[str, ...]], handled: dict[ast.Await, list[str]]
+    ) -> None:
+        self._handled = handled
         self._saved = saved
         self._labels = {node: label for label, node in enumerate(saved, 1)}
 
@@ -73,6 +92,7 @@ class _Reentry:
 
     def _await(self, target: ast.expr, node: Any) -> Block:
         names = self._saved[node]
+        errors = "".join(f"{name}, " for name in self._handled.get(node, ()))
         source = f"""
             if not _hs_label:
                 _hs_operand = _hs_OPERAND
@@ -80,6 +100,7 @@ class _Reentry:
                     _hs_saved = ({"".join(f"{name}, " for name in names)})
                 except _hs.NameError:
                     _hs_saved = _hs.values_of(_hs.locals(), {names!r})
+                {f"_hs_saved += (_hs.Handled(({errors})),)" if errors else ""}
                 _hs_is_leaving = True
                 return _hs.Pause(({self._labels[node]}, _hs_operand, _hs_saved))
             _hs_label = 0

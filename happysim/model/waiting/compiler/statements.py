@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import ast
 import contextlib
-import sys
-import traceback
 from copy import copy
 from typing import Any
 
 from happysim.model.waiting.compiler.expressions import NO_ASYNC_FOR, Expressions, operands_of
+from happysim.model.waiting.compiler.handling import is_moved_block, moved_block
 from happysim.model.waiting.compiler.jumps import record_jumps
+from happysim.model.waiting.compiler.loop_heads import inlined, rebound_in, with_exact_items
 from happysim.model.waiting.compiler.misuses import advice_for_async_with
 from happysim.model.waiting.compiler.scopes import bound_by
 from happysim.model.waiting.compiler.source import Source
@@ -30,9 +30,6 @@ from happysim.model.waiting.compiler.syntax import (
     users_text,
     waits,
 )
-
-# These read the exception that is being handled, which Python forgets when a function returns.
-_READERS_OF_EXCEPTION = (sys.exc_info, sys.exception, traceback.format_exc, traceback.print_exc)
 
 
 class Statements:
@@ -157,16 +154,23 @@ class Statements:
         if not waits(node):
             out.append(node)
             return
+        if isinstance(node.iter, ast.GeneratorExp):
+            self._expressions.rename_variables(node.iter)
+            self._for(inlined(node), out)
+            return
+        where = self._source.where(node.lineno)
         source = f"""
-            ITEMS = _hs.items_of(ITERABLE, {self._source.where(node.lineno)!r})
+            ITEMS = _hs.items_of(ITERABLE, SELF, {where!r}, {rebound_in(node, self._source)!r})
             INDEX = 0
-            while INDEX < _hs.len(ITEMS):
-                TARGET = ITEMS[INDEX]
+            while (_hs_item := _hs.item_at(ITEMS, INDEX, SELF, {where!r})) is not _hs.END:
+                TARGET = _hs_item
                 INDEX += 1
                 BODY
         """
-        parts = {"ITERABLE": node.iter, "TARGET": node.target, "BODY": node.body}
-        statements = template(source, node, ITEMS=items, **self._names("INDEX"), **parts)
+        iterable = with_exact_items(node.iter, self._source)
+        parts = {"ITERABLE": iterable, "TARGET": node.target, "BODY": node.body}
+        names = {"ITEMS": items, "SELF": self._source.self_name, **self._names("INDEX")}
+        statements = template(source, node, **names, **parts)
         statements[-1].orelse = node.orelse
         out += self.block(statements)
 
@@ -267,6 +271,10 @@ class Statements:
         raise self._source.error(node, f"a `try` that waits cannot use `except*`; {advice}")
 
     def _try(self, node: ast.Try, out: Block) -> None:
+        if is_moved_block(node):
+            node.body = self.block(node.body)
+            out.append(node)
+            return
         if node.finalbody:
             final = node.finalbody
             node.finalbody = []
@@ -298,6 +306,7 @@ class Statements:
             source = "NAME = ERROR\ntry: BODY\nfinally:\n NAME = None\n del NAME"
             parts = {"NAME": handler.name, "ERROR": error, "BODY": handler.body}
             handler.body = template(source, handler, **parts)
+        handler.body = moved_block(handler.body, error)
 
     def _uses_of_exception(self, nodes: list[Any]) -> list[ast.Raise]:
         """Return each bare `raise` that means the exception with which `nodes` are entered."""
@@ -305,27 +314,18 @@ class Statements:
         for node in nodes:
             if isinstance(node, ast.Raise) and node.exc is None:
                 found.append(node)
-            elif isinstance(node, ast.Call) and self._reads_exception(node):
-                raise self._unknown_exception(node)
             elif not isinstance(node, (*SCOPES, ast.ExceptHandler)):
                 self._reject_uses_of_exception(getattr(node, "finalbody", []))
                 found += self._uses_of_exception(list(ast.iter_child_nodes(node)))
         return found
 
-    def _reads_exception(self, call: ast.Call) -> bool:
-        function = self._source.resolve(call.func)
-        return any(function is reader for reader in _READERS_OF_EXCEPTION)
-
     def _reject_uses_of_exception(self, final: Block) -> None:
         if uses := self._uses_of_exception(final):
-            raise self._unknown_exception(uses[0])
-
-    def _unknown_exception(self, node: ast.AST) -> Exception:
-        return self._source.error(
-            node,
-            f"`{ast.unparse(node)}` does not know the exception, because this `try` waits; "
-            "write `except ... as error`, and use `error`",
-        )
+            raise self._source.error(
+                uses[0],
+                "`raise` does not know the exception, because this `try` waits; "
+                "write `except ... as error`, and use `error`",
+            )
 
     def _finally(self, node: ast.Try, body: Block, final: Block, out: Block) -> None:
         if not waits(*final):
@@ -353,7 +353,8 @@ class Statements:
         """
         names = self._names("JUMP", "RESULT", "ERROR")
         body, keywords = record_jumps(self.block(body), names["JUMP"], names["RESULT"])
-        out += template(source, node, BODY=body, FINAL=self.block(final), **names)
+        final = moved_block(self.block(final), names["ERROR"])
+        out += template(source, node, BODY=body, FINAL=final, **names)
         for keyword in keywords:
             jump = "return RESULT" if keyword == "return" else keyword
             out += template(f"if JUMP == {keyword!r}: {jump}", node, **names)

@@ -309,17 +309,3 @@ def test_what_cannot_be_lowered_is_rejected_with_its_line(method, advice):
     line = method.__code__.co_firstlineno + 1
     assert str(raised.value).startswith(f"test_lowering.py, line {line}, in {method.__name__}: ")
     assert advice in str(raised.value)
-
-
-def test_the_current_exception_is_not_silently_lost():
-    import sys  # noqa: PLC0415
-
-    async def method(self, host):
-        try:
-            await host.sleep(1)
-        except ValueError:
-            await host.sleep(1)
-            return sys.exception()
-
-    with pytest.raises(ProtocolError, match=r"write `except \.\.\. as error`"):
-        compile_routine(method)
