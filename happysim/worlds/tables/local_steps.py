@@ -45,6 +45,7 @@ from happysim.step.guard_error import GuardError
 from happysim.step.local_step import FAILING, UP, Event, NodeState, Outcome
 from happysim.step.numbered_steps import NumberedSteps, can_number
 from happysim.step.process import NodeProcess, Process
+from happysim.worlds.clients import Clients
 from happysim.worlds.tables.envelopes import Envelopes
 from happysim.worlds.tables.journal import DELIVER, OWN, Entry
 from happysim.worlds.tables.lookup_caches import Choices
@@ -140,6 +141,11 @@ class LocalSteps:
         # Maps an envelope to the event and the choice of its delivery.
         self._arrivals: dict[int, tuple[Event, Choice]] = {}
         self._choices = Choices()
+
+    @property
+    def clients(self) -> Clients:
+        """The scripts and the nodes that are clients."""
+        return Clients(self.processes)
 
     @property
     def assumptions(self) -> tuple[str, ...]:
