@@ -96,6 +96,13 @@ class InternalError(HappysimError):
     """
 
 
+class HandlerDiffers(InternalError):
+    """The model of a handler that waits has done something else than its coroutine does in Python.
+
+    This is a bug in happysim, so there is no verdict. See `allows` in `World.of`.
+    """
+
+
 class HandlerRaised(HappysimError):
     """A handler raised an exception in a world or a simulation that you stepped by hand.
 

@@ -31,6 +31,7 @@ from typing import Any, Protocol, TypeVar
 from happysim.cluster.errors import ClusterError
 from happysim.cluster.spawned_workers import SpawnedWorker, sendable
 from happysim.cluster.worker import PATIENCE, Ended, Raised, work
+from happysim.errors import HandlerDiffers
 from happysim.kernel.processes import processors
 from happysim.sandbox.forking import can_fork
 from happysim.sandbox.other_tools import are_files_faked
@@ -202,6 +203,8 @@ def _until_raised(numbers: range, workers: list[LocalWorker]) -> Iterator[Any]:
         made = _next_of(worker)
         if isinstance(made, Ended):
             end_with(*made)
+        if isinstance(made, HandlerDiffers):
+            raise made
         if isinstance(made, Raised):
             _stop_all(workers)
             return

@@ -16,6 +16,7 @@ from happysim.cluster.executor_workers import Task, Workers
 from happysim.cluster.executors import workers_of
 from happysim.cluster.shipping import Shipment, packed
 from happysim.cluster.worker import Ended, Raised, work
+from happysim.errors import HandlerDiffers
 from happysim.sandbox.watchdog import Limits, budget_left, end_with, forget_watchdog
 
 _T = TypeVar("_T")
@@ -59,13 +60,15 @@ def results_on(
 
 
 def _checked(
-    results: Iterator[_T | Raised | Ended],
+    results: Iterator[_T | Raised | Ended | HandlerDiffers],
     job: Callable[[int], _T],
     agree: Callable[[_T, _T], bool],
 ) -> Iterator[_T]:
     for number, made in enumerate(results):
         if isinstance(made, Ended):
             end_with(*made)
+        if isinstance(made, HandlerDiffers):
+            raise made
         if not number or isinstance(made, Raised):
             # Runs are deterministic, so a local repeat raises the same error, with a traceback.
             with _ONE_AT_A_TIME:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
-from happysim.errors import SearchRestart
+from happysim.errors import HandlerDiffers, SearchRestart
 from happysim.sandbox import exits
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.sandbox.panics import exception_or_panic
@@ -31,7 +31,10 @@ class Ended(NamedTuple):
 def work(
     job: Callable[[int], Any], numbers: range, limits: Limits, send: Callable[[Any], None]
 ) -> None:
-    """Call `send` with the result of `job` for each of `numbers`, or `Raised` or `Ended`."""
+    """Call `send` with the result of `job` for each of `numbers`, or with why there is none.
+
+    That is `Raised`, `Ended`, or the error `HandlerDiffers`.
+    """
     with Watchdog(*limits) as watch:
         try:
             for number in numbers:
@@ -41,7 +44,10 @@ def work(
         except OutOfBudget:
             if watch.ended is None:  # This is the search's own thread, and its watchdog.
                 raise
-            last: Ended | Raised = Ended(watch.ended, watch.during)
+            last: Ended | Raised | HandlerDiffers = Ended(watch.ended, watch.during)
+        except HandlerDiffers as error:
+            # A repeat of the job has other cached steps, so it might not confirm the same ones.
+            last = error
         except (exception_or_panic(), DebuggerQuit, SearchRestart) as error:
             # Only the search can show a debugger's prompt, or start over.
             last = Raised(repr(error))

@@ -138,6 +138,7 @@ class CheckedSearch:
         """
         check_hidden_state(self.scenario, self.tables)
         if exploration.stopped != "interrupt":
+            self.tables.confirm_steps()
             self.checker.check_stateless()
         warnings = (*warnings, *notes_on(self.checker.answers))
         return Report(

@@ -324,6 +324,8 @@ def _validate_all(scenario: Scenario, report: Report, policy: Policy) -> None:
     for verdict in report.verdicts.values():
         if isinstance(verdict, Broken):
             validate(verdict, policy, scenario)
+    if "worlds" in vars(scenario) and report.stopped != "interrupt":
+        scenario.tables.confirm_steps()
 
 
 def _confirm_all(scenario: Scenario, report: Report) -> None:

@@ -21,9 +21,13 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, ForbiddenStep
+from happysim.step.local_step import Event
+from happysim.worlds.schedule_steps import local_event
 from happysim.worlds.step_lookup import find, is_skipped, why_not
 from happysim.worlds.tables.rows import is_ignored
 from happysim.worlds.world import World
+
+_OF_HANDLERS = frozenset({Kind.DELIVER, Kind.FIRE, Kind.ACT, Kind.START, Kind.RESTART})
 
 
 def forbidden_step(verdict: Broken) -> ForbiddenStep | None:
@@ -35,14 +39,35 @@ def forbidden_step(verdict: Broken) -> ForbiddenStep | None:
 def flaw_of(verdict: Broken, scenario: Scenario | None = None) -> str | None:
     """Return why `verdict` is not a counterexample, or None.
 
-    `scenario` is the one that was searched, whose steps are cached.
+    `scenario` is the one that was searched, whose steps are cached. Raises `HandlerDiffers` if real
+    coroutines would not take those steps.
     """
     own = verdict.of.scenario
     if scenario is None or own.loose or (own.arguments and not scenario.arguments):
         scenario = own
     # A live run may notice an error in the user's code some steps after it has happened.
     found = _flaw(verdict, scenario, must_violate=verdict.reason not in (scenario.errors or ()))
+    if found is None and verdict.schedule is not None:
+        _confirm_handlers(verdict, scenario.worlds[verdict.start])
     return f"the scenario forbids it. {found}" if isinstance(found, ForbiddenStep) else found
+
+
+def _confirm_handlers(verdict: Broken, start: World) -> None:
+    """Repeat on real coroutines each step of `verdict` that a node which waits has taken."""
+    tables = start.tables
+    if tables.step_log is None:
+        return
+    with no_collection(tables.has_programs), tables.using_up(True):
+        run = follow_under(verdict.rules.unconstrained(), start, verdict.schedule)
+    steps: dict[int, list[tuple[int, Event, str]]] = {}
+    # A last step that raises has no state after it.
+    for world, choice in zip(run.worlds, run.schedule, strict=False):
+        slot = tables.slot_of.get(choice.node, -1)
+        if slot in tables.step_log.slots and choice.kind in _OF_HANDLERS:
+            step = world.state_number(slot), local_event(world, choice, slot), choice.choosing
+            steps.setdefault(slot, []).append(step)
+    for slot, own_steps in steps.items():
+        tables.step_log.confirm_run(slot, own_steps)
 
 
 def _flaw(verdict: Broken, scenario: Scenario, must_violate: bool) -> ForbiddenStep | str | None:

@@ -153,6 +153,7 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     if tables.declared.timing is not None and getattr(verdict, "schedule", None):
         return check(prop, by=policy)  # The solver's run may be impossible in time.
     check_hidden_state(scenario, tables)
+    tables.confirm_steps()
     assumed = assumption(
         tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
     )

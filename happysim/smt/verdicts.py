@@ -96,6 +96,7 @@ def report_of(
         if verdicts[last].broken:  # The goal may lie beyond the step that raises.
             verdicts |= {prop: Unknown(prop, reason=HANDLER_RAISED) for prop in unreachable}
     check_hidden_state(scenario, tables)
+    tables.confirm_steps()
     if tables.gap:
         for prop, verdict in verdicts.items():
             if getattr(verdict, "schedule", None) is None:

@@ -284,6 +284,14 @@ def schedule_step(world: World, after: World, choice: Choice, slot: int) -> Sche
     )
 
 
+def local_event(world: World, choice: Choice, slot: int) -> LocalEvent:
+    """Return the event that the step `choice` gives to process `slot` in `world`."""
+    tables = world.tables
+    envelope = _message_in_flight(world, choice, slot) if choice.kind is Kind.DELIVER else None
+    state = tables.states[slot].values[world.state_number(slot)]
+    return event_of(tables.processes[slot], state, choice, envelope)
+
+
 def script_delays(process: ScriptProcess, state: ScriptState) -> dict[str, tuple[Any, Any]]:
     """Return the range of seconds that a client script waits, under "timeout" or "sleep"; or {}."""
     waits = process.waits_ns(state)

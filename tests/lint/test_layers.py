@@ -266,7 +266,7 @@ DEFERRED = tuple(
         *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
         *("search.stages.beyond_bound", "search.state_sets", "search.timing"),
         "search.liveness.endless_actions",
-        *("model.waiting", "front.reporting.growing_waits"),
+        *("model.waiting", "worlds.real_steps", "front.reporting.growing_waits"),
     )
 )
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda

@@ -15,6 +15,7 @@ from happysim.model.waiting.tasks import (
     CALL_TIMEOUT,
     RESEND,
     Calling,
+    Frame,
     Origin,
     Quorum,
     Resend,
@@ -151,7 +152,7 @@ class Caller(Gatherer):
         self.origin = self._tasks[root].origin or Origin()
         host._sender = self.origin.sender
         try:
-            function = function_of(task.frames[-1], self._routines, self._node, host)
+            function = self._function_of(task.frames[-1])
             return self._check(function, *arguments), None
         except ProtocolError as error:
             raise self._located(error, task.frames[-1]) from None
@@ -159,6 +160,10 @@ class Caller(Gatherer):
             return True, error
         finally:
             host._sender, self.origin = before
+
+    def _function_of(self, frame: Frame) -> Any:
+        """Return the function of the wait at `frame`."""
+        return function_of(frame, self._routines, self._node, self._host)
 
     def time_out(self, number: int) -> None:
         """End the call `number`, whose timeout has fired."""

@@ -91,7 +91,7 @@ class TaskList:
         stored = node.awaiting
         # False while the locals of all tasks are as they were stored, and have no aliases.
         self._must_pack = bool(stored) and stored[0].is_packed
-        self._tasks: list[Any] = aliases.load(node) if stored else []
+        self._tasks: list[Any] = self._load() if stored else []
         # By index, in the order of their turns.
         self._ready: dict[int, Woken] = {}
         # That of the next task to be woken. The turns of stored tasks are lower.
@@ -104,6 +104,10 @@ class TaskList:
         self.origin: Origin | None = None
         self.is_checking = False
         self.has_run_code = False
+
+    def _load(self) -> list[Task]:
+        """Take the tasks out of the node."""
+        return aliases.load(self._node)
 
     def _waiting_for(self, kind: type) -> Iterator[tuple[int, Any]]:
         """Yield the index and the wait of each task whose wait is of this `kind`."""

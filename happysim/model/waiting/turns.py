@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING, Any
 
 from happysim.model.timer import WAKE
 from happysim.model.waiting.calling import Caller
-from happysim.model.waiting.conditions import function_of
 from happysim.model.waiting.task_list import Woken
 from happysim.model.waiting.tasks import Frame, Locking, Planned, Ready, Task, Until
 from happysim.model.waiting.tracebacks import with_traceback
@@ -216,7 +215,7 @@ class Turns(Caller):
         wait.code, wait.line = self._line_of(frame)
         wait.function = None
         if planned.function:
-            wait.function = function_of(frame, self._routines, self._node, self._host)
+            wait.function = self._function_of(frame)
         if planned.method == "gather":
             parts, return_exceptions = planned.arguments
             parts = [self._wait_of(p, routine, label) if type(p) is Planned else p for p in parts]

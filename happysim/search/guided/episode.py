@@ -274,6 +274,7 @@ class Episode:
     def audit(self) -> dict[str, bool]:
         """Return whether each handler has run. Raise if one of them, or a property, kept state."""
         check_hidden_state(self.search.scenario, self.search.tables)
+        self.search.tables.confirm_steps()
         self.model.checker.property_checker.check_stateless()
         return handlers_run(self.search.tables)
 

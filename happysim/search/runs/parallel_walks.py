@@ -195,6 +195,7 @@ class _Scout:
         with search.setting_uses_up():
             runs = [self._counts_of(search, walks, number) for number in numbers]
         check_hidden_state(search.scenario, search.tables)
+        search.tables.confirm_steps()
         search.checker.check_stateless()
         return _Batch(runs, handlers_run(search.tables))
 

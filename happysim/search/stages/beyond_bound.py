@@ -20,7 +20,7 @@ from typing import TypeVar
 
 from happysim.content.garbage_collection import rare_collection
 from happysim.content.plain_text import count_of
-from happysim.errors import HappysimError
+from happysim.errors import HandlerDiffers, HappysimError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import Note, NoteKind, RunBeyondBound, info
 from happysim.model.uncaught import set_aside
@@ -105,6 +105,8 @@ def with_evidence_of_bound(
         return _Sample(report, bounds, seconds_used).guarded(compare)
     except KeyboardInterrupt:
         return replace(report, stopped="interrupt")
+    except HandlerDiffers:
+        raise
     except (HappysimError, _Stopped) as error:
         why = _first_line(str(error))
         note = info(f"it was not determined which handlers the bound excludes: {why}")

@@ -21,7 +21,7 @@ from dataclasses import fields, is_dataclass, replace
 from math import ceil, inf
 from typing import Any, NamedTuple
 
-from happysim.errors import HappysimError
+from happysim.errors import HandlerDiffers, HappysimError
 from happysim.model.note import Note, NoteKind
 from happysim.model.raised import AfterRaise
 from happysim.search.engines import Subject, subject_of
@@ -227,6 +227,8 @@ class FurtherSearches:
         try:
             with rule.in_force():
                 return without_proofs(self._search(scenario, properties, bounds))
+        except HandlerDiffers:
+            raise
         except HappysimError as error:
             # The exception must still be reported.
             note = Note(NoteKind.WARNING, f"the search past the exception was given up: {error}")

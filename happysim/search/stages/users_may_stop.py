@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from happysim.errors import HappysimError
+from happysim.errors import HandlerDiffers, HappysimError
 from happysim.model.external_control import children_stopped
 from happysim.model.note import ENDLESS_ACTIONS, Note, assumption, info
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
@@ -79,6 +79,8 @@ def _guarded_notes(prop: Property, report: Report, bounds: Bounds) -> list[Note]
         if watchdog.ended is None:
             raise
         why = "the time or the memory ran out"
+    except HandlerDiffers:
+        raise
     except HappysimError as error:  # Its runs may leave the bounds of the main search.
         why = str(error).partition("\n")[0]
     return [_not_checked(why)]

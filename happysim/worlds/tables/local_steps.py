@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from happysim.content.freeze import Frozen
 from happysim.content.overriding import overriding
@@ -35,6 +35,7 @@ from happysim.model.program_control import RunsDiffer
 from happysim.model.program_node import ProgramNode
 from happysim.model.raised import AfterRaise, Misused
 from happysim.model.script import Operation
+from happysim.model.waivers import UNCONFIRMED_HANDLERS
 from happysim.sandbox.hidden_state import HiddenState
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.watchdog import end_if_out_of_memory
@@ -63,6 +64,9 @@ from happysim.worlds.tables.rows import (
     Envelope,
     Numbering,
 )
+
+if TYPE_CHECKING:
+    from happysim.worlds.real_steps.step_log import StepLog
 
 # The messages that a process sends to itself, and the batch that it sends to each other one.
 _Posted = tuple[tuple[int, ...], tuple[tuple[int, int], ...]]
@@ -141,6 +145,20 @@ class LocalSteps:
         # Maps an envelope to the event and the choice of its delivery.
         self._arrivals: dict[int, tuple[Event, Choice]] = {}
         self._choices = Choices()
+        # The steps of the nodes whose handlers wait, of which real coroutines repeat some.
+        self.step_log = self._new_step_log()
+
+    def _new_step_log(self) -> StepLog | None:
+        if not self.has_waiting_handlers or UNCONFIRMED_HANDLERS in self.allows:
+            return None
+        from happysim.worlds.real_steps.step_log import StepLog  # noqa: PLC0415 - for a quick start
+
+        return StepLog(self.processes, [numbering.values for numbering in self.states])
+
+    def confirm_steps(self) -> None:
+        """Repeat some of the new steps on real coroutines. May raise `HandlerDiffers`."""
+        if self.step_log is not None:
+            self.step_log.confirm_batch()
 
     @property
     def clients(self) -> Clients:
@@ -477,7 +495,7 @@ class LocalSteps:
             choice = replace(choice, crashing=crashing)
         return self.effects_of(slot, state, event._replace(readings=readings), choice, FREE)
 
-    def effects_of(
+    def effects_of(  # noqa: PLR0912 - a call for each part would slow every step
         self, slot: int, state: int, event: Event, choice: Choice, cost: int
     ) -> list[Effect]:
         """Run process `slot` on `event` in `state`, and return an `Effect` for each outcome.
@@ -522,6 +540,8 @@ class LocalSteps:
             else:
                 made.append(self._numbered(slot, state, event, outcome, taken, cost))
                 crashes += self._crashes_inside(slot, state, event, outcome, taken, wanted)
+        if self.step_log is not None:
+            self.step_log.add(slot, state, event, outcomes, made)
         if crashes and not wanted:
             # Merge runs that differ only in choices that the handler made after the crash.
             made += reversed({each[:5]: each for each in reversed(crashes)}.values())

@@ -51,7 +51,10 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
             state = tables.pasts.started(slot, state, own.pasts.pasts if own.pasts else ())
         elif own.pasts is not None and isinstance(process, NodeProcess):
             state = state._replace(past=())
-        cell = tables.cells[slot].number(Cell(tables.states[slot].number(state), ()))
+        local = tables.states[slot].number(state)
+        if own.step_log is not None and tables.step_log is not None:
+            tables.step_log.inherit(slot, local, own.step_log, world._cell(slot).state)
+        cell = tables.cells[slot].number(Cell(local, ()))
         waiting = own.network.waiting(world._cell(slot).inbox)
         batch = tuple(numbers[number] for number, copies in waiting for _ in range(copies))
         cells.append(tables.put(slot, cell, tables.batches.number(batch)) if batch else cell)

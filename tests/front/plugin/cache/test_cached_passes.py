@@ -16,6 +16,7 @@ import pytest
 from happysim.front.plugin.cache import entries
 from tests.front.test_default_budget import MODELS, STYLES
 from tests.front.test_saved_runs import OUTSIDE, VOTERS
+from tests.support.compiler_faults import FOLLOWERS
 from tests.support.project import COUNTER, LOCK, fresh_imports
 from tests.support.tables import slow_case
 
@@ -91,6 +92,16 @@ def test_only_the_changed_design_is_searched_again(project, session):
     assert re.search(r"searched test_b.py: counting\(\): \S*Counter\S* has changed", said)
     assert "searched test_a.py" not in said
     assert len(stored()) == 2
+
+
+def test_a_pass_that_waived_a_witness_does_not_stand_for_a_confirmed_one(project, session):
+    design = FOLLOWERS.replace("in self.followers:", "in list(self.followers):")
+    waiver = '("b"), allows=["unconfirmed-handlers"])'
+    project.write("test_a.py", design.replace('("b"))', waiver))
+    session()
+    project.write("test_a.py", design)
+    assert "cached" not in session()
+    assert "1 cached" in session()
 
 
 @pytest.mark.slow

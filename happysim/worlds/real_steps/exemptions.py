@@ -1,0 +1,101 @@
+"""The steps in which real coroutines may rightly differ from the model. A replay ends at those.
+
+- A thawed set iterates in sorted order, and so does a thawed dict of symmetric names. A live node
+  keeps the container that its handler has built, and a built-in set has the order of the hash seed.
+  Neither order is wrong.
+- A loop without an await may change its set in the model, as it may in a plain handler.
+- If the model makes an assumption in a step, the verdict says so already.
+- The limit on recursion depends on the depth of the stack.
+
+Which steps are exempt does not depend on the hash seed, so neither does an error.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterator
+from types import CodeType, FunctionType, ModuleType
+from typing import Any
+
+from happysim.content.names import Name
+from happysim.content.overriding import overriding
+from happysim.model.host import Host
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.step.local_step import Outcome
+from happysim.worlds.real_steps.differences import class_raised, difference
+from happysim.worlds.real_steps.live_node import LiveNode
+from happysim.worlds.real_steps.recorded_step import RecordedStep
+
+_SET_ITERATOR = type(iter(set[Any]()))
+# These are not part of a node's state, and would lead to the whole process.
+_OUTSIDE = (type, ModuleType, CodeType, Host)
+
+
+class _OrderNotingSandbox(RejectingSandbox):
+    expects_builtin_sets = True
+    has_ordered_set = False
+
+    def note_set_order(self) -> None:
+        self.has_ordered_set = True
+
+
+def is_exempt_before(live: LiveNode, step: RecordedStep) -> bool:
+    """Return whether `step` is exempt, by what is known before `live` takes it."""
+    held = list(_held_by(live))
+    if any(isinstance(value, dict) and _has_unsorted_names(value) for value in held):
+        return True
+    process = step.process
+    assumed: set[str] = set()
+    sandbox = _OrderNotingSandbox(process._where(step.handler), process.site.allows)
+    with (
+        overriding(process, "_sandboxes", {step.handler: sandbox}),
+        overriding(process.site, "assumed", assumed),
+    ):
+        strict = process._run_once(step.state, step.event, step.handler, step.picks).outcome
+    if assumed or difference(process, step.outcome, strict) is not None:
+        return True
+    has_builtin_set = any(type(value) in (set, frozenset) and len(value) > 1 for value in held)
+    return has_builtin_set and sandbox.has_ordered_set
+
+
+def is_exempt_after(live: LiveNode, step: RecordedStep, real: Outcome) -> bool:
+    """Return whether `step` is exempt, now that `live` has taken it with the outcome `real`."""
+    if RecursionError.__name__ in (class_raised(step.outcome), class_raised(real)):
+        return True
+    # A loop that waits has then taken the first element of a built-in set.
+    iterators = (value for value in _held_by(live) if type(value) is _SET_ITERATOR)
+    return any(map(_iterates_over_several, iterators))
+
+
+def _iterates_over_several(iterator: Any) -> bool:
+    return any(len(elements) > 1 for elements in gc.get_referents(iterator))
+
+
+def _has_unsorted_names(value: dict[Any, Any]) -> bool:
+    keys = list(dict.keys(value))
+    return (
+        len(keys) > 1 and any(type(key) is Name for key in keys) and keys != sorted(keys, key=str)
+    )
+
+
+def _held_by(live: LiveNode) -> Iterator[Any]:
+    """Yield each object that the fields, locals and operands of `live` lead to."""
+    # The sets in the waits of tasks are left out, because the scheduler ignores their order.
+    pending = [value for name, value in vars(live.node).items() if name != "awaiting"]
+    pending += [frame.saved for task in live.host.tasks for frame in task.frames]
+    seen: dict[int, Any] = {id(live.node): live.node}
+    while pending:
+        value = pending.pop()
+        if id(value) in seen or isinstance(value, _OUTSIDE) or _is_namespace(value):
+            continue
+        seen[id(value)] = value
+        yield value
+        if type(value) is FunctionType:
+            pending += value.__closure__ or ()
+        else:
+            pending += gc.get_referents(value)
+
+
+def _is_namespace(value: Any) -> bool:
+    """Return whether `value` has the globals or the built-ins of a frame."""
+    return type(value) is dict and "__name__" in value and "__spec__" in value
