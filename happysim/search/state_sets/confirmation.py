@@ -31,8 +31,8 @@ from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
-# The runs get this part of the work of the proof, so that they add little to its time.
-_PART_OF_PROOF = 1 / 24
+# The runs get this part of the work of the proof. They take less time, as most steps are cached.
+_PART_OF_PROOF = 1 / 12
 # A proof without a bound of its own gets at least this much, which is enough for a few runs.
 _WORK_MIN = prices.SECOND // 60
 # They cannot pause for a limit or for another search, so they get at most this much.

@@ -142,7 +142,7 @@ def calling(seed: int) -> Protocol:
     faults = [Faults(), Faults(crashes=1), Faults(crashes=1, restarts=0), Faults(partitions=1)]
     if network is tcp:
         faults += [Faults(resets=1), Faults(resets=1), Faults(resets=2)]
-    else:
+    elif network is not causal:
         faults += [Faults(drops=1), Faults(duplicates=1)]
     return Protocol(
         rules=tuple(_rules(random, name, names, closes) for name in names),
