@@ -16,7 +16,7 @@ from happysim.model.waiting.compiler.outline import caught_at
 from happysim.model.waiting.conditions import saved_function
 from happysim.model.waiting.host import Misuse
 from happysim.model.waiting.misuse import SourceLine
-from happysim.model.waiting.task_list import TaskList, new
+from happysim.model.waiting.task_list import TaskList, Woken, new
 from happysim.model.waiting.tasks import Frame, Gathering, Origin, Part, Task
 from happysim.model.waiting.waits import Wait
 
@@ -166,9 +166,11 @@ class Gatherer(TaskList):
     def _cancel(self, index: int) -> None:
         wait = self._tasks[index].wait
         if type(wait) is not Gathering:
-            self._wake(index, error=CancelledError())
+            if wait is not None:
+                self._wake(index)
+            wake = self._ready[index].wake
+            self._ready[index] = Woken(None, CancelledError(), True, True, wake)
             return
         self._set_wait(index, wait._replace(is_cancelled=True))
         for part in self._parts_of(wait):
-            self._turn += 1  # They get the exception in order.
             self._cancel(part)

@@ -43,7 +43,7 @@ class Woken(NamedTuple):
 
     result: Any
     error: BaseException | None
-    turn: int
+    is_cancelled: bool
     is_new: bool
     wake: str | None
 
@@ -71,7 +71,6 @@ class TaskList:
         "_routines",
         "_running",
         "_tasks",
-        "_turn",
         "_unawaited",
         "dropped",
         "has_run_code",
@@ -92,10 +91,8 @@ class TaskList:
         # False while the locals of all tasks are as they were stored, and have no aliases.
         self._must_pack = bool(stored) and stored[0].is_packed
         self._tasks: list[Any] = self._load() if stored else []
-        # By index, in the order of their turns.
+        # By index, in the order in which they became ready.
         self._ready: dict[int, Woken] = {}
-        # That of the next task to be woken. The turns of stored tasks are lower.
-        self._turn = len(stored)
         # The exception that the answer of this step has brought.
         self._callees_error: BaseException | None = None
         self._unawaited: list[Wait] = []
@@ -120,9 +117,8 @@ class TaskList:
         self._tasks[index] = new(Task, (frames, wait, origin, locks, False))
 
     def _add(self, task: Task, wait: Wait | None = None) -> None:
-        """Add a `task` that begins with its first frame or else with `wait`, in its own turn."""
-        self._ready[len(self._tasks)] = new(Woken, (wait, None, self._turn + 1, True, None))
-        self._turn += 2
+        """Add a `task` that begins with its first frame or else with `wait`."""
+        self._ready[len(self._tasks)] = new(Woken, (wait, None, False, True, None))
         self._tasks.append(task)
 
     def _wake(
@@ -133,15 +129,11 @@ class TaskList:
         This cancels the task's timers, except the one that has `fired`.
         """
         frames, wait, origin, locks, _ = self._tasks[index]
-        if wait is None:  # It was ready, and is cancelled now. It keeps its turn.
-            woken = self._ready[index]
-            self._ready[index] = new(Woken, (result, error, woken.turn, True, woken.wake))
-            return
         kind = type(wait)
         if kind is Gathering:
             frames = frames[:-1]  # That frame has collected the results.
         self._tasks[index] = new(Task, (frames, None, origin, locks, False))
-        self._ready[index] = new(Woken, (result, error, self._turn, True, None))
+        self._ready[index] = new(Woken, (result, error, False, True, None))
         if kind is Calling:
             if wait.has_timeout and not fired:
                 self._host.cancel_timer(CALL_TIMEOUT, wait.number)

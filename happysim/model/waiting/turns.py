@@ -6,8 +6,9 @@ so a search tries each order of them, and other handlers of the node may come fi
 
 - A task in `until` has that timer while its condition is true, and the first in the queue of a lock
   while the lock is free. Each step of the node sets or cancels these timers.
-- Tasks that were started, cancelled or given an outcome keep that order, also as in asyncio. Those
-  that one event has woken share a turn, and each of them has a timer once that turn has come.
+- The other ready tasks keep those orders that asyncio guarantees. A task that was started or
+  cancelled goes before those that become ready later. But a cancelled one may overtake any, because
+  its wait may have just ended.
 
 A task goes on within the current step only if nothing could see the state before that: the step has
 run no code yet, as when an answer arrives, or the task does nothing but begin to wait.
@@ -67,13 +68,23 @@ class Turns(Caller):
         """Return whether the ready task `index` runs no code, or only code that goes to sleep."""
         routine, label, _ = self._tasks[index].frames[0]
         woken = self._ready[index]
-        is_next = index == next(iter(self._ready))
+        is_next = self._has_turn(index)
         if label == 0 and woken.error is None:
             return is_next and self._routines[routine].begins_with_sleep
         if type(woken.result) is Wait:
             # The requests of a `gather` leave in its caller's step, unless a method comes first.
             return is_next and woken.is_new
         return label <= 0
+
+    def _has_turn(self, index: int) -> bool:
+        """Return whether no task was started or cancelled before the task `index` became ready."""
+        for other, woken in self._ready.items():
+            if other == index:
+                break
+            begins = self._tasks[other].frames[0].label == 0 or type(woken.result) is Wait
+            if begins or woken.is_cancelled:
+                return False
+        return True
 
     def _next_of_all(self) -> int | None:
         """Return the next task of any that can go on, as a trace of 0.10.0 has them in one step."""
@@ -131,16 +142,15 @@ class Turns(Caller):
         tasks = [self._tasks[index] for index in indexes]
         if not self._ready and not any(type(task.wait) in _POLLED for task in tasks):
             return tuple(tasks), []
-        turns = sorted({woken.turn for woken in self._ready.values()})
+        turns = list(self._ready)
         runs: Counter[str] = Counter()
         wakes: Wakes = []
         for position, (index, task) in enumerate(zip(indexes, tasks, strict=True)):
             method = self._routines.names[task.frames[0].routine]
             runs[method] += 1
             if task.wait is None:
-                turn = turns.index(self._ready[index].turn)
-                stored = self._stored_ready(index, turn)
-                can_go_on = turn == 0
+                stored = self._stored_ready(index, turns.index(index))
+                can_go_on = self._ready[index].is_cancelled or self._has_turn(index)
             elif type(task.wait) in _POLLED:
                 stored = task
                 can_go_on, _ = self._poll(index)
@@ -165,16 +175,16 @@ class Turns(Caller):
     def _stored_ready(self, index: int, turn: int) -> Task:
         """Return the ready task `index` with its outcome in a frame, where aliases are kept."""
         task: Task = self._tasks[index]
-        result, error, _, _, wake = self._ready[index]
+        result, error, is_cancelled, _, wake = self._ready[index]
         routine, label, _ = task.frames[-1]
         self._must_pack = True
         if result is None and error is None:
-            return task._replace(wait=Ready(turn, False, (), wake))
+            return task._replace(wait=Ready(turn, False, False, (), wake))
         if type(result) is Wait:
             result = self._planned(result, routine)
         frames = (*task.frames, Frame(routine, -abs(label), (result, error)))
         traceback = () if error is None else self._places_of(error, routine)
-        return task._replace(frames=frames, wait=Ready(turn, True, traceback, wake))
+        return task._replace(frames=frames, wait=Ready(turn, is_cancelled, True, traceback, wake))
 
     def _load_ready(self, index: int) -> None:
         """Undo `_stored_ready` for the task `index`."""
@@ -189,7 +199,7 @@ class Turns(Caller):
             if error is not None:
                 error = with_traceback(error, task.wait.traceback, self._routines[routine].resume)
         self._tasks[index] = task._replace(frames=frames, wait=None)
-        self._ready[index] = Woken(result, error, task.wait.turn, False, task.wait.wake)
+        self._ready[index] = Woken(result, error, task.wait.is_cancelled, False, task.wait.wake)
 
     def _places_of(self, error: BaseException, routine: int) -> tuple[tuple[str, int], ...]:
         """Return the `Ready.traceback` of `error`: its places in the file of method `routine`."""

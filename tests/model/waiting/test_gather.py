@@ -167,7 +167,8 @@ def test_cancelling_the_caller_cancels_the_parts_first(return_exceptions):
             host.cancel(self.on_start)
 
     node = promptly(World.of(Stopped("n")), "act n stop")["n"]
-    assert node.log[2:] == ["a is cancelled", "b is cancelled", "the caller is cancelled"]
+    assert sorted(node.log[2:4]) == ["a is cancelled", "b is cancelled"]
+    assert node.log[4:] == ["the caller is cancelled"]
     assert node.timers == ()
 
 
