@@ -172,7 +172,7 @@ def model_states(seed):
 
 
 def missing_state(seed):
-    """Return a text for a state of asyncio that the model lacks, or else False or None (too big)."""
+    """Describe a state of asyncio that the model lacks. Else return False, or None if too large."""
     states = model_states(seed)
     if states is None:
         return None
