@@ -12,6 +12,12 @@ class Parent(Base):
     table: dict = {"k": [3]}
     unordered: dict = UnorderedDict(k=[4])
     box: Box = Box([5], 0)
+    scores: dict = {"a": 1, "b": 2}
+    members: set = {0, 1}
+    queue: deque = deque([1, 2], maxlen=3)
+    lease: Lease = Lease(1)
+    spare: Lease = Lease(1)
+    pair: tuple = ()
     total: int = 0
     tags: int = 0
     fuel: int = 0
@@ -39,11 +45,19 @@ class Subject(Parent):
         for items in (self.items, self.table["k"], self.unordered["k"], self.box.items):
             items.append(len(self.log) % 7)
         self.total += 1
+        self.scores["b"] += 1
+        self.queue[-1] += 1
+        if self.total % 3 == 0:
+            self.scores[len(self.scores)] = 0
+            self.members.add(len(self.members))
+            self.queue.append(0)
 
     @action
     def swap(self, host):
         self.items, self.table["k"] = self.table["k"], self.items
         self.box, self.unordered["k"] = Box(self.unordered["k"], 1), [9]
+        self.lease, self.spare = self.spare, Lease(1)
+        self.scores, self.pair = dict(self.scores), (*self.pair[:1], self.lease)
 
     @action
     def stop(self, host):
@@ -53,6 +67,9 @@ class Subject(Parent):
     def begin(self, host):
         self.is_running = True
         self.fuel = 8
+        # Fields keep their identity only while a handler waits.
+        self.lease, self.spare = Lease(1), Lease(1)
+        self.pair = (self.lease, self.spare)
         host.start(self.run(host, self.tag()))
 
     async def run(self, host, tag):
@@ -74,6 +91,7 @@ async def {name}(self, host, a, tag):
     xs = {alias}
     ys = [xs, []]
     kept = ValueError(xs)
+    held, both = self.lease, self.pair
     def bump(by, start=self.total):
         nonlocal b
         b += by
@@ -85,9 +103,28 @@ async def {name}(self, host, a, tag):
 ALIASES = ["self.items", "self.table['k']", "self.unordered['k']", "self.box.items"]
 # A method ends with only some of these, so that its other locals are dead.
 NOTED = ["a", "b", "__c", "xs", "ys", "kept", "xs is self.items", "kept.args[0] is ys[0]"]
+NOTED += ["held is self.lease", "held is self.pair[-1]", "both is self.pair", "held is NOBODY"]
+# What a loop may read while other handlers change it. Each item is a number.
+ITERABLES = [
+    "self.scores.values()",
+    "self.members",
+    "self.queue",
+    "reversed(self.queue)",
+    "reversed(self.items)",
+    "reversed(self.scores.values())",
+    "(x + b for x in self.items if x != self.total)",
+    "(len(str(x)) for x in self.scores for _ in xs[:2])",
+]
+PAIRS = [
+    "self.scores.items()",
+    "enumerate(self.items, 1)",
+    "enumerate(self.members)",
+    "zip(self.scores, self.queue)",
+    "zip(xs, self.items, strict=True)",
+]
 
 # A capital in braces is replaced: E by an expression, E0 by a leaf, and the others by a block. L is
-# the body of a loop, C that of a case, and U is under a lock.
+# the body of a loop, C that of a case, and U is under a lock. W waits, and I and P are iterables.
 CALL = '(await host.call("m", echo({E}, self.tag())))'
 LEAVES = ["a", "b", "__c", "3", "self.total", "len(xs)", "len(ys[0])", "self.box.count", "xs[-1]"]
 EXPRESSIONS = [
@@ -150,6 +187,16 @@ SIMPLE = [
     "assert {E} != 3, {E}",
     "if {E} == 4: del __c",
     "self.note((a, b, xs, ys, xs is self.items))",
+    "held = [self.lease, self.spare, Lease(1), NOBODY][{E} % 4]",
+    "self.spare = held",
+    "self.pair = both = (held, Lease({E}))",
+    "self.note((held is self.lease, {E}, held is self.spare, both[0] is held))",
+    "self.scores['b'] = {E}",
+    "if {E} == 2: raise Frozen(code={E})",
+    "if {E} == 2: raise Slotted(code={E})",
+    "if {E} == 0: next(iter(()))",
+    "self.note(({E}, type(sys.exception())))",
+    "self.note(({E}, locals().get('b')))",
 ]
 JUMPS = ["if {E} % 2: break", "if {E} % 2: continue"]
 COMPOUND = [
@@ -158,6 +205,10 @@ COMPOUND = [
     "for a in range(2):\n{L}else:\n{B}",
     "for a, b in enumerate(xs[:2]):\n{L}",
     "for a in self.items:\n    if not self.spend(): break\n{L}",
+    "for a in {I}:\n    if not self.spend(): break\n    self.note((a, {W}))\n{L}",
+    "for _, a in {P}:\n    if not self.spend(): break\n    self.note((_, a, {W}))\n{L}else:\n{B}",
+    "try:\n{B}    raise Slotted(code=b)\nexcept (Frozen, Slotted) as error:\n"
+    "    self.note(({W}, error.code, type(error.__context__)))\n{B}",
     "steps = range({E} % 3)\nfor a in steps:\n{L}    self.note(steps)",
     "while self.spend() and {E}:\n{L}else:\n{B}",
     "while True:\n    if not self.spend(): break\n{L}",
@@ -184,7 +235,10 @@ def random_source(seed):
         noted = ", ".join(rng.sample(NOTED, rng.randint(1, len(NOTED))))
         parts = {"alias": rng.choice(ALIASES), "noted": noted, "result": rng.choice("ab1")}
         methods.append(METHOD.format(name=name, body=body, **parts))
-    return START + indent("".join(methods), "    ")
+    text = "".join(methods)
+    if rng.random() < 0.25:  # Then no identity of immutable values is saved.
+        text = text.replace(" is ", " == ")
+    return START + indent(text, "    ")
 
 
 class _Writer:
@@ -207,13 +261,17 @@ class _Writer:
             key = match[1]
             if key == "E":
                 return self._value(2, is_in_comprehension=False)
+            if key in "IPW":
+                return self._rng.choice(
+                    {"I": ITERABLES, "P": PAIRS, "W": [CALL.format(E="a")]}[key]
+                )
             may_lock = self._may_lock
             self._may_lock &= key != "U"
             block = self.block(depth - 1, is_in_loop or key == "L")
             self._may_lock = may_lock
             return indent(block, " " * (8 if key == "C" else 4))
 
-        return re.sub(r"\{([EBLCU])\}", part, text)
+        return re.sub(r"\{([EBLCUIPW])\}", part, text)
 
     def _value(self, depth, is_in_comprehension):
         if not depth or self._rng.random() < 0.4:

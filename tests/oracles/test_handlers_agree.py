@@ -12,6 +12,7 @@ import random
 import re
 import sys
 import warnings
+from collections import deque
 from contextlib import closing, suppress
 from dataclasses import dataclass
 
@@ -20,7 +21,13 @@ import pytest
 from happysim import Node, World, action, remote
 from happysim.content.overriding import overriding
 from happysim.model.timer import is_wake
-from happysim.model.waiting.compiler import expressions, live_locals, placeholders
+from happysim.model.waiting.compiler import (
+    aliases,
+    expressions,
+    intrinsics,
+    live_locals,
+    placeholders,
+)
 from happysim.model.waiting.gathering import Gatherer
 from happysim.specifications import UnorderedDict
 from properties.support.sizes import sized
@@ -28,6 +35,7 @@ from tests.oracles.random_handlers import random_source
 from tests.support.kernels import one_kernel
 
 FIELDS = ("log", "items", "table", "unordered", "box", "total", "tags", "fuel", "is_running")
+FIELDS += ("scores", "members", "queue", "lease", "spare", "pair")
 STEPS = 80
 
 
@@ -35,6 +43,21 @@ STEPS = 80
 class Box:
     items: list
     count: int
+
+
+@dataclass(frozen=True)
+class Lease:
+    term: int
+
+
+@dataclass(frozen=True)
+class Frozen(ValueError):
+    code: int
+
+
+@dataclass(slots=True, eq=False)
+class Slotted(KeyError):
+    code: int
 
 
 @dataclass
@@ -128,6 +151,8 @@ def subjects_of(seed):
         code = compile(source, file, "exec")
     shared = {"Box": Box, "Scope": Scope, "UnorderedDict": UnorderedDict, "suppress": suppress}
     shared |= {"CancelledError": asyncio.CancelledError, "__name__": __name__}
+    shared |= {"Lease": Lease, "NOBODY": Lease(1), "Frozen": Frozen, "Slotted": Slotted}
+    shared |= {"deque": deque, "sys": sys}
     compiled = {**shared, "Base": Node, "action": action, "echo": Mirror.echo}
     real = {**shared, "Base": RealNode, "action": lambda method: method, "echo": lambda *call: call}
     exec(code, compiled)
@@ -236,9 +261,26 @@ def lose_aliases_into_unordered_dicts(monkeypatch):
     )
 
 
+def lose_identities(monkeypatch):
+    monkeypatch.setattr(aliases, "links_in", lambda *_: True)
+
+
+def copy_the_items_of_loops(monkeypatch):
+    monkeypatch.setattr(
+        intrinsics, "items_of", lambda items, *_: items if type(items) is list else tuple(items)
+    )
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "plant", [read_operands_late, forget_what_handlers_read, lose_aliases_into_unordered_dicts]
+    "plant",
+    [
+        lose_identities,
+        copy_the_items_of_loops,
+        read_operands_late,
+        forget_what_handlers_read,
+        lose_aliases_into_unordered_dicts,
+    ],
 )
 def test_a_fault_in_the_compiler_is_noticed(plant, monkeypatch):
     plant(monkeypatch)

@@ -95,3 +95,27 @@ def test_only_declared_exceptions_are_decoded():
     assert Encoding(errors=[LookupError]).read(written) == failure
     with pytest.raises(ValueError, match="not an exception that a remote method declares"):
         Encoding(errors=[OSError]).read(written)
+
+
+class Walker(Node):
+    table: dict = {"a": (1,), "b": (2,)}
+
+    @remote
+    def grow(self, host):
+        self.table["c"] = (3,)
+
+    @remote(raises=RuntimeError)
+    async def walk(self, host):
+        for key, value in self.table.items():
+            await host.call(self.name, Walker.grow())
+            assert value is self.table[key]
+
+
+def test_a_loop_over_a_dict_that_grows_raises():
+    async def main():
+        async with spawn(World.of(Walker("w"))) as nodes, asyncio.timeout(60):
+            return await nodes.call("w", Walker.walk())
+
+    assert asyncio.run(main()) == Rejected(
+        "RuntimeError", "dictionary changed size during iteration"
+    )

@@ -59,6 +59,39 @@ def test_a_node_that_waits_may_also_have_such_coroutines():
     assert asyncio.run(Both("n").serve(1)) == 1
 
 
+def look_up(table):
+    return table.get("k")
+
+
+def begin(node, host):
+    host.start(node.work(host))
+
+
+def test_only_an_attribute_of_the_node_is_a_use_of_its_method():
+    class Peer(Node):
+        def on_start(self, host):
+            table = {"k": host.choose([1])}
+            assert table.get("k") == look_up(table)
+
+        async def choose(self, session):
+            async with session:
+                pass
+
+        get = choose
+
+    class Worker(Node):
+        has_worked: bool = False
+
+        def on_start(self, host):
+            begin(self, host)
+
+        async def work(self, host):
+            self.has_worked = True
+
+    assert Peer.happysim_fields == ()
+    assert final(Worker("n"))["n"].has_worked
+
+
 MODEL = """
 import sys
 from happysim import Node, World, action

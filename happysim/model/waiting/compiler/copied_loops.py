@@ -21,7 +21,7 @@ from happysim.model.node import own_fields
 from happysim.model.waiting.compiler.loops import END, Items, exact
 from happysim.model.waiting.compiler.values import is_mutable
 from happysim.model.waiting.host import Misuse
-from happysim.sandbox.cpython import ATOMS, closure_of, names_in
+from happysim.sandbox.cpython import ATOMS, closure_of, instructions, nested_code
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.reachable_code import ReachableCode
 
@@ -160,9 +160,19 @@ class _Inputs:
             return gc.get_referents(value)
         return ()
 
-    def names(self) -> frozenset[str]:
-        """Return the names in the user's code that the iterator may run."""
+    def names(self) -> set[str]:
+        """Return the attributes of variables that the user's code in the iterator may read."""
         if not self.functions:
-            return frozenset()
-        code = ReachableCode(self.functions, [self._node.__class__])
-        return frozenset().union(*(names_in(function.__code__) for function in code.functions))
+            return set()
+        functions = ReachableCode(self.functions, [self._node.__class__]).functions
+        codes = (code for function in functions for code in nested_code(function.__code__))
+        return {name for code in codes for name in _attributes_of_variables(code)}
+
+
+def _attributes_of_variables(code: CodeType) -> Iterator[str]:
+    """Yield `table` for `self.table.items()`, and not `items`, which may be a field too."""
+    steps = [step for step in instructions(code) if step.opname != "EXTENDED_ARG"]
+    for previous, step in itertools.pairwise(steps):
+        is_attribute = step.opname in ("LOAD_ATTR", "LOAD_METHOD")
+        if is_attribute and previous.opname != "LOAD_ATTR":
+            yield step.argval

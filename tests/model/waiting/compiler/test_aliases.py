@@ -118,3 +118,34 @@ def test_an_opaque_local_that_holds_a_field_is_rejected():
 
     with pytest.raises(ProtocolError, match=r"`bag` .* a SortedBag"):
         final(Wrapper("n"))
+
+
+class Book:
+    def __init__(self, pages):
+        self.pages = pages
+
+    def __freeze__(self):
+        return self.pages
+
+    @classmethod
+    def __thaw__(cls, pages):
+        return cls(pages)
+
+
+class Leafer(Node):
+    book: Book
+    writes: bool = False
+    seen: str = ""
+
+    async def on_start(self, host):
+        for number, page in enumerate(self.book.pages):
+            await host.sleep(1)
+            self.seen += f"{number}{page}"
+            if self.writes:
+                self.book.pages["c"] = 0
+
+
+def test_a_loop_over_a_part_of_an_opaque_object_works_while_that_stays_the_same():
+    assert final(Leafer("n", Book({"a": 0, "b": 0})))["n"].seen == "0a1b"
+    with pytest.raises(ProtocolError, match="a Book that it reads has changed"):
+        final(Leafer("n", Book({"a": 0, "b": 0}), writes=True))

@@ -309,3 +309,25 @@ def test_what_cannot_be_lowered_is_rejected_with_its_line(method, advice):
     line = method.__code__.co_firstlineno + 1
     assert str(raised.value).startswith(f"test_lowering.py, line {line}, in {method.__name__}: ")
     assert advice in str(raised.value)
+
+
+def test_cancel_tells_methods_with_one_decorator_apart():
+    class Session(Node):
+        log: list = []
+
+        @counted
+        async def renew(self, host):
+            await host.sleep(1)
+            return "renewed"
+
+        @counted
+        async def expire(self, host):
+            await host.sleep(1)
+            return "expired"
+
+        def on_start(self, host):
+            host.start(self.renew(host))
+            host.start(self.expire(host))
+            host.cancel(self.renew)
+
+    assert final(Session("n"))["n"].log == ["expired"]

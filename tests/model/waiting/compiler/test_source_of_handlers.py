@@ -8,6 +8,7 @@ import pytest
 
 from happysim import ProtocolError, bfs, check
 from happysim.cluster.shipping import packed
+from happysim.model.waiting.compiler import language
 from happysim.search.search_key import key_of
 
 MODEL = """\
@@ -94,3 +95,48 @@ def digest_of(source):
 )
 def test_the_key_of_a_cached_pass_has_the_body_and_what_it_reads(edit):
     assert digest_of(MODEL) == digest_of(MODEL) != digest_of(MODEL.replace(*edit))
+
+
+def imported(text, file, compiled_as):
+    """Import `text` as the module in `file`, from bytecode that names the file `compiled_as`."""
+    defined = {"__name__": "__main__", "__file__": str(file)}
+    exec(compile(text, str(compiled_as), "exec"), defined)
+    return defined["is_small"]
+
+
+@pytest.mark.parametrize("original", ["edited.py", "gone.py"])
+def test_a_copied_or_moved_file_is_checked_and_not_its_original(tmp_path, original):
+    (tmp_path / "edited.py").write_text(MODEL.replace("host, 1)", "host, 0)"))
+    (tmp_path / "copy.py").write_text(MODEL)
+    assert check(imported(MODEL, tmp_path / "copy.py", tmp_path / original), by=bfs()).broken
+
+
+def test_an_edit_that_keeps_the_lines_is_not_taken_for_the_imported_code(tmp_path):
+    file = tmp_path / "model.py"
+    file.write_text(MODEL.replace("+= doubled", "-= doubled"))
+    with pytest.raises(ProtocolError, match=r"has changed since its import.*@typechecked"):
+        imported(MODEL, file, file)
+
+
+def test_future_annotations_are_not_evaluated():
+    local = "def double(value: Missing): return 2 * value\n        self.count += double(step)"
+    model = MODEL.replace("self.count += doubled(step)", local)
+    verdict = check(cell(f"from __future__ import annotations\n{model}"), by=bfs())
+    assert verdict.broken
+    assert "NameError" not in str(verdict)
+
+
+@pytest.mark.skipif(sys.version_info < (3, 15), reason="this syntax is new in Python 3.15")
+@pytest.mark.parametrize(
+    "form", ["[*ITEMS for x in 'ab']", "{*ITEMS for x in 'ab'}", "{**ITEMS for x in 'ab'}"]
+)
+def test_a_comprehension_that_waits_may_unpack(form):
+    items = form.replace("ITEMS", "{x: await host.sleep(1), x * 2: 0}")
+    model = MODEL.replace("+= doubled(step)", f"= len({items})").replace("< 4", "in (0, 4)")
+    assert check(cell(model), by=bfs()).holds
+
+
+def test_syntax_that_the_compiler_does_not_know_is_rejected(monkeypatch):
+    monkeypatch.setattr(language, "_KNOWN", language._KNOWN - {"AugAssign"})
+    with pytest.raises(ProtocolError, match=r"line 13, .*\(AugAssign\); move it into a plain"):
+        cell(MODEL)
