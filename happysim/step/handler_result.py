@@ -15,6 +15,7 @@ from happysim.content.error_lines import at_line
 from happysim.content.freeze import Frozen
 from happysim.errors import ProtocolError
 from happysim.model.host import UNNAMED
+from happysim.model.waiting.methods import REPLACED
 from happysim.step.local_step import Outcome
 from happysim.step.usage.declarations import users_function
 from happysim.step.usage.source import at_definition, nodes_of
@@ -53,6 +54,8 @@ def reject_result(result: object, where: str, handler: object = None) -> NoRetur
     """Raise `ProtocolError` because `handler`, described by `where`, has returned `result`."""
     if isinstance(result, Coroutine):
         result.close()
+    if inspect.iscoroutinefunction(handler):  # A class wraps each that it is defined with.
+        raise ProtocolError(f"{where}: {REPLACED}")
     error = ProtocolError(
         f"{where} returned a {type(result).__name__}; a handler must return None. "
         f"{_instead_of_returning(result)}"

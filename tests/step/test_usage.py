@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from happysim import Broken, check
+from happysim import Broken, Node, check
 from happysim.errors import HappysimError, ProtocolError
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.sim.simulated_strategy import Simulated
@@ -300,6 +300,11 @@ def test_durable_in_a_type_names_its_remedy(load: Load, written: str) -> None:
     imports = "import step_always", "import durable\nfrom typing import Annotated"
     text = error_text(lambda: load(imports, ("value: int", f"value: {written}")), Exception)
     assert ": int = durable(0)`" in text
+
+
+def test_a_type_from_a_module_named_ghost_is_not_a_mark() -> None:
+    annotations = {"__annotations__": {"entry": "ghost.Entry"}, "entry": None}
+    assert type("Holder", (Node,), annotations).happysim_fields == ("entry",)
 
 
 def test_a_property_that_returns_a_generator_names_its_remedy(load: Load) -> None:

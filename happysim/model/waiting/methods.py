@@ -18,6 +18,10 @@ from happysim.sandbox.function_marks import HANDLES
 
 # The handler for the requests of a remote method has that method's name, followed by this.
 SERVER_SUFFIX = " (remote)"
+REPLACED = (
+    "this `async def` method was replaced after its class was defined, as by %autoreload; call "
+    "importlib.reload on its module, and import the class again"
+)
 _ATTRIBUTE_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 # `COPY` follows the object in an augmented assignment.
 _ATTRIBUTE_USES = (*_ATTRIBUTE_LOADS, "LOAD_SUPER_ATTR", "STORE_ATTR", "DELETE_ATTR", "COPY")

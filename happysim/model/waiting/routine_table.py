@@ -6,9 +6,10 @@ from collections.abc import Collection, Mapping
 from types import CodeType, FunctionType
 from typing import Any
 
+from happysim.errors import ProtocolError
 from happysim.model.waiting.compiler.observations import observations_of
 from happysim.model.waiting.compiler.routines import Routine, compile_routine
-from happysim.model.waiting.methods import functions_of, is_coroutine
+from happysim.model.waiting.methods import REPLACED, functions_of, is_coroutine
 from happysim.model.waiting.tasks import Frame
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import closure_of, nested_code
@@ -39,23 +40,35 @@ class Routines(dict[int, Routine]):
 
     def __missing__(self, index: int) -> Routine:
         function = self.functions[index]
-        if not _ROUTINE.is_on(function):
+        # `functools.wraps` copies the mark to another function.
+        if not _ROUTINE.is_on(function) or _ROUTINE.of(function).original != function.__code__:
             _ROUTINE.put(function, compile_routine(function))
         routine: Routine = _ROUTINE.of(function)
         self[index] = routine
         return routine
 
     def index_of(self, code: CodeType, variables: Mapping[str, Any]) -> int | None:
-        """Return the index of the method that a coroutine runs, from its `code` and `variables`."""
+        """Return the index of the method that a coroutine runs, from its `code` and `variables`.
+
+        Raises `ProtocolError` if that method was compiled from other code.
+        """
+        is_replaced = False
         for index in self._by_code_name.get(code.co_name, ()):
             function = self.functions[index]
             if function.__code__ is not code:
+                is_replaced |= function.__code__.co_qualname == code.co_qualname
+                continue
+            original = self[index].original
+            if original is not code and original != code:
+                is_replaced = True
                 continue
             if not code.co_freevars:
                 return index
             # One decorator gives the same code to each method.
             if all(variables.get(name) is value for name, value in closure_of(function).items()):
                 return index
+        if is_replaced:
+            raise ProtocolError(f"{code.co_qualname}: {REPLACED}")
         return None
 
     def indexes_of(self, method: object, kind: type) -> list[int]:

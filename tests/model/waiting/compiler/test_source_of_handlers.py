@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from happysim import ProtocolError, bfs, check
+from happysim import Node, ProtocolError, World, bfs, check
 from happysim.cluster.shipping import packed
 from happysim.model.waiting.compiler import language
 from happysim.search.search_key import key_of
@@ -140,3 +140,23 @@ def test_syntax_that_the_compiler_does_not_know_is_rejected(monkeypatch):
     monkeypatch.setattr(language, "_KNOWN", language._KNOWN - {"AugAssign"})
     with pytest.raises(ProtocolError, match=r"line 13, .*\(AugAssign\); move it into a plain"):
         cell(MODEL)
+
+
+@pytest.mark.parametrize("name", ["bump", "on_start"])
+def test_a_method_that_is_replaced_in_place_is_not_run_in_its_old_form(name):
+    class Sleeper(Node):
+        async def bump(self, host):
+            await host.sleep(1)
+
+        async def on_start(self, host):
+            await self.bump(host)
+
+    async def bump(self, host):
+        await host.sleep(2)
+
+    if name == "bump":
+        Sleeper.bump.__code__ = bump.__code__
+    else:
+        Sleeper.on_start = bump
+    with pytest.raises(ProtocolError, match=r"%autoreload; call importlib\.reload"):
+        World.of(Sleeper("n"))
