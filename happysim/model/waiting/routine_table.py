@@ -7,6 +7,7 @@ from types import CodeType, FunctionType
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.waiting.compiler.definitions import is_version_of
 from happysim.model.waiting.compiler.observations import observations_of
 from happysim.model.waiting.compiler.routines import Routine, compile_routine
 from happysim.model.waiting.methods import REPLACED, functions_of, is_coroutine
@@ -40,10 +41,11 @@ class Routines(dict[int, Routine]):
 
     def __missing__(self, index: int) -> Routine:
         function = self.functions[index]
+        routine: Routine | None = _ROUTINE.of(function)
         # `functools.wraps` copies the mark to another function.
-        if not _ROUTINE.is_on(function) or _ROUTINE.of(function).original != function.__code__:
-            _ROUTINE.put(function, compile_routine(function))
-        routine: Routine = _ROUTINE.of(function)
+        if routine is None or not is_version_of(function.__code__, routine.original):
+            routine = compile_routine(function)
+            _ROUTINE.put(function, routine)
         self[index] = routine
         return routine
 
@@ -59,7 +61,7 @@ class Routines(dict[int, Routine]):
                 is_replaced |= function.__code__.co_qualname == code.co_qualname
                 continue
             original = self[index].original
-            if original is not code and original != code:
+            if original is not code and not is_version_of(code, original):
                 is_replaced = True
                 continue
             if not code.co_freevars:

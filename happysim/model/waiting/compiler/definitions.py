@@ -19,6 +19,7 @@ from typing import NamedTuple
 
 from happysim.errors import ProtocolError
 from happysim.sandbox.loaded_sources import SUBSTITUTED_TREES
+from happysim.sandbox.type_calls import with_redirected_calls
 
 # A global that pytest's rewritten `assert` statements use.
 OF_PYTEST = "@pytest_ar"
@@ -56,6 +57,12 @@ def definition_of(function: FunctionType) -> Definition:
         f"{start}, and {code.co_filename} has none; define the class in a .py file or in a cell of "
         "a notebook, without a cell magic such as %%time"
     )
+
+
+@lru_cache(maxsize=1024)
+def is_version_of(code: CodeType, original: CodeType) -> bool:
+    """Return whether `code` is `original`, in which we may have redirected the calls of `type`."""
+    return code == original or code == with_redirected_calls(original)
 
 
 def future_flags(code: CodeType) -> int:
@@ -112,14 +119,15 @@ def _is_source_of(function: FunctionType, text: str) -> bool:
     code = function.__code__
     rewritings = (False, True) if OF_PYTEST in function.__globals__ else (False,)
     return any(
-        code in _code_in(text, future_flags(code), is_rewritten, is_cell)
+        made.co_firstlineno == code.co_firstlineno and is_version_of(code, made)
         for is_cell in (False, True)
         for is_rewritten in rewritings
+        for made in _code_in(text, future_flags(code), is_rewritten, is_cell)
     )
 
 
 @lru_cache(maxsize=16)
-def _code_in(text: str, flags: int, is_rewritten: bool, is_cell: bool) -> frozenset[CodeType]:
+def _code_in(text: str, flags: int, is_rewritten: bool, is_cell: bool) -> list[CodeType]:
     """Return all code objects of the module `text`, whose assertions pytest may have rewritten.
 
     A notebook compiles each statement of a cell alone, which changes calls of imported names.
@@ -133,10 +141,10 @@ def _code_in(text: str, flags: int, is_rewritten: bool, is_cell: bool) -> frozen
         try:
             found = [compile(unit, "", "exec", flags, dont_inherit=True) for unit in units]
         except SyntaxError:  # The file is being edited.
-            return frozenset()
+            return []
     for code in found:
         found += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
-    return frozenset(found)
+    return found
 
 
 def _is_instrumented(function: FunctionType) -> bool:

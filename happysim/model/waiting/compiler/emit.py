@@ -18,6 +18,7 @@ from happysim.model.waiting.compiler.syntax import (
     walk_scope,
     with_followers,
 )
+from happysim.sandbox.type_calls import with_redirected_calls
 
 _AS_COROUTINE = """
     try: BODY
@@ -60,6 +61,8 @@ def function_with(source: Source, body: Block) -> FunctionType:
     for _ in ("outer", "class", "resume"):
         made = next(constant for constant in made.co_consts if isinstance(constant, CodeType))
     made = _renamed(made, made.co_qualname, code.co_qualname).replace(co_name=code.co_name)
+    if "type" not in original.__globals__:  # A step may run on a subclass that logs its reads.
+        made = with_redirected_calls(made)
     closure = tuple(cells[name] for name in made.co_freevars)
     return FunctionType(made, original.__globals__, closure=closure)
 

@@ -35,7 +35,7 @@ class Part(enum.Enum):
 
 
 _VIEWS = {
-    type(getattr(mapping, part.value)()): part for mapping in ({}, OrderedDict()) for part in Part
+    type(getattr(kind(), part.value)()): part for kind in (dict, OrderedDict) for part in Part
 }
 
 
@@ -209,7 +209,7 @@ class Zipped(Items):
     is_strict: bool = False
 
     def item(self, index: int, node: Any, where: str) -> Any:
-        items = []
+        items: list[Any] = []
         for source in self.sources:
             item = item_at(source, index, node, where)
             if item is END:

@@ -331,3 +331,20 @@ def test_cancel_tells_methods_with_one_decorator_apart():
             host.cancel(self.renew)
 
     assert final(Session("n"))["n"].log == ["expired"]
+
+
+def test_the_type_of_the_node_is_its_class():
+    class Asking:
+        async def ask(self, host):
+            await host.sleep(1)
+            return type(self) is self.__class__
+
+    class Asker(Asking, Node):
+        answers: tuple = ()
+
+        async def on_start(self, host):
+            for _ in range(3):
+                # This use is not seen, so the method is compiled only after the world is made.
+                self.answers += (await getattr(self, "ask")(host),)  # noqa: B009
+
+    assert final(Asker("n"))["n"].answers == (True, True, True)

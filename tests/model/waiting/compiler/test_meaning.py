@@ -140,7 +140,7 @@ async def keys(self, host):
     return [(key, await self.pause(host)) for key in self.table]
 
 
-async def items(self, host):
+async def entries(self, host):
     return [(item, await self.pause(host)) for item in self.table.items()]
 
 
@@ -218,8 +218,8 @@ LOOPS = [
     (keys, "self.table['c'] = 3"),
     (keys, "self.table = {}"),
     (keys, "self.table['c'] = 3; del self.table['c']"),
-    (items, "self.table['b'] = 7"),
-    (items, "del self.table['a']"),
+    (entries, "self.table['b'] = 7"),
+    (entries, "del self.table['a']"),
     (reversed_values, "self.table['a'] = 7"),
     (ordered_items, "self.ordered['b'] = 7"),
     (ordered_items, "self.ordered.move_to_end('a')"),
