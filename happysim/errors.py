@@ -2,9 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import ClassVar
+
 
 class HappysimError(Exception):
     """The base class of the errors that happysim raises."""
+
+    # For the engine: it gets each new error, so that no handler can hide one by catching it.
+    on_creation: ClassVar[Callable[[BaseException], None] | None] = None
+
+    def __init__(self, *args: object) -> None:
+        super().__init__(*args)
+        if HappysimError.on_creation is not None:
+            HappysimError.on_creation(self)
 
 
 class SearchRestart(BaseException):
@@ -22,8 +33,20 @@ class FreezeError(ProtocolError):
     """A field or a message holds a value that cannot be copied and compared. See `Node`."""
 
 
-class NothingToChoose(ProtocolError):
-    """`Host.choose` got no options. That disables an action, and is an error in other handlers."""
+class BadArgument(ProtocolError):
+    """A method of a host, or a request of a script, got a value that it cannot use.
+
+    Examples are an unknown name, and a quorum above the number of callees. Another run may have
+    other values, so a check reports this as a violation, even if the handler catches it.
+    """
+
+
+class NoReceiver(BadArgument, LookupError):
+    """The receiver of a message is None, or an unknown name that may have rotted on a disk."""
+
+
+class NothingToChoose(BadArgument):
+    """`Host.choose` got no options. That disables an action, and fails any other handler."""
 
 
 class DeterminismError(ProtocolError):
@@ -108,6 +131,15 @@ class HandlerRaised(HappysimError):
 
     A search reports the exception as a `Broken` verdict instead.
     """
+
+
+class HandlerPassedBadArgument(HandlerRaised, ProtocolError):
+    """The exception of that handler is a `BadArgument`."""
+
+
+def is_error(exception: BaseException) -> bool:
+    """Return whether the `exception` of a handler or a script is an error, and not a violation."""
+    return isinstance(exception, HappysimError) and not isinstance(exception, BadArgument)
 
 
 def memory_error_in(error: BaseException | None) -> MemoryError | None:

@@ -9,8 +9,8 @@ from types import FunctionType
 from typing import Any
 
 from happysim.content.freeze import freeze
-from happysim.errors import ProtocolError
-from happysim.model.script import Operation
+from happysim.errors import BadArgument, ProtocolError
+from happysim.model.script import Operation, not_negative
 from happysim.model.site import Site
 from happysim.model.timer import DEFAULT_DELAY, DataTimer
 
@@ -70,14 +70,16 @@ def timer_with_data(site: Site, name: str, data: Any, where: str) -> str:
 
 def check_timer(site: Site, name: str, where: str) -> None:
     """Raise `ProtocolError` if the node at `site` has no handler for the timer `name`."""
-    if not isinstance(name, str):
+    if not isinstance(name, str | None):
         raise ProtocolError(
             f"{where}: it takes the name of a timer first, not {name!r}; write "
             'host.set_timer("name", seconds=1), and handle it with @on.timer("name")'
         )
     if name not in site.timers:
         known = ", ".join(map(repr, site.timers)) or "none"
-        raise ProtocolError(
+        # If the class has timers, another run may name one of them.
+        kind = BadArgument if site.timers else ProtocolError
+        raise kind(
             f"{where}: no handler for the timer {name!r} (timers here: {known}); add one with "
             f"@on.timer({name!r})"
         )
@@ -89,11 +91,23 @@ def seconds_pair(seconds: Any, where: str) -> tuple[float, float]:
     numbers = len(delay) == 2 and isinstance(delay[0], _NUMBERS) and isinstance(delay[1], _NUMBERS)
     if not numbers or not 0 <= delay[0] <= delay[1] < inf:
         hint = "; to pass data, write set_timer(name, data, seconds=...)"
-        raise ProtocolError(
+        is_by_value = all(isinstance(bound, int | float | None) for bound in delay)
+        kind = BadArgument if is_by_value and len(delay) == 2 else ProtocolError
+        raise kind(
             f"{where}: seconds={seconds!r} is not a delay; give a number, or a pair of numbers "
             f"with 0 <= low <= high{hint if where.endswith('_timer') else ''}"
         )
     return delay
+
+
+def delay_of_wait(seconds: Any, where: str) -> Any:
+    """Return the delay or range `seconds` of a sleep or a timeout, checked as by `seconds_pair`.
+
+    As in asyncio, a negative delay counts as 0: its deadline has passed.
+    """
+    seconds = not_negative(seconds)
+    seconds_pair(seconds, where)
+    return seconds
 
 
 def check_immutable(value: object, what: str) -> None:

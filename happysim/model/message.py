@@ -8,7 +8,7 @@ from typing import Any, TypeVar, dataclass_transform
 
 from happysim.content.freeze import Frozen, freeze, freeze_plain
 from happysim.content.wrong_calls import explained_with
-from happysim.errors import FreezeError, ProtocolError
+from happysim.errors import BadArgument, FreezeError, ProtocolError
 
 _C = TypeVar("_C", bound=type[Any])
 
@@ -48,6 +48,10 @@ def freeze_message(sent: object, where: str) -> Frozen:
     if made is not NotImplemented:
         return made
     kind = type(sent)
+    if sent is None:  # A field such as `pending` is not set.
+        raise BadArgument(
+            f"{where}: None is not a message; send an instance of a class decorated with @message"
+        )
     if isinstance(sent, type) and hasattr(sent, "happysim_is_request"):
         method = sent.__qualname__.rpartition("<locals>.")[2]
         raise ProtocolError(

@@ -10,6 +10,7 @@ from contextvars import ContextVar
 from types import FrameType
 from typing import NamedTuple
 
+from happysim.errors import HandlerPassedBadArgument, HandlerRaised
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
 # Python 3.11 is slow to look up a member of an enum.
@@ -140,6 +141,10 @@ class Raised(NamedTuple):
                 found = name, own_lines[-1]
         return found
 
+    def error(self, message: str) -> HandlerRaised:
+        """Return the error with `message` for a step that was taken by hand."""
+        return HandlerRaised(message)
+
     @property
     def reason(self) -> RaisedReason:
         """This failure as the `reason` of a `Broken` verdict."""
@@ -155,6 +160,16 @@ class Misused(Raised):
 
     def __str__(self) -> str:
         return self.message
+
+
+class RaisedByArgument(Raised):
+    """A `BadArgument` that ended a handler or a script."""
+
+    __slots__ = ()
+
+    def error(self, message: str) -> HandlerRaised:
+        """Return the error with `message` for a step that was taken by hand."""
+        return HandlerPassedBadArgument(message)
 
 
 class RaisedReason(str):

@@ -27,9 +27,17 @@ from happysim.content.error_lines import at_line
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.stable_set import listed_in_order
 from happysim.content.wrong_calls import explained
-from happysim.errors import ProtocolError
+from happysim.errors import BadArgument, ProtocolError
 from happysim.model.awaited import Awaited
+from happysim.model.caught_errors import (
+    ErrorLog,
+    LoggedError,
+    caught_errors,
+    logged,
+    runs_step,
+)
 from happysim.model.latency import NS_PER_S
+from happysim.model.site import Site
 
 _CLOSINGS_MAX = 16
 # The name of the action in which a script only chooses, and the most choices of one step. A loop
@@ -118,11 +126,12 @@ def call(to: str, message: Any, timeout: float | None = None) -> Request:
             possible step while the call is open.
 
     Raises:
-        ProtocolError: If `timeout` is not a non-negative number.
+        ProtocolError: If `timeout` is not a number. A negative one counts as 0.
     """
     if timeout is None:
         return Request(to, message)
-    (timeout_ns,) = _nanoseconds((timeout,), f"call(..., timeout={timeout!r})", "timeout=2.0")
+    what = f"call(..., timeout={timeout!r})"
+    (timeout_ns,) = _nanoseconds((not_negative(timeout),), what, "timeout=2.0")
     return Request(to, message, timeout_ns)
 
 
@@ -144,13 +153,14 @@ def sleep(seconds: float | tuple[float, float]) -> Sleep:
         seconds: The delay, or a `(low, high)` range to draw it from.
 
     Raises:
-        ProtocolError: If a delay is negative, or `low` is greater than `high`.
+        ProtocolError: If `low` is greater than `high`. A negative delay counts as 0.
     """
-    pair = seconds if isinstance(seconds, tuple) else (seconds, seconds)
+    pair = not_negative(seconds if isinstance(seconds, tuple) else (seconds, seconds))
     example = "sleep(0.5) or sleep((0.1, 0.5))"
     times = _nanoseconds(pair, f"sleep({seconds!r})", example)
     if len(times) != 2 or times[0] > times[1]:
-        raise ProtocolError(f"sleep({seconds!r}) is not a range of seconds; write {example}")
+        kind = BadArgument if len(times) == 2 else ProtocolError
+        raise kind(f"sleep({seconds!r}) is not a range of seconds; write {example}")
     return Sleep(*times)
 
 
@@ -170,22 +180,31 @@ def choose(options: Iterable[Any]) -> Choose:
         ProtocolError: If `options` is empty, is a string, or is not a collection of plain data.
     """
     if isinstance(options, str | bytes) or not isinstance(options, Iterable):
-        raise ProtocolError(
+        kind = BadArgument if options is None else ProtocolError
+        raise kind(
             f"choose({options!r:.60}): give a collection of options, as in choose(['n1', 'n2'])"
         )
     distinct: dict[Frozen, Any] = {}
     for option in listed_in_order(options) if isinstance(options, set | frozenset) else options:
         distinct.setdefault(freeze(option, "an option of choose"), option)
     if not distinct:
-        raise ProtocolError("choose: nothing to choose from; give at least one option")
+        raise BadArgument("choose: nothing to choose from; give at least one option")
     return Choose(tuple(distinct), tuple(distinct.values()))
+
+
+def not_negative(seconds: Any) -> Any:
+    """Return the delay or range `seconds`, with 0 for each negative number."""
+    if isinstance(seconds, tuple):
+        return tuple(map(not_negative, seconds))
+    return 0 if isinstance(seconds, int | float) and seconds < 0 else seconds
 
 
 def _nanoseconds(seconds: tuple[float, ...], what: str, example: str) -> tuple[int, ...]:
     for each in seconds:
         number = isinstance(each, int | float) and not isinstance(each, bool)
-        if not number or not isfinite(each) or each < 0:
-            raise ProtocolError(f"{what}: {each!r} is not a number of seconds; write {example}")
+        if not number or not isfinite(each):
+            kind = BadArgument if number or each is None else ProtocolError
+            raise kind(f"{what}: {each!r} is not a number of seconds; write {example}")
     return tuple(round(each * NS_PER_S) for each in seconds)
 
 
@@ -332,14 +351,17 @@ class LiveScript:
     request. `number` counts the calls from 1, including the current one, like `Operation.number`.
 
     The script may mutate an answer, so pass it a copy. Its exceptions propagate. `ProtocolError` is
-    raised if it yields something other than a request.
+    raised if it yields something other than a request, or if it has caught an error of happysim.
+    With a `site`, a request for a wrong receiver raises `BadArgument` at its `yield`.
     """
 
     # Gives a sleep or a timeout the range of nanoseconds that a timing declares for it.
     delay_of: Callable[[str, int, int], tuple[int, int]] | None = None
 
-    def __init__(self, script: Script) -> None:
+    def __init__(self, script: Script, site: Site | None = None) -> None:
         self.script = script
+        self._site = site
+        self._errors: ErrorLog = ()
         self.request: Asked | None = None
         self.posted: tuple[Request | Post, ...] = ()
         self.number = 0
@@ -378,9 +400,34 @@ class LiveScript:
         if hasattr(self, "_generator") and not is_finalizing():
             self.close()
 
-    def _advance(self, run: Callable[[], Any]) -> Asked | None:
+    def _log_error(self, error: BaseException, is_returned: bool = False) -> None:
+        self._errors = logged(self._errors, LoggedError(error))
+
+    @runs_step("self")
+    def _run(self, run: Callable[[], Any]) -> Any:
+        """Return what the script yields in `run`. An error that it has caught is raised instead."""
         try:
             asked = run()
+            while error := self._bad_receiver(asked):
+                asked = self._generator.throw(error)
+            return asked
+        finally:
+            if self._errors:
+                log, self._errors = self._errors, ()
+                for caught in caught_errors(log, self._site):
+                    raise caught
+
+    def _bad_receiver(self, asked: object) -> BadArgument | None:
+        if self._site is None or not isinstance(asked, Request | Post):
+            return None
+        what = f"call {self.number + 1}" if isinstance(asked, Request) else "a message"
+        where = f"script {self.script.name}, {what}"
+        error = self._site.receiver_error(asked.to, asked.message, where)
+        return error if isinstance(error, BadArgument) else None
+
+    def _advance(self, run: Callable[[], Any]) -> Asked | None:
+        try:
+            asked = self._run(run)
         except StopIteration as ended:
             asked, self.result = None, ended.value
         else:

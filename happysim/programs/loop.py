@@ -23,7 +23,7 @@ from happysim.model.note import Note, NoteKind, approximation
 from happysim.model.raised import Stack, error_stack
 from happysim.model.stack_text import stack_lines
 from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught, set_aside
-from happysim.programs.caught_assertions import watch_assertions
+from happysim.programs.caught_assertions import watch_programs
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
@@ -99,7 +99,7 @@ class Loop(TimedLoop):
         self.logged: deque[Stack] = deque(maxlen=_LOGGED_MAX)
         # The failed assertions that may yet turn out to be caught; see `caught_assertions.py`.
         self.assertions: list[AssertionError] = []
-        watch_assertions()
+        watch_programs()
         self.set_task_factory(Task)
 
     def reject(self, what: str, instead: str) -> NoReturn:

@@ -15,7 +15,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from happysim.errors import HandlerRaised
 from happysim.model.choice import Kind
 from happysim.model.program_node import ProgramNode
 from happysim.model.raised import Raised
@@ -137,7 +136,7 @@ class RunChecks(Controls):
         if raised.is_deadlock and self._deadlock is not None:
             return self._deadlock
         if self._no_raise is None:
-            raise HandlerRaised(f"at {seconds_text(self.now)} s: {raised}")
+            raise raised.error(f"at {seconds_text(self.now)} s: {raised}")
         return self._no_raise
 
     def _check_end(self) -> None:

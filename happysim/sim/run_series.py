@@ -722,4 +722,6 @@ def _unevaluated(prop: Property) -> Note:
 
 def _assumed_by_classes(world: World) -> tuple[str, ...]:
     kinds = [version.kind for node in world.tables.nodes for version in (node, *node.upgrades)]
-    return tuple(filter(None, (kind.happysim_assumption() for kind in kinds)))
+    notes = {note for process in world.tables.processes for note in process.site.assumed}
+    caught = [note for note in notes if getattr(note, "detail", None) == CAUGHT_ASSERTION]
+    return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(caught))

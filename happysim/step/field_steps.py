@@ -14,6 +14,14 @@ from happysim.content.codec import has_back_door
 from happysim.content.value_table import ValueTable, value_table
 from happysim.errors import ProtocolError
 from happysim.model.actions import Action
+from happysim.model.caught_errors import (
+    ErrorLog,
+    LoggedError,
+    Unwind,
+    has_hidden,
+    logged,
+    runs_step,
+)
 from happysim.model.host import Host
 from happysim.sandbox.determinism import run_shifted
 from happysim.sandbox.panics import exception_or_panic
@@ -87,6 +95,7 @@ class FieldSteps:
         self._impure: set[Helper] = set()
         self._class = tracked_class(kind, process.name, self._field, self._memoized)
         self._host = _ChoosingHost(process, self._runner)
+        self._errors: ErrorLog = ()
         self._sandboxed = process._sandbox_of("").run
 
     def _field(self, name: str, column: int) -> object:
@@ -100,6 +109,7 @@ class FieldSteps:
         """
         return self.attempt(state, self._outcomes, action)
 
+    @runs_step("self")
     def attempt(
         self, state: tuple[int, ...], function: Callable[[Any], _T], given: Any
     ) -> tuple[Reads, _T] | None:
@@ -111,12 +121,19 @@ class FieldSteps:
         reads = runner.reads = {}
         try:
             result = self._sandboxed(function, given)
-        except (exception_or_panic(), SystemExit, _Unsupported):
+        except (exception_or_panic(), SystemExit, Unwind, _Unsupported):
             runner.is_void = True
+        if self._errors:
+            log, self._errors = self._errors, ()
+            if has_hidden(log):
+                runner.is_void = True
         if runner.is_void:
             runner.is_void = False
             return None
         return reads, result
+
+    def _log_error(self, error: BaseException, is_returned: bool = False) -> None:
+        self._errors = logged(self._errors, LoggedError(error))
 
     def is_repeatable(
         self, state: tuple[int, ...], of: Any, function: Callable[[Any], Any] | None = None

@@ -8,7 +8,8 @@ from functools import partial
 from typing import Any
 
 from happysim.content.freeze import thaw
-from happysim.errors import DiskFull, HappysimError, NothingToChoose, ProtocolError
+from happysim.errors import DiskFull, NothingToChoose, ProtocolError, is_error
+from happysim.model.caught_errors import Unwind, runs_step
 from happysim.model.host import Host
 from happysim.model.node import Node
 from happysim.model.raised import Raised
@@ -20,7 +21,7 @@ from happysim.sandbox.panics import exception_or_panic
 from happysim.step.announcements import MomentLog
 from happysim.step.guards import action_arguments
 from happysim.step.handler_result import Picks, reject_result
-from happysim.step.local_step import Event, NodeState, raised_in_handler
+from happysim.step.local_step import Event, NodeState, hidden_error, raised_in_handler
 from happysim.step.node_setup import NodeSetup
 
 
@@ -70,6 +71,7 @@ def new_host(
     return host
 
 
+@runs_step("host")
 def call_handler(
     process: NodeSetup, name: str, node: Node, host: Host, state: NodeState, event: Event
 ) -> Failure | None:
@@ -85,28 +87,37 @@ def call_handler(
     arguments = () if is_delivery else _arguments(process, host, state, event)
 
     result = None
-    failure: Failure | None = None
+    raised: BaseException | None = None
     try:
         if is_delivery:
             # Each run gets its own copy, because a value with freeze hooks may be mutable.
             result = sandbox.run(handler, host, event.source, thaw(event.what))
         else:
             result = sandbox.run(handler, host, *arguments)
-    except DiskFull:
-        failure = Stopped.DISK_FULL
-    except HappysimError as error:
-        if event.kind == "act" and isinstance(error, NothingToChoose):
-            return Stopped.NOTHING_TO_CHOOSE
-        raise
-    except (exception_or_panic(), SystemExit) as error:
-        failure = raised_in_handler(sandbox.where, error, process.kind, name)
+    except (exception_or_panic(), SystemExit, Unwind) as error:
+        raised = error
 
     host._closed = True
-    if host._no_clock is not None:  # The handler has caught this error.
-        raise host._no_clock
+    if host._errors:
+        if host._no_clock is not None:  # Even a handler that expects this needs a time.
+            raise host._no_clock
+        raised = hidden_error(host, sandbox.where, process.kind) or raised
+    if raised is not None:
+        return _failure(process, name, event, raised)
     if result is not None:
         reject_result(result, sandbox.where, getattr(process.kind, name))
-    return failure
+    return None
+
+
+def _failure(process: NodeSetup, name: str, event: Event, error: BaseException) -> Failure:
+    """Return what the `error` of the handler `name` for `event` means, or raise it again."""
+    if isinstance(error, DiskFull):
+        return Stopped.DISK_FULL
+    if event.kind == "act" and isinstance(error, NothingToChoose):
+        return Stopped.NOTHING_TO_CHOOSE
+    if is_error(error):
+        raise error
+    return raised_in_handler(process._where(name), error, process.kind, name)
 
 
 def _arguments(process: NodeSetup, host: Host, state: NodeState, event: Event) -> Iterable[Any]:

@@ -12,15 +12,20 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
+from happysim.errors import BadArgument, HappysimError, NoReceiver
+from happysim.model.caught_errors import caught_errors
 from happysim.model.disk import BadRecord, DiskFault, Image, Sync
 from happysim.model.faults import DISK_BUDGETS
+from happysim.model.host import Host
 from happysim.model.node import Node
-from happysim.model.raised import Line, Place, Raised, error_stack
+from happysim.model.program_node import is_program
+from happysim.model.raised import Line, Place, Raised, RaisedByArgument, error_stack
 from happysim.model.script import Operation, Response
 from happysim.model.tcp.calls import ConnectionCall
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.watchdog import end_if_out_of_memory
+from happysim.step.usage.advice import advice_for
 from happysim.step.usage.exceptions import raise_if_misuse
 
 # A node is FAILING if its handler did not catch `DiskFull`. Its only next step is a crash.
@@ -160,17 +165,32 @@ def raised_in_script(name: str, error: BaseException) -> Raised:
     """Like `raised_by`, for the script `name`. Raises `ProtocolError` for a misuse of the API."""
     raise_if_internal(error)
     raise_if_misuse(f"script {name}", error)
-    return described(f"script {name}", error)
+    return described(f"script {name}", error, advice=advice_for(error))
 
 
 def raised_in_handler(where: str, error: BaseException, kind: type[Node], name: str) -> Raised:
     """Like `raised_in_script`, for the handler `name` of the class `kind`."""
     raise_if_internal(error)
     raise_if_misuse(where, error, kind, name)
-    return described(where, error, getattr(kind, name))
+    return described(where, error, getattr(kind, name), advice_for(error, kind, name))
 
 
-def described(where: str, error: BaseException, handler: Any = None) -> Raised:
+def hidden_error(host: Host, where: str, kind: type[Node]) -> BaseException | None:
+    """Return the first exception that the handler `where` has caught and may not, if there is one.
+
+    This empties the log of its `host`. `kind` is its class.
+    """
+    log, host._errors = host._errors, ()
+    if is_program(kind):  # Its event loop keeps track of what it catches.
+        return None
+    for error in caught_errors(log, host._site):
+        if isinstance(error, HappysimError | AssertionError):
+            return error
+        raise_if_misuse(where, error, kind)
+    return None
+
+
+def described(where: str, error: BaseException, handler: Any = None, advice: str = "") -> Raised:
     """Describe the `error` that user code raised in the handler or script `where`, with its line.
 
     If the call itself failed, because of wrong arguments, the line is the definition of `handler`.
@@ -181,7 +201,7 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
     if frame.f_globals.get("__package__") == "happysim.model.waiting" and handler is not None:
         handler = inspect.unwrap(handler)  # That package has wrapped it.
     code = getattr(handler, "__code__", None)
-    advice = getattr(error, "happysim_advice", "")
+    advice = advice or getattr(error, "happysim_advice", "")
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
@@ -193,6 +213,11 @@ def described(where: str, error: BaseException, handler: Any = None) -> Raised:
         text = f"{Path(file).name}, line {line}, in {name}"
         place = Place.of(text, stacks, Line(file, line, name, is_own=True))
     is_deadlock = getattr(error, "happysim_is_deadlock", False)
+    if isinstance(error, BadArgument):
+        # Saved traces name the class `LookupError`.
+        kind = LookupError if isinstance(error, NoReceiver) else type(error)
+        where = getattr(error, "happysim_where", where)
+        return RaisedByArgument(where, f"{kind.__name__}: {error}{advice}", place)
     text = "".join(traceback.format_exception_only(error)).strip()
     message = getattr(error, "happysim_waits", text + advice)
     return Raised(getattr(error, "happysim_where", where), message, place, is_deadlock)

@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from happysim.content.freeze import Frozen, thaw_attributes
 from happysim.model.adoption.adopted import assumed_of
+from happysim.model.caught_assertions import watch_assertions
 from happysim.model.faults import Faults
 from happysim.model.node import Node, may_share_values
 from happysim.model.program_node import is_program
@@ -53,6 +54,7 @@ class NodeSetup:
         check_class(self.kind)
         # Intercept clocks, randomness and I/O, even if the class has imported such a function.
         watch()
+        watch_assertions()
         rebind_from(self.kind)
         # How often each handler or guard has run, and the actions that have been taken.
         self._calls: dict[Hashable, int] = {}

@@ -13,7 +13,8 @@ from typing import NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
-from happysim.errors import DeterminismError, HappysimError, ProtocolError
+from happysim.errors import DeterminismError, HappysimError, ProtocolError, is_error
+from happysim.model.caught_assertions import watch_assertions
 from happysim.model.message import freeze_message
 from happysim.model.script import (
     CHOOSE,
@@ -44,6 +45,7 @@ from happysim.step.local_step import (
     raised_in_script,
     response_parts,
 )
+from happysim.step.usage.advice import advice_for
 from happysim.step.usage.exceptions import raise_if_misuse
 
 _TIMED_OUT = freeze(TimedOut())
@@ -73,9 +75,9 @@ class Branch(NamedTuple):
     choosing: str
 
 
-def catch_up(script: Script, answers: tuple[Frozen, ...]) -> LiveScript:
+def catch_up(script: Script, answers: tuple[Frozen, ...], site: Site | None = None) -> LiveScript:
     """Start `script`, and replay its earlier `answers`."""
-    live = LiveScript(script)
+    live = LiveScript(script, site)
     live.start()
     for answer in answers:
         live.answer(thaw(answer))
@@ -91,6 +93,7 @@ class ScriptProcess:
 
     def __post_init__(self) -> None:
         watch()
+        watch_assertions()
         rebind_from(self.script.function)
         self._steps: dict[tuple[Frozen, ...], Step] = {}
         # The latest generator and its responses, for the first run and for the determinism check.
@@ -131,9 +134,9 @@ class ScriptProcess:
             options = (*taken, option)
             try:
                 then, _, posted = self._step((*answers, *options))
-            except HappysimError:
-                raise
-            except (exception_or_panic(), SystemExit):
+            except (exception_or_panic(), SystemExit) as error:
+                if is_error(error):
+                    raise
                 then, posted = None, ()  # The step of this branch reports the exception.
             if continues_choosing(then, posted, len(options)):
                 yield from self._branches(answers, options)
@@ -159,7 +162,8 @@ class ScriptProcess:
             raise
         except (exception_or_panic(), SystemExit) as error:
             raise_if_misuse(f"script {self.name}", error)
-            raise ProtocolError(f"{where}: raised {type(error).__name__}: {error}") from error
+            said = f"{type(error).__name__}: {error}{advice_for(error)}"
+            raise ProtocolError(f"{where}: raised {said}") from error
         if self._content(step) != self._content(again):
             raise DeterminismError(f"{where}: its requests differ in two identical runs; {ADVICE}")
         return step
@@ -180,7 +184,7 @@ class ScriptProcess:
         if live is None or not answers or before not in (answers, answers[:-1]):
             if live is not None:
                 live.close()
-            before, live = answers[:-1], catch_up(self.script, answers[:-1])
+            before, live = answers[:-1], catch_up(self.script, answers[:-1], self.site)
         if len(answers) > len(before):
             live.answer(thaw(answers[-1]))
         self._latest[is_again] = answers, live
@@ -275,9 +279,9 @@ class ScriptProcess:
         answers = (*state.answers, value)
         try:
             asked, number, posted = self._step(answers)
-        except HappysimError:
-            raise
         except (exception_or_panic(), SystemExit) as error:
+            if is_error(error):
+                raise
             return Outcome(None, sends, raised=raised_in_script(self.name, error))
         if isinstance(asked, Request | Post):
             self._sent(asked, number)  # report an invalid request as an error of this step

@@ -184,7 +184,7 @@ class World(WorldQueries, WorldValue):
         if not isinstance(move, Move):  # A fault of the network: `move` is the next ledger.
             return World(tables, self.cells, move, self.history_number)
         if move.raised is not None:
-            raise HandlerRaised(f"{choice}: {move.raised}")
+            raise move.raised.error(f"{choice}: {move.raised}")
         cells = list(self.cells)
         cells[slot] = move.cell
         for receiver, messages in move.sends:

@@ -18,7 +18,8 @@ WORDS = re.compile(r"\b(reason|wrong|note|explanation)\b|str\(\w*error\)")
 MATCHING = {"startswith", "endswith", "partition", "split", "replace", "find", "index"}
 MATCHING |= {"rpartition", "rsplit", "removeprefix", "removesuffix"}
 # z3 gives its reason for `unknown` only as text, and SQLite has no code for a table that exists.
-FOREIGN = {"smt/solver.py", "front/commands/try_app/database_setup.py"}
+# Python says only in its message which function has rejected its arguments.
+FOREIGN = {"step/usage/exceptions.py", "smt/solver.py", "front/commands/try_app/database_setup.py"}
 
 
 def nodes_near_prose(source: str) -> Iterator[ast.AST]:

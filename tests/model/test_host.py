@@ -128,5 +128,6 @@ def test_the_effects_of_a_handler_happen_all_at_once_when_it_returns() -> None:
 
 def test_a_timer_name_needs_a_handler_only_to_be_set() -> None:
     one_node(lambda node, host: host.cancel_timer("unknown")).choices()
+    world = one_node(lambda node, host: host.set_timer("unknown"))
     with pytest.raises(ProtocolError, match="unknown"):
-        one_node(lambda node, host: host.set_timer("unknown")).choices()
+        world.step(world.choices()[0])

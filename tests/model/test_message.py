@@ -88,7 +88,7 @@ def test_any_frozen_dataclass_will_do() -> None:
     [
         (One, ["One class", "instance", "@message"]),
         (3, ["int object", "@message"]),
-        (None, ["NoneType object", "@message"]),
+        (None, ["None is not a message", "@message"]),
         (Loose(), ["Loose object", "@message"]),
         (One([]), ["One", "mutable", "tuple for a list"]),
         (One({}), ["One", "mutable", "tuple of pairs for a dict"]),

@@ -270,7 +270,7 @@ def test_only_a_client_script_can_be_answered(to: Operation) -> None:
 
     world = World.of(Answering("s"), Script("c", asks, "s"))
     with pytest.raises(ProtocolError, match=f"no client '{to.client}'"):
-        world.after("invoke c -> s Ping(value=0) as call 1").choices()
+        world.follow("invoke c -> s", "deliver c -> s")
 
 
 def test_a_node_that_crashed_with_an_open_call_may_ask_again_after_its_restart() -> None:

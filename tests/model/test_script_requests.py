@@ -238,7 +238,7 @@ class Junk:
 @pytest.mark.parametrize(
     ("make", "parts"),
     [
-        (lambda: call("s", Ping(), timeout=-1), ["timeout=-1", "write timeout=2.0"]),
+        (lambda: call("s", Ping(), timeout="1"), ["timeout='1'", "write timeout=2.0"]),
         (lambda: call("s", Ping(), timeout=True), ["timeout=True"]),
         (lambda: sleep(float("nan")), ["sleep(nan)", "write sleep(0.5)"]),
         (lambda: sleep((2, 1)), ["sleep((2, 1))", "not a range", "sleep((0.1, 0.5))"]),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import linecache
 import sys
 import traceback
 from collections.abc import Callable, Iterator
@@ -206,41 +207,20 @@ def test_a_bug_below_a_decorator_that_removes_an_argument_is_a_violation(load: L
 IN_HANDLERS = [
     ("self.send('b', ping)", "write host.send(to, message)"),
     ("self.peers", "write host.peers"),
-    ("host.send('b', Ping())", "write Ping(count)"),
-    ("host.send('b', Ping(cuont=1))", "did you mean count=?"),
-    ("sender.name", "is already the name of a node"),
-    ("sender.term", "is only the name of a node"),
-    ("self.heard.add(sender)", "write set() for an empty set"),
     ("host.set_timer('beat', repeat=True)", "again in the timer's handler"),
-    ("self.votes += 1", "`votes: ... = ...`"),
     ("self.votes = 1", "`votes: ... = ...`"),
-    ("self.host.name", "write `host`"),
-    ("self.is_up", "only a property can read that"),
     ("host.id", "did you mean host.name?"),
     ("host.schedule('beat', 1)", "did you mean host.set_timer(name)?"),
-    ("host.count = 1", "state belongs in the fields"),
-    ("host.peers()", "without parentheses"),
-    ("host.choose[1, 2]", "write host.choose(options)"),
-    ("host['b']", "host.peers has their names"),
     ("host.cancel('beat')", "write host.cancel_timer('beat')"),
-    ("host.choose(3)", "write host.choose(options)"),
     ("host.random.uniform(0, 1)", "host.random.randint(low, high)"),
     ("host.send(ping)", "write host.send(to, message)"),
     ("host.send(ping, 'b')", "the name comes first"),
     ("host.send(self, ping)", "write its name"),
-    ("host.broadcast('b', ping)", "write host.broadcast(message, to=...)"),
     ("host.broadcast(ping, to='store')", "write to=['store']"),
     ("host.set_timer(1, 'beat')", 'host.set_timer("name", seconds=1)'),
     ("host.set_timer('beat', timeout=1)", "did you mean seconds=?"),
-    ("sender.send(ping)", "only the name of a node; write host.send(to, message)"),
-    ("world['b']", "only a property gets `world`"),
-    ("ping.count = 2", "dataclasses.replace(ping, count=...)"),
-    ("Untyped(1)", "write `count: ... = ...`"),
     ("return Ping(2)", "host.reply(message)"),
     ("Store.put(1)", "`await host.call(name, Store.put(...))`"),
-    ("self.count = Store.put(1) + 1", "`await host.call(name, Store.put(...))`"),
-    ("host.send('store', Store.put(host, 1))", "write Store.put(value)"),
-    ("host.send('store', Store.local())", "decorate it with @remote"),
     ("sleep(1)", "`await host.sleep(seconds)`"),
 ]
 BODY_LINE = MODEL.splitlines().index(f"        {BODY}") + 1
@@ -251,6 +231,58 @@ def test_a_misuse_in_a_handler_names_its_remedy(load: Load, body: str, remedy: s
     text = error_text(lambda: check(load((BODY, body))))
     assert remedy in text
     assert f"usage_model.py:{BODY_LINE}, in hear\n      {body}" in text
+
+
+# Only the source or the likeness of names says that these are misuses.
+ADVISED = [
+    ("host.send('b', Ping())", "write Ping(count)"),
+    ("host.send('b', Ping(cuont=1))", "did you mean count=?"),
+    ("sender.name", "is already the name of a node"),
+    ("sender.term", "is only the name of a node"),
+    ("self.heard.add(sender)", "write set() for an empty set"),
+    ("self.votes += 1", "`votes: ... = ...`"),
+    ("self.host.name", "write `host`"),
+    ("self.is_up", "only a property can read that"),
+    ("host.count = 1", "state belongs in the fields"),
+    ("host.peers()", "without parentheses"),
+    ("host.choose[1, 2]", "write host.choose(options)"),
+    ("host['b']", "host.peers has their names"),
+    ("host.choose(3)", "write host.choose(options)"),
+    ("host.broadcast('b', ping)", "write host.broadcast(message, to=...)"),
+    ("sender.send(ping)", "only the name of a node; write host.send(to, message)"),
+    ("world['b']", "only a property gets `world`"),
+    ("ping.count = 2", "dataclasses.replace(ping, count=...)"),
+    ("Untyped(1)", "write `count: ... = ...`"),
+    ("self.count = Store.put(1) + 1", "`await host.call(name, Store.put(...))`"),
+    ("host.send('store', Store.put(host, 1))", "write Store.put(value)"),
+    ("host.send('store', Store.local())", "decorate it with @remote"),
+    ("self.total", "`total: ... = ...`"),
+    ("self.current_count", "self.count"),
+]
+
+
+@pytest.mark.parametrize(("body", "remedy"), ADVISED)
+def test_a_likely_misuse_is_a_violation_with_advice(load: Load, body: str, remedy: str) -> None:
+    verdict = check(load((BODY, body)))
+    assert isinstance(verdict, Broken)
+    assert remedy in verdict.reason
+    assert f"line {BODY_LINE}, in hear" in verdict.reason
+
+
+@pytest.mark.parametrize(
+    ("body", "is_error"),
+    [("Ping(1, 2)", False), ("host.peers()", False), ("host.send(ping)", True), ("host.id", True)],
+)
+def test_the_outcome_does_not_depend_on_the_source(
+    load: Load, tmp_path: Path, body: str, is_error: bool
+) -> None:
+    prop = load((BODY, body))
+    (tmp_path / "usage_model.py").write_text("")
+    linecache.checkcache()
+    if is_error:
+        assert "host." in error_text(lambda: check(prop))
+    else:
+        assert check(prop).broken
 
 
 @pytest.mark.slow
@@ -278,7 +310,6 @@ def test_a_misuse_is_the_same_in_simulations_and_after_a_wait(
         ("await host.until(lambda self: self.count)", "a function without parameters"),
         ("await host.call_all(['store'], Store.put(1), quorum=lambda: True)", "lambda answers:"),
         ("await host.call('store', 'put')", 'host.call("store", Store.get("k"))'),
-        ("min(await host.call_all(['store'], Store.put(1))).term", ".values()"),
         ("await host.call('store')", "write host.call(to, request, timeout=..., resend=...)"),
     ],
 )
@@ -286,6 +317,13 @@ def test_a_wrong_argument_of_a_wait_names_its_remedy(load: Load, body: str, reme
     text = error_text(lambda: check(load((BODY, body), (HEAR, f"async {HEAR}"))))
     assert remedy in text
     assert f"in hear\n      {body}" in text
+
+
+def test_a_name_that_is_taken_for_its_answer_gets_advice(load: Load) -> None:
+    body = "min(await host.call_all(['store'], Store.put(1))).term"
+    verdict = check(load((BODY, body), (HEAR, f"async {HEAR}")))
+    assert isinstance(verdict, Broken)
+    assert ".values()" in verdict.reason
 
 
 @pytest.mark.parametrize("body", ["await host.send('a', Ping(1))", "await host.call('a', 'put')"])
@@ -340,6 +378,7 @@ def test_a_wrong_declaration_names_its_remedy(load: Load, old: str, new: str, re
         check(load((old, new)))
     assert remedy in str(caught.value)
     line = "def beat(self, host):" if "set_timer" in new else new.splitlines()[-1].strip()
+    line = BODY if "ping, sender" in new else line
     assert line in "".join(traceback.format_exception(caught.value))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from happysim.content.freeze import Frozen
-from happysim.errors import ProtocolError
+from happysim.errors import BadArgument, ProtocolError
 from happysim.model.disk import Sync
 from happysim.model.host_hooks import HostHooks
 from happysim.model.message import freeze_message
@@ -60,7 +60,7 @@ class HostConnections(HostHooks):
         if connection is None:
             connection = self._current_connection(peer)
         elif type(connection) is not int:
-            raise ProtocolError(f"{where}: {connection!r} is not a number from host.connection")
+            raise BadArgument(f"{where}: {connection!r} is not a number from host.connection")
         if connection is not None:
             self._close_connection(peer, connection)
             self._note_close(peer, connection)
@@ -82,7 +82,7 @@ class HostConnections(HostHooks):
         for peer in peers:
             if not isinstance(peer, str) or peer not in site.receivers:
                 known = ", ".join(site.receivers)
-                raise ProtocolError(f"{where}: there is no {peer!r} in this world; it has {known}")
+                raise BadArgument(f"{where}: there is no {peer!r} in this world; it has {known}")
         return where
 
     def _request_connection(self) -> int | None:

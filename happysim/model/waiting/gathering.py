@@ -91,6 +91,8 @@ class Gatherer(TaskList):
             self._detach(index, error)
             self._wake(index, error=error)
             return
+        if error is not None:
+            self._host._log_error(error, is_returned=True)
         routine, label, saved = frames[-1]
         results = list(saved)
         results[part.position] = result if error is None else error

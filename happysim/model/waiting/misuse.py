@@ -68,6 +68,13 @@ def unawaited_wait(method: str) -> str:
     )
 
 
+def advise_await(error: BaseException, problems: list[tuple[str, SourceLine]]) -> None:
+    """Add to `error` the first of `problems`, each of which is a missing `await` with its line."""
+    if problems:
+        problem, line = problems[0]
+        vars(error)["happysim_advice"] = f"; {problem} ({line})"
+
+
 def unsaved_local(name: str, value: object, error: Exception) -> str:
     """Return the problem of the local `name`, whose `value` could not be frozen with `error`."""
     if hasattr(value, "__exit__"):
@@ -166,7 +173,7 @@ def _foreign_coroutine(value: Any) -> str:
 
 def not_a_request(value: Any) -> str | None:
     """Return what to write if `value` is a likely mistake for a request, and otherwise None."""
-    if type(value) is CoroutineType or value is None:
+    if type(value) is CoroutineType:
         return (
             "the request is the result of a local call; name the class of a @remote method and "
             'leave out the host, as in host.call("store", Store.get("k"))'

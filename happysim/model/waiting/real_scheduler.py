@@ -85,7 +85,9 @@ class RealScheduler(Scheduler):
         return super().parts(tuple(unwrapped))
 
     def reject_unawaited(self, error: BaseException | None = None) -> None:
-        """Do nothing, because the compiled step has been checked for that."""
+        """Only close the calls that `error` has cut short. The compiled step has been checked."""
+        if error is not None:
+            self._unawaited_locals(error)
 
     def _first_frame(self, coroutine: Any, method: str = "") -> Frame:
         index = self._index_of(coroutine) if _is_open(coroutine) else None

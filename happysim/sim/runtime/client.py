@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.content.describe import describe
 from happysim.content.freeze import thaw
-from happysim.errors import HappysimError
+from happysim.errors import is_error
 from happysim.model.choice import Kind
 from happysim.model.message import freeze_message
 from happysim.model.script import (
@@ -73,7 +73,7 @@ class LiveClient:
         self.picks: list[str] = []
         self.next_picks: list[str] = []
         self._steps, self._look_at, self._livelock_detector = 0, 1, LivelockDetector()
-        self.script = LiveScript(process.script)
+        self.script = LiveScript(process.script, process.site)
         # The latest requests and results since it has slept, and the number of retries in a row.
         self._recent: deque[tuple[Any, Any]] = deque(maxlen=_RECENT_CALLS)
         self._retries = 0
@@ -123,9 +123,9 @@ class LiveClient:
             self._count_retry(self.script.request, value)
         try:
             self.script.answer(value)
-        except HappysimError:
-            raise
         except (exception_or_panic(), SystemExit) as error:
+            if is_error(error):
+                raise
             self.raised = raised_in_script(self.name, error)
             self.event_queue.stopped = True
             return False

@@ -19,8 +19,10 @@ from happysim.errors import (
     HappysimError,
     NothingToChoose,
     ProtocolError,
+    is_error,
 )
 from happysim.model.actions import Action, action_name, arguments_of, chose_too_late
+from happysim.model.caught_errors import Unwind, runs_step
 from happysim.model.choice import Kind
 from happysim.model.crash_point import RETURN
 from happysim.model.node import may_share_values
@@ -40,7 +42,16 @@ from happysim.sim.runtime.stable_fields import FieldsWithSets
 from happysim.step.announcements import STOP, Announced, announced
 from happysim.step.guard_error import GuardError
 from happysim.step.handler_result import reject_result
-from happysim.step.local_step import DOWN, FAILING, NEW, UP, Event, NodeState, raised_in_handler
+from happysim.step.local_step import (
+    DOWN,
+    FAILING,
+    NEW,
+    UP,
+    Event,
+    NodeState,
+    hidden_error,
+    raised_in_handler,
+)
 from happysim.step.node_fields import check_fields, freeze_fields
 from happysim.step.process import NodeProcess, unknown_message
 
@@ -205,6 +216,7 @@ class LiveNode:
         return False
 
     @staticmethod
+    @runs_step("host")
     def receive(route: Route, message: Any, operation: Operation | None, epoch: int) -> None:
         """Run the handler for `message`, unless it was lost in flight.
 
@@ -229,9 +241,11 @@ class LiveNode:
                 host.forget()
             try:
                 result = handler(host, source, message)
-            except (exception_or_panic(), SystemExit) as error:
+            except (exception_or_panic(), SystemExit, Unwind) as error:
                 live._handle_exception(error, live.kind.happysim_handlers.receives.get(kind, ""))
                 result = None
+            if host._errors:
+                live._handle_exception(None, live.kind.happysim_handlers.receives.get(kind, ""))
             host.is_open = False
             live.calls = calls = live.calls + 1
             if result is not None or calls == live._audit_at:
@@ -269,6 +283,7 @@ class LiveNode:
         self.host.forget()  # the last handler's choices are not part of this step
         raise unknown_message(self.kind, self.name, message)
 
+    @runs_step("host")
     def run(self, kind: Kind, what: str, call: Callable[[Any], Any]) -> None:
         """Run the handler `call` of a timer, an action or `on_start`.
 
@@ -285,10 +300,12 @@ class LiveNode:
         try:
             try:
                 result = call(host)
-            except (exception_or_panic(), SystemExit) as error:
-                self._handle_exception(error, self._name_of(kind, what, call))
+            except (exception_or_panic(), SystemExit, Unwind) as error:
+                self._handle_exception(error, self._name_of(kind, what, call), kind)
                 result = None
             # As in `receive`.
+            if host._errors:
+                self._handle_exception(None, self._name_of(kind, what, call), kind)
             host.is_open = False
             self.calls = calls = self.calls + 1
             if result is not None or calls == self._audit_at:
@@ -436,16 +453,26 @@ class LiveNode:
         except HappysimError:
             return True  # It needs a clock, say. Taking the step reports any real error.
 
-    def _handle_exception(self, error: BaseException, name: str) -> None:
+    def _handle_exception(
+        self, error: BaseException | None, name: str, kind: Kind = _DELIVER
+    ) -> None:
+        """Deal with an error that the handler `name` has caught, or else with its own `error`.
+
+        `kind` is that of its step.
+        """
+        where = self.kind.happysim_where(name, self.name)
+        self.host.is_open = False
+        error = hidden_error(self.host, where, self.kind) or error
+        if error is None:
+            return
         if isinstance(error, DiskFull) and self.host.disk is not None and not self.borrows_disk:
             # A crash follows at once; until then nothing else happens here.
             self.cut_short(RETURN)
             self.host.disk.undo()
             self._await_crash()
             return
-        if isinstance(error, HappysimError):
+        if is_error(error) or (kind is Kind.ACT and isinstance(error, NothingToChoose)):
             raise error
-        where = self.kind.happysim_where(name, self.name)
         raised = raised_in_handler(where, error, self.kind, name)
         if self._crashes_on_raise and not raised.is_deadlock:
             self._crash_before_handler()

@@ -61,9 +61,13 @@ class FailedCode:
         """The variables of the frame."""
         return ChainMap(locals_of(self.frame), self.frame.f_globals)
 
+    def is_in_call(self) -> bool:
+        """Return whether a call has raised."""
+        return self.opname.startswith(("CALL", "PRECALL"))
+
     def call(self) -> ast.Call | None:
         """Return the call that has raised, or None if something else has."""
-        if not self.opname.startswith(("CALL", "PRECALL")):
+        if not self.is_in_call():
             return None
         call: ast.Call | None = self._ending_here(ast.Call)
         return call

@@ -168,9 +168,10 @@ class LocalSteps:
     @property
     def assumptions(self) -> tuple[str, ...]:
         """The assumptions, for a verdict, of the node classes and the objects they adopt."""
-        adopted = sorted({text for each in self.nodes for text in each.assumed})
+        texts = {text for node in self.nodes for text in node.assumed}
+        texts.update(text for process in self.processes for text in process.site.assumed)
         kinds = [version.kind for node in self.nodes for version in (node, *node.upgrades)]
-        return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *adopted)
+        return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(texts))
 
     @property
     def held_fixed(self) -> tuple[str, ...]:

@@ -30,9 +30,11 @@ class Mistaken(Node):
 
     mistake: str
     kept: object = None
+    has_acted: bool = False
 
-    @action
+    @action(when=lambda self: not self.has_acted)
     def act(self, host):
+        self.has_acted = True
         if inspect.iscoroutinefunction(getattr(self, self.mistake)):
             host.start(getattr(self, self.mistake)(host))
         else:
@@ -148,7 +150,7 @@ class Mistaken(Node):
         await host.until(condition)
 
     async def has_bad_timeout(self, host):
-        await host.call("s", Store.echo(1), timeout=-1)
+        await host.call("s", Store.echo(1), timeout=(2, 1))
 
     async def gathers_list(self, host):
         await host.gather([host.sleep(1)])
@@ -179,8 +181,6 @@ ADVICE = {
     "drops_wait": "write `await host.sleep(...)`",
     "drops_method": "`host.start(self.read(host, ...))`",
     "drops_helper": "make it a method of this node's class",
-    "adds_to_wait": "write `await host.call(...)`",
-    "adds_to_method": "write `await self.read(host, ...)`",
     "hides_the_consequence": "write `await self.read(host, ...)`",
     "stores_method": "the call of read lacks `await`",
     "starts_wait": "await host.sleep(...) in such a method",
@@ -188,7 +188,6 @@ ADVICE = {
     "starts_helper": "make it a method of this node's class",
     "starts_asyncio": "write `await host.sleep(seconds)`",
     "keeps_result_of_start": "write `host.cancel(self.method)`",
-    "creates_task": "`host.start(self.read(host, ...))`",
     "drops_asyncio": "write `await host.sleep(seconds)`",
     "cancels_name": "as in host.cancel(self.renew)",
     "locks_without_async": "`async with host.lock():`",
@@ -199,23 +198,30 @@ ADVICE = {
     "awaits_request": "write `await host.call(name, Store.get(...))`",
     "awaits_send": "without `await`",
     "reads_clock": "pass timeout=",
-    "names_twice": "it names 's' twice",
-    "wants_too_many": "quorum=2, but it calls 1",
     "passes_a_value": "pass a function",
-    "has_bad_timeout": "host.call(timeout=...)",
     "gathers_list": "host.gather(*parts)",
     "lacks_parentheses": "write Store.get(...)",
     "drops_request": "write `await host.call(to, Store.put(...))`",
     "misplaces_arguments": 'as in host.call("store", Store.get("k")',
-    "calls_wrong_node": "s has no remote method Mistaken.responds (it takes get, put, echo)",
     "sends_list": "holds a mutable value",
     "calls_responds": "answers with `return`",
     "calls_returns_list": "the result of a remote method is a mutable list",
 }
 
+# A value of the run may be at fault, or the exception may have another cause.
+VIOLATIONS = {
+    "calls_wrong_node": "s has no remote method Mistaken.responds (it takes get, put, echo)",
+    "adds_to_wait": "write `await host.call(...)`",
+    "adds_to_method": "write `await self.read(host, ...)`",
+    "creates_task": "`host.start(self.read(host, ...))`",
+    "names_twice": "it names 's' twice",
+    "wants_too_many": "quorum=2, but it calls 1",
+    "has_bad_timeout": "host.call(timeout=...)",
+}
+
 
 def search(mistake):
-    verdict(lambda world: True, Store("s"), Mistaken("n", mistake))
+    return verdict(lambda world: True, Store("s"), Mistaken("n", mistake))
 
 
 def simulation(mistake):
@@ -232,6 +238,11 @@ def test_a_mistake_says_what_to_write_and_where(mistake, run):
     for number, line in enumerate(lines, first):
         if line.endswith("# here\n"):
             assert f"test_runtime_misuse.py, line {number}" in str(raised.value)
+
+
+@pytest.mark.parametrize("mistake", VIOLATIONS)
+def test_a_violation_says_what_to_write(mistake):
+    assert VIOLATIONS[mistake] in search(mistake).reason
 
 
 def test_a_clock_in_until_is_rejected_under_a_timing_too():
@@ -311,8 +322,7 @@ def test_an_empty_choice_after_a_wait_does_not_disable_the_action_that_woke_it()
         def open(self, host):
             self.is_open = True
 
-    with pytest.raises(ProtocolError, match="before its first wait"):
-        verdict(lambda world: True, Chooser("n"))
+    assert "before its first wait" in verdict(lambda world: True, Chooser("n")).reason
 
 
 class Expired(Exception):

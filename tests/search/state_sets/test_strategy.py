@@ -8,7 +8,6 @@ from happysim import (
     Faults,
     Host,
     Node,
-    ProtocolError,
     World,
     action,
     always,
@@ -221,9 +220,10 @@ def test_a_handler_that_raises_is_reported_and_nothing_else_holds() -> None:
     assert "a handler raised" in report[prop].reason
 
 
-def test_a_misused_host_raises_as_in_any_search() -> None:
-    with pytest.raises(ProtocolError, match="nobody"):
-        check(always(ticks, copies=2, error="misuses")(lambda w: w["b"].ticks < 9), by=BY)
+def test_an_unknown_receiver_is_a_violation_as_in_any_search() -> None:
+    verdict = check(always(ticks, copies=2, error="misuses")(lambda w: w["b"].ticks < 9), by=BY)
+    assert verdict.broken
+    assert "nobody" in verdict.reason
 
 
 def test_a_property_raises_only_in_a_reachable_state() -> None:

@@ -16,7 +16,6 @@ from happysim.model.waiting.compiler.syntax import (
     Block,
     template,
     walk_scope,
-    with_followers,
 )
 from happysim.sandbox.type_calls import with_redirected_calls
 
@@ -25,16 +24,10 @@ _AS_COROUTINE = """
     except _hs.StopIteration as _hs_raised:
         raise _hs.stopped(_hs_raised) from _hs_raised
 """
-_PASSING_EXCEPT = """
-    try: pass
-    except _hs.Misuse:
-        _hs_is_leaving = True
-        raise
-"""
-_PASSING_WITH = """
+_LOGGING_EXCEPT = """
     try: BODY
-    except _hs.Misuse as _hs_raised:
-        _hs_misuse = _hs_raised
+    except _hs.log_exception():
+        _hs_is_leaving = True
         raise
 """
 
@@ -45,7 +38,7 @@ def function_with(source: Source, body: Block) -> FunctionType:
     code = original.__code__
     cells = dict(zip(code.co_freevars, original.__closure__ or (), strict=True))
     cells[PREFIX] = CellType(intrinsics)
-    module = _module_with(source, list(cells), _with_misuses_passing(body))
+    module = _module_with(source, list(cells), _with_exceptions_logged(body))
     # Python has warned about the user's code already, and it would about a `break` in `finally`.
     with warnings.catch_warnings(action="ignore"):
         if OF_PYTEST in original.__globals__:
@@ -78,23 +71,20 @@ def _module_with(source: Source, free_names: list[str], body: Block) -> ast.Modu
                 def resume({first}, _hs_label, _hs_saved, _hs_result, _hs_error):
                     BODY
     """
-    start = template(
-        "_hs_is_leaving = False\n_hs_misuse = None\n_hs_unbound = _hs.UNBOUND", NOWHERE
-    )
+    start = template("_hs_is_leaving = False\n_hs_unbound = _hs.UNBOUND", NOWHERE)
     body = template(_AS_COROUTINE, NOWHERE, BODY=body)
     return ast.Module(template(text, source.tree, BODY=start + body), [])
 
 
-def _with_misuses_passing(body: Block) -> Block:
-    """Return `body`, in which no `except` and no context manager can swallow a `Misuse`."""
-    checked: dict[ast.AST, Block] = {}
+def _with_exceptions_logged(body: Block) -> Block:
+    """Return `body`, in which each exception is logged before an `except` or a `with` gets it."""
     for node in list(walk_scope(*body)):
         if isinstance(node, ast.Try) and node.handlers:
-            node.handlers[:0] = template(_PASSING_EXCEPT, node.handlers[0])[0].handlers
+            (logging,) = template(_LOGGING_EXCEPT, node.handlers[0], BODY=[])
+            node.handlers[:0] = logging.handlers
         elif isinstance(node, ast.With):
-            node.body = template(_PASSING_WITH, NOWHERE, BODY=node.body)
-            checked[node] = template("if _hs_misuse is not None: raise _hs_misuse", node)
-    return with_followers(body, checked)
+            node.body = template(_LOGGING_EXCEPT, NOWHERE, BODY=node.body)
+    return body
 
 
 def _renamed(code: CodeType, old: str, new: str) -> CodeType:

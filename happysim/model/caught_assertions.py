@@ -1,0 +1,117 @@
+"""Recognizes a failed assertion in the user's code that something has caught, as job queues do.
+
+Tracing would slow every run, so `AssertionError.__init__` reports each new error instead. The first
+entry of its traceback is the last frame that it has reached, which is the one that caught it.
+"""
+
+from __future__ import annotations
+
+import ast
+import enum
+import linecache
+import re
+import traceback
+from collections.abc import Callable
+from functools import cache, lru_cache
+from types import FrameType
+
+from happysim.model.note import CAUGHT_ASSERTION, Note, NoteKind
+from happysim.sandbox.cpython import is_in_c, set_special_method
+from happysim.sandbox.ownership import Owner, Ownership, package_of
+
+# A frame, and its line that has raised.
+Raiser = tuple[FrameType, int]
+# These get each new `AssertionError`, once `watch_assertions` has been called.
+ASSERTION_WATCHERS: list[Callable[[AssertionError], None]] = []
+_EXPECTS = re.compile(r"AssertionError|[rR]aises")
+_CATCHES_ALL = re.compile(r"\b(Base)?Exception\b")
+# Code that looks for an assertion in a future or in an exception group.
+_INSPECTS = re.compile(r"(isinstance|raises|except)\b.*AssertionError|(Exception|Raises)Group")
+
+
+class Fate(enum.Enum):
+    """What has become of a failed assertion so far."""
+
+    EXPECTED = enum.auto()
+    CAUGHT = enum.auto()
+    # It is on its way up, or in a future that may still be read.
+    STORED = enum.auto()
+
+
+@cache
+def watch_assertions() -> None:
+    """From now on, give each new `AssertionError` to the `ASSERTION_WATCHERS`."""
+    initialize = AssertionError.__init__
+    watchers = ASSERTION_WATCHERS
+
+    def record(error: AssertionError, *arguments: object) -> None:
+        initialize(error, *arguments)
+        for watcher in watchers:
+            watcher(error)
+
+    set_special_method(AssertionError, "__init__", record)
+    for kind in AssertionError.__subclasses__():
+        if not is_in_c(kind) and "__init__" not in vars(kind):  # Renew its copy of the slot.
+            type.__setattr__(kind, "__init__", record)
+            type.__delattr__(kind, "__init__")
+
+
+def warning_of(process: str, place: str) -> Note:
+    """Return the warning that `process` has caught the assertion that failed at `place`."""
+    text = (
+        f"an assertion failed in {process} ({place}), but was caught; to make "
+        "that a failure, use --strict (pytest: --happysim-strict), or let it propagate"
+    )
+    brief = f"a failed assertion was caught ({place})"
+    return Note(NoteKind.UNHANDLED, text, brief, detail=CAUGHT_ASSERTION)
+
+
+def fate_of(error: AssertionError, ownership: Ownership) -> tuple[Fate, Raiser | None]:
+    """Return the fate of `error`, and the user's line that raised it. A library's is expected."""
+    lines = [*traceback.walk_tb(error.__traceback__)]
+    # Helpers such as `assertEqual` raise on behalf of their caller.
+    raisers = [each for each in lines if ownership.of_frame(each[0]) is not Owner.PYTHON]
+    if not raisers or ownership.of_frame(raisers[-1][0]) is not Owner.USER:
+        return Fate.EXPECTED, None
+    catcher, line = lines[0]
+    owner, package = ownership.of_frame(catcher), package_of(catcher)
+    if owner is Owner.USER:
+        fate = _fate_in(_source(catcher.f_code.co_filename), line)
+    elif package in ("_pytest", "unittest"):
+        fate = Fate.EXPECTED
+    elif owner is Owner.ENGINE or package in ("asyncio", "concurrent"):
+        fate = Fate.STORED
+    else:
+        fate = Fate.CAUGHT
+    if fate is Fate.STORED and _INSPECTS.search(_source(raisers[-1][0].f_code.co_filename)):
+        fate = Fate.EXPECTED
+    return fate, raisers[-1]
+
+
+def _source(file: str) -> str:
+    return "".join(linecache.getlines(file))
+
+
+@lru_cache(maxsize=256)
+def _fate_in(source: str, line: int) -> Fate:
+    """Return what the innermost `try` or `with` around `line` does with a failed assertion."""
+    try:
+        nodes = [*ast.walk(ast.parse(source))]
+    except SyntaxError:  # The file has changed since its import.
+        return Fate.STORED
+    for node in reversed(nodes):
+        if isinstance(node, ast.Try | ast.TryStar):
+            kinds = [ast.unparse(each.type) if each.type else "Exception" for each in node.handlers]
+        elif isinstance(node, ast.With | ast.AsyncWith):
+            kinds = [ast.unparse(each) for each in node.items]
+        else:
+            continue
+        is_inside = node.body[0].lineno <= line <= (node.body[-1].end_lineno or 0)
+        if not is_inside:
+            continue
+        for kind in kinds:
+            if _EXPECTS.search(kind):
+                return Fate.EXPECTED
+            if _CATCHES_ALL.search(kind):
+                return Fate.CAUGHT
+    return Fate.STORED

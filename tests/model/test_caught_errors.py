@@ -1,0 +1,417 @@
+"""No handler or script can hide an error of happysim, or a violation by an argument."""
+
+import asyncio
+import sys
+from contextlib import suppress
+
+import pytest
+
+import happysim
+from happysim import (
+    Broken,
+    HandlerRaised,
+    NoClock,
+    Node,
+    ProtocolError,
+    Script,
+    Timing,
+    World,
+    action,
+    always,
+    bfs,
+    call,
+    check,
+    message,
+    on,
+    remote,
+    sleep,
+    spawn,
+)
+from happysim.clients import choose
+from happysim.errors import InternalError
+from happysim.model import host_arguments
+from happysim.sim.simulated_strategy import Simulated
+
+TRACER = sys.gettrace()
+ENGINES = [bfs(), Simulated(runs=1)]
+
+
+@message
+class Ping:
+    payload: object = None
+
+
+class Server(Node):
+    @on(Ping)
+    def hear(self, host, sender, ping): ...
+
+    @remote
+    def get(self, host):
+        return 1
+
+
+class Deaf(Node): ...
+
+
+def verdict_on(*processes, by=None, **options):
+    def scenario():
+        return World.of(Server("s"), Deaf("deaf"), *processes, **options)
+
+    @always(scenario)
+    def anything(world):
+        return True
+
+    return check(anything, by=by or bfs(), workers=1)
+
+
+def by_exception(attempt, host):
+    try:
+        attempt(host)
+    except Exception:
+        return
+
+
+def by_bare_except(attempt, host):
+    try:
+        attempt(host)
+    except:  # noqa: E722
+        return
+
+
+def by_suppress(attempt, host):
+    with suppress(Exception):
+        attempt(host)
+
+
+def by_other_exception(attempt, host):
+    try:
+        attempt(host)
+    except Exception:
+        raise ValueError("it failed") from None
+
+
+def by_retrying(attempt, host):
+    while True:
+        with suppress(Exception):
+            return attempt(host)
+
+
+def by_bare_retrying(attempt, host):
+    while True:
+        try:
+            return attempt(host)
+        except:  # noqa: E722
+            continue
+
+
+def by_retrying_a_helper(attempt, host):
+    while True:
+        by_exception(attempt, host)
+
+
+def plainly(attempt, host):
+    attempt(host)
+
+
+HIDERS = [
+    by_exception,
+    by_bare_except,
+    by_suppress,
+    by_other_exception,
+    by_retrying,
+    by_bare_retrying,
+    by_retrying_a_helper,
+]
+
+
+def plain_node(hide, attempt):
+    class Plain(Node):
+        def on_start(self, host):
+            host.set_timer("go")
+
+        @on.timer("go")
+        def go(self, host):
+            hide(attempt, host)
+
+    return Plain("n")
+
+
+def waiting_node(attempt):
+    class Waiting(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            try:
+                await attempt(host)
+            except Exception:
+                return
+
+    return Waiting("n")
+
+
+def send_list(host):
+    host.send("s", Ping([]))
+
+
+def fail(host):
+    assert host.name == "nobody"
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize("hide", HIDERS)
+def test_a_plain_handler_cannot_hide_an_error(hide, by):
+    with pytest.raises(ProtocolError, match="holds a mutable value"):
+        verdict_on(plain_node(hide, send_list), by=by)
+    assert sys.exception() is None
+    assert sys.gettrace() in (None, TRACER)
+
+
+def test_a_handler_cannot_hide_that_it_has_no_clock():
+    with pytest.raises(NoClock):
+        verdict_on(plain_node(by_exception, lambda host: host.now))
+
+
+def test_an_action_of_a_single_node_cannot_hide_an_assertion():
+    class Counter(Node):
+        count: int = 0
+
+        @action(when=lambda self: self.count < 300)
+        def step(self, host):
+            self.count += 1
+            with suppress(Exception):
+                assert self.count != 290
+
+    @always(lambda: World.of(Counter("n")))
+    def anything(world):
+        return True
+
+    assert has_warning(check(anything, workers=1))
+
+
+def test_a_function_that_names_the_error_may_catch_it():
+    def by_name(attempt, host):
+        try:
+            attempt(host)
+        except NoClock:
+            return
+
+    def by_module(attempt, host):
+        with suppress(happysim.NoClock):
+            attempt(host)
+
+    for hide in (by_name, by_module):
+        assert verdict_on(plain_node(hide, lambda host: host.now)).holds
+
+
+@pytest.mark.parametrize("by", ENGINES)
+def test_the_sender_can_be_probed(by):
+    def probe(host):
+        assert getattr(host, "sender", None) is None
+
+    assert not verdict_on(plain_node(plainly, probe), by=by).broken
+
+
+@pytest.mark.parametrize(
+    ("attempt", "text"),
+    [
+        (lambda host: host.sleep(host.now), "a search has no clock"),
+        (lambda host: host.slep(1), "there is no host.slep"),
+        (lambda host: host.call("s"), r"write host.call\(to, request"),
+    ],
+)
+def test_a_handler_that_waits_cannot_hide_an_error(attempt, text):
+    with pytest.raises(ProtocolError, match=text):
+        verdict_on(waiting_node(attempt))
+
+
+def test_a_handler_that_waits_cannot_hide_a_bug_of_happysim(monkeypatch):
+    node = waiting_node(lambda host: host.set_timer("unknown"))
+    monkeypatch.delattr(host_arguments, "check_timer")
+    with pytest.raises(InternalError):
+        verdict_on(node)
+
+
+def test_a_bare_except_in_a_loop_that_waits_ends():
+    class Stubborn(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            while True:
+                try:
+                    return await host.call_all(["s"], Server.get(), quorum=2)
+                except:  # noqa: E722
+                    continue
+
+    assert "quorum=2" in verdict_on(Stubborn("n")).reason
+
+
+def gathering_node(attempt):
+    class Gathering(Node):
+        async def part(self, host):
+            await host.sleep(1)
+            attempt(host)
+
+        async def on_start(self, host):
+            await host.gather(self.part(host), host.sleep(1), return_exceptions=True)
+
+    return Gathering("n")
+
+
+@pytest.mark.parametrize("attempt", [send_list, lambda host: host.slep(1)])
+def test_a_gather_cannot_return_an_error(attempt):
+    with pytest.raises(ProtocolError):
+        verdict_on(gathering_node(attempt))
+
+
+def test_a_spawned_node_cannot_hide_an_error():
+    async def main():
+        world = World.of(Server("s"), plain_node(by_exception, send_list))
+        async with spawn(world):
+            await asyncio.sleep(5)
+
+    with pytest.raises(ProtocolError, match="holds a mutable value"):
+        asyncio.run(main())
+
+
+BAD_ARGUMENTS = {
+    "the receiver is None": lambda host: host.send(None, Ping()),
+    "there is no node ''": lambda host: host.send("", Ping()),
+    "there is no node 'x'": lambda host: host.broadcast(Ping(), to=["x"]),
+    "not -1": lambda host: host.send(-1, Ping()),
+    "deaf has no handler for Ping": lambda host: host.send("deaf", Ping()),
+    "None is not a message": lambda host: host.send("s", None),
+    "no client operation": lambda host: host.respond(1, to=None),
+    "nothing to choose from": lambda host: host.choose([]),
+    "seconds=None is not a delay": lambda host: host.set_timer("go", seconds=None),
+    "seconds=-1 is not a delay": lambda host: host.set_timer("go", seconds=-1),
+    "no handler for the timer 'go-2'": lambda host: host.set_timer("go-2"),
+}
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize("text", BAD_ARGUMENTS)
+def test_a_bad_argument_is_a_violation_even_if_it_is_caught(text, by):
+    verdict = verdict_on(plain_node(by_exception, BAD_ARGUMENTS[text]), by=by)
+    assert isinstance(verdict, Broken)
+    assert verdict.reason.startswith("Plain.go on n raised")
+    assert text in verdict.reason
+    assert "test_caught_errors.py" in verdict.reason
+
+
+BAD_WAITS = {
+    "quorum=2": lambda host: host.call_all(["s"], Server.get(), quorum=2),
+    "names 's' twice": lambda host: host.call_all(["s", "s"], Server.get()),
+    "there is no node ''": lambda host: host.call("", Server.get()),
+    "the receiver is None": lambda host: host.call_all([None], Server.get()),
+    "the request is None": lambda host: host.call("s", None),
+    "seconds=None": lambda host: host.sleep(None),
+}
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize("text", BAD_WAITS)
+def test_a_bad_argument_of_a_wait_is_a_violation_even_if_it_is_caught(text, by):
+    verdict = verdict_on(waiting_node(BAD_WAITS[text]), by=by)
+    assert isinstance(verdict, Broken)
+    assert verdict.reason.startswith("Waiting.on_start on n raised")
+    assert text in verdict.reason
+    assert "test_caught_errors.py" in verdict.reason
+
+
+def test_a_message_that_no_node_handles_is_an_error():
+    @message
+    class Unknown: ...
+
+    with pytest.raises(ProtocolError, match="add one with @on"):
+        verdict_on(plain_node(plainly, lambda host: host.send("s", Unknown())))
+
+
+def test_a_bad_argument_in_a_step_by_hand_is_a_protocol_error_too():
+    world = World.of(plain_node(plainly, lambda host: host.choose([])))
+    with pytest.raises(ProtocolError) as raised:
+        world.step("fire n go")
+    assert isinstance(raised.value, HandlerRaised)
+
+
+def script_with(attempt):
+    def client():
+        yield sleep(1)
+        with suppress(Exception):
+            yield attempt()
+
+    return Script("c", client)
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize(
+    ("attempt", "text"),
+    [
+        (lambda: call(None, Ping()), "the receiver is None"),
+        (lambda: call("x", Ping()), "there is no node 'x'"),
+        (lambda: choose([]), "nothing to choose from"),
+        (lambda: sleep(None), "None is not a number"),
+    ],
+)
+def test_a_bad_argument_of_a_script_is_a_violation_even_if_it_is_caught(attempt, text, by):
+    verdict = verdict_on(script_with(attempt), by=by)
+    assert isinstance(verdict, Broken)
+    assert text in verdict.reason
+    assert "test_caught_errors.py" in verdict.reason
+
+
+@pytest.mark.parametrize("by", ENGINES)
+def test_a_script_cannot_hide_an_error(by):
+    with pytest.raises(ProtocolError, match="give a collection"):
+        verdict_on(script_with(lambda: choose("ab")), by=by)
+
+
+def test_a_deadline_that_has_passed_ends_a_wait_at_once():
+    class Late(Node):
+        timeouts: int = 0
+
+        async def on_start(self, host):
+            await host.sleep(-1)
+            await host.sleep((-2, -1))
+            try:
+                await host.call("s", Server.get(), timeout=-1)
+            except TimeoutError:
+                self.timeouts += 1
+            try:
+                await host.until(lambda: False, timeout=-0.5)
+            except TimeoutError:
+                self.timeouts += 1
+
+    def scenario():
+        return World.of(Server("s"), Late("n"), timing=Timing(latency=(1, 2)))
+
+    run = happysim.simulate(scenario, seed=1, until=0.1)
+    assert run.world["n"].timeouts == 2
+    assert sleep(-1) == sleep(0)
+    assert call("s", Ping(), timeout=-1) == call("s", Ping(), timeout=0)
+
+
+def has_warning(verdict):
+    return any("but was caught" in note for note in verdict.notes)
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda: plain_node(by_exception, fail),
+        lambda: plain_node(by_suppress, fail),
+        lambda: waiting_node(fail),
+        lambda: gathering_node(fail),
+        lambda: script_with(lambda: fail(Server("s"))),
+    ],
+)
+def test_a_caught_assertion_gets_a_warning(make, by):
+    verdict = verdict_on(make(), by=by)
+    assert not verdict.broken
+    assert has_warning(verdict)
+
+
+def test_an_expected_assertion_gets_no_warning():
+    def expecting(attempt, host):
+        with suppress(AssertionError):
+            attempt(host)
+
+    assert not has_warning(verdict_on(plain_node(expecting, fail)))
