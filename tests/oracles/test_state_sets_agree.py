@@ -62,7 +62,7 @@ def test_verdicts_and_reachable_combinations_are_those_of_bfs() -> None:
         ("voting", "attempts finished with free messages"),
         ("gossip", "converges: proved"),
         ("ticking", "free Broken"),
-        ("calling", "tcp: proved"),
+        ("calling", "tcp: run replayed"),
     ],
 )
 def test_the_other_families_agree_with_bfs(family: str, exercised: str) -> None:

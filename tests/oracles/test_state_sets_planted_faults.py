@@ -130,6 +130,12 @@ FAULTS = {
     "replies are lost with their connection": Fault(
         TcpSteps, "messages", "else FIRST", "else _ENDED", 3, "tcp"
     ),
+    "a notice fails no call": Fault(
+        TcpSteps, "_variants", "[*for_closes, _ENDED]", "for_closes", 7, "calling"
+    ),
+    "a close fails no call": Fault(
+        TcpSteps, "_variants", "[FIRST, _OTHER]", "[_OTHER]", 63, "calling"
+    ),
     "any write repairs a difference": Fault(
         AgreementCheck, "_passes", "return False", "return replicas.has_written", 0, "gossip"
     ),
