@@ -147,8 +147,8 @@ def caught_errors(log: ErrorLog, site: Site | None) -> Iterator[BaseException]:
             if not site.raises_caught_assertions:
                 site.assumed.add(warning_of(site.name, _place(*raiser)))
                 continue
-        if entry.where and isinstance(error, HappysimError | AssertionError):
-            vars(error)["happysim_where"] = entry.where
+            if entry.where:
+                vars(error)["happysim_where"] = entry.where
         yield error
 
 

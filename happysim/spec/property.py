@@ -56,6 +56,7 @@ from happysim.spec.judging.traits import Traits
 from happysim.spec.judging.violations import unless_skipped
 from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import BOUNDS, Bounds, Scenario, ScenarioLike, scenario_of
+from happysim.worlds.client_history.impossible import ImpossibleHistory
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
@@ -192,6 +193,8 @@ class Property(Traits):
         self, error: BaseException, function: Callable[..., Any], arguments: Sequence[Any] = ()
     ) -> str | None:
         """For the engine: interpret `error`, which `function` has raised for `arguments`."""
+        if isinstance(error, ImpossibleHistory) and self._is_violated_by_failure_of(function):
+            return unless_skipped(self, str(error))
         raise_unless_failed_assertion(self, error, function)
         if self.sort is not _REACHABLE:
             return self._violation(explain_with_calls(error), error, function, arguments)
@@ -200,6 +203,12 @@ class Property(Traits):
         if not only_asserts(self.function):
             raise ambiguous_goal_error(self, error) from error
         return GO_ON
+
+    def _is_violated_by_failure_of(self, function: Callable[..., Any]) -> bool:
+        """Return whether a false result of `function` is a violation, and not an unmet goal."""
+        if self.sort.is_of_goal or self.is_condition:
+            return False
+        return function is self.function or self.sort is Sort.MONITOR
 
     def _violation(
         self,

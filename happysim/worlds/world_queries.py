@@ -18,6 +18,7 @@ from happysim.model.script import Operation, Request
 from happysim.model.topology import Network
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.client_history.history import History
+from happysim.worlds.client_history.impossible import checked, possible_part
 from happysim.worlds.stopped_clock import STOPPED_AT
 from happysim.worlds.tables.rows import Envelope, FaultState
 from happysim.worlds.views.nodes_by_name import NodesByName
@@ -140,8 +141,12 @@ class WorldQueries(WorldParts, NodesByName):
     @property
     def history(self) -> History:
         """The clients' calls and their results so far."""
-        history: History = self._read(("history",))
-        return history
+        return checked(self._read(("history",)))
+
+    @property
+    def possible_history(self) -> History:
+        """For the engine: `history`, up to an event that has made it impossible."""
+        return possible_part(self._read(("history",)))
 
     @property
     def network(self) -> Network:

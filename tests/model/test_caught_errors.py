@@ -316,6 +316,33 @@ def test_a_bad_argument_of_a_wait_is_a_violation_even_if_it_is_caught(text, by):
     assert "test_caught_errors.py" in verdict.reason
 
 
+def test_a_bad_argument_names_the_handler_that_waits():
+    class Waiting(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            await host.sleep(None)
+
+    assert verdict_on(Waiting("n")).reason.startswith("Waiting.on_start on n raised BadArgument")
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize(
+    ("attempt", "text"),
+    [
+        (lambda host: host.complete(1), "has no open call"),
+        (lambda host: [host.invoke("a"), host.invoke("b")], "while its 'a' is open"),
+    ],
+)
+def test_an_impossible_history_violates_the_properties_that_read_it(attempt, text, by):
+    @always(lambda: World.of(plain_node(plainly, attempt)))
+    def is_short(world):
+        return len(world.history.calls) < 5
+
+    verdict = check(is_short, by=by, workers=1)
+    assert isinstance(verdict, Broken)
+    assert text in verdict.reason
+
+
 def test_a_message_that_no_node_handles_is_an_error():
     @message
     class Unknown: ...

@@ -16,7 +16,7 @@ from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.local_graph import LocalGraph, Transition
 from happysim.search.state_sets.region import Region
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.client_history.events import HistoryError
+from happysim.worlds.client_history.impossible import is_impossible
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -189,14 +189,14 @@ class Model:
 
     def changed(self, shared: int, change: int) -> int:
         """See `SetModel`. Raises `Declined` if only a repeated message may be at fault."""
-        try:
-            return self._graph.shared.changed(shared, change)
-        except HistoryError as error:
+        after = self._graph.shared.changed(shared, change)
+        history = -1 if after == NONE else self._graph.shared.history(after)
+        if history >= 0 and is_impossible(self._graph.tables.histories.values[history]):
             if self._mode.is_loose or self._mode.omits_steps:
-                raise Declined("a repeated message makes the history impossible") from error
+                raise Declined("a repeated message makes the history impossible")
             if self._graph.network.is_weaker:
-                raise Declined("messages out of order make the history impossible") from error
-            raise
+                raise Declined("messages out of order make the history impossible")
+        return after
 
     def class_of(self, check: int, slot: int, before: int, after: int) -> int:
         """See `SetModel`."""

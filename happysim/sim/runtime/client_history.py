@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections import deque
 from typing import Any
 
+from happysim.worlds.client_history.events import HistoryError
 from happysim.worlds.client_history.history import History
+from happysim.worlds.client_history.impossible import is_impossible, made_impossible
 
 
 class ClientHistory:
@@ -40,11 +42,19 @@ class ClientHistory:
         history = self._history
         for _ in range(version - self.version + len(self._unapplied)):
             what, client, value = self._unapplied.popleft()
-            if what == "invoke":
-                history = history.invoke(client, value)
-            elif what == "complete":
-                history = history.complete(client, value)
-            else:
-                history = history.abandon(client)
+            history = _after(history, what, client, value)
         self._history = history
         return history
+
+
+def _after(history: History, what: str, client: str, value: Any) -> History:
+    if is_impossible(history):
+        return history
+    try:
+        if what == "invoke":
+            return history.invoke(client, value)
+        if what == "complete":
+            return history.complete(client, value)
+    except HistoryError as error:
+        return made_impossible(history, error)
+    return history.abandon(client)

@@ -26,6 +26,7 @@ from happysim.spec.judging.errors import NotInSimulation
 from happysim.spec.property import PropertyError
 from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.worlds.client_history.history import History
+from happysim.worlds.client_history.impossible import checked
 from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.tables.rows import Envelope
 from happysim.worlds.tables.tables import Tables
@@ -333,7 +334,7 @@ class LiveWorld(NodesByName):
         """The client operations so far."""
         self._note(HISTORY)
         history = self._cluster.history
-        return history.before_step() if self._is_past else history.so_far()
+        return checked(history.before_step() if self._is_past else history.so_far())
 
     @property
     def in_flight(self) -> tuple[Message, ...]:

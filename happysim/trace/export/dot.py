@@ -54,7 +54,7 @@ def description(graph: StateGraph) -> list[str]:
 
 def _facts(state: State) -> list[str]:
     world = state.world
-    history = str(world.history).splitlines() if world.history_number >= 0 else []
+    history = str(world.possible_history).splitlines() if world.history_number >= 0 else []
     return [*world.lines(), *(f"history: {line}" for line in history)]
 
 

@@ -107,7 +107,7 @@ def _state(world: World, budgets: Sequence[str]) -> dict[str, Any]:
             texts = world.tables.state_text(slot, world.state_number(slot))
             nodes.append([process.name, _node(process.at(state), state, texts)])
     left, links = world.faults_left, [{"#tup": [*each]} for each in sorted(world.cut_links)]
-    calls = world.history.calls if world.history_number >= 0 else ()
+    calls = world.possible_history.calls if world.history_number >= 0 else ()
     return {
         "nodes": {"#map": nodes},
         "programs": {"#map": list(_programs(world))},

@@ -14,14 +14,16 @@ def call_notes(before: World, after: World) -> Iterator[str]:
     """
     if before.history_number == after.history_number:
         return
-    new_lanes = dict(after.history.lanes).keys() - dict(before.history.lanes).keys()
+    new_lanes = (
+        dict(after.possible_history.lanes).keys() - dict(before.possible_history.lanes).keys()
+    )
     # A call that is given up moves to a lane of its own, such as `c1~1`.
     giving_up = {lane.partition("~")[0] for lane in new_lanes if "~" in lane}
-    for lane, calls in sorted(after.history.lanes, key=lambda pair: "~" not in pair[0]):
+    for lane, calls in sorted(after.possible_history.lanes, key=lambda pair: "~" not in pair[0]):
         client, is_given_up, _ = lane.partition("~")
         if client in after.script_calls:
             continue
-        earlier = before.history.of(lane)
+        earlier = before.possible_history.of(lane)
         if lane in giving_up:
             earlier = tuple(call for call in earlier if call.done)
         for index in range(max(len(earlier) - 1, 0), len(calls)):

@@ -10,7 +10,9 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import Any
 
+from happysim.worlds.client_history.events import HistoryError
 from happysim.worlds.client_history.history import History, Lane, Record, SharedRecord
+from happysim.worlds.client_history.impossible import is_impossible, made_impossible
 from happysim.worlds.tables.rows import Numbering
 
 # The numbers of the lanes of a history, in order of client.
@@ -58,15 +60,20 @@ class HistoryTable:
     def after(self, history: int, batch: int) -> int:
         """Return the number of the history that follows number `history` by the events `batch`.
 
-        `batch` is the number of a list of invocations and completions. Raises the errors of
-        `History`.
+        `batch` is the number of a list of invocations and completions. If one of them cannot
+        follow, the result is an impossible history.
         """
+        if is_impossible(self.values[history]):
+            return history
         records = self._records.get(batch)
         if records is None:
             records = self._records[batch] = tuple(map(SharedRecord, self._batches.values[batch]))
         key = self._keys.values[history]
         for record in records:
-            key = self._key_after(key, record)
+            try:
+                key = self._key_after(key, record)
+            except HistoryError as error:
+                return self.number(made_impossible(History(self._lanes_of(key)), error))
         number = self._keys.number(key)
         if number >= len(self.values):
             self._keep(number, self.values[history].grown(self._lanes_of(key), records))

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Host, Node, World, always, check, duplicating, message, on, unordered
+from happysim import Host, Node, World, always, bfs, check, duplicating, message, on, unordered
 from happysim.proofs import state_sets
-from happysim.worlds.client_history.events import HistoryError
 from tests.oracles.state_sets_modes import FREE, limited
 
 
@@ -44,9 +43,11 @@ def test_a_response_that_only_the_loose_mode_repeats_is_not_an_error() -> None:
     assert check(answered_at_most_once, by=state_sets()).holds
 
 
-def test_a_response_that_the_network_repeats_is_an_error() -> None:
-    with pytest.raises(HistoryError, match="has no open call"):
-        check(answered_at_most_once.over(call, network=duplicating), by=state_sets())
+@pytest.mark.parametrize("by", [state_sets(), bfs(), None])
+def test_a_response_that_the_network_repeats_is_a_violation(by) -> None:
+    verdict = check(answered_at_most_once.over(call, network=duplicating), by=by)
+    assert verdict.broken
+    assert "has no open call" in verdict.reason
 
 
 def test_a_response_that_only_a_free_message_repeats_is_not_an_error() -> None:
