@@ -33,7 +33,14 @@ FIELD = "__import__('dataclasses').field"
         ("f(when=lambda self: a)", ["f(when=lambda self: True)"]),
         ("x = max(a, b)", ["x = a", "x = b"]),
         ("x |= a", ["x = a"]),
-        ("with self.lock: x", ["with __import__('contextlib').nullcontext(): x"]),
+        ("with self.lock: x", ["if True: x"]),
+        ("async with host.lock('a'), f() as g: x", ["async with f() as g: x"]),
+        ("with (a_lock,  # a: b\n  b_lock,\n): x", ["with a_lock: x", "with b_lock: x"]),
+        ("def f():\n if a: raise E", []),
+        (
+            "@remote(raises=E)\ndef f():\n if a: raise E",
+            ["@remote(raises=E)\ndef f():\n if False: raise E"],
+        ),
         ("with self.clock: x", []),
     ],
 )
@@ -46,6 +53,14 @@ def test_a_mutant_keeps_the_numbers_of_later_lines() -> None:
     source = "def f():\n    host.sync(\n    )\n    x = (a\n        and b)\n    return x\n"
     for mutant in wanted_mutants(source, None):
         assert mutant.source(source).splitlines()[5] == "    return x"
+
+
+def test_an_awaited_call_is_removed_like_a_send() -> None:
+    source = "async def f(host):\n    host.send(a, b)\n    await host.call(a, b)\n"
+    assert [mutant.name for mutant in wanted_mutants(source, None)] == [
+        "f: host.send(a, b) -> nothing",
+        "f: await host.call(a, b) -> nothing",
+    ]
 
 
 def test_only_code_that_the_nodes_use_is_mutated() -> None:

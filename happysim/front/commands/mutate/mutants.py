@@ -8,7 +8,7 @@ The mutation operators are the usual ones (DeMillo, Lipton and Sayward 1978):
 - an integer is incremented and decremented; a `not` is removed;
 - the condition of an `if` (in a statement, an expression or a comprehension) becomes True and
   False; that of a `while` becomes False;
-- a bare `return`, and a statement that is only a call, are removed;
+- a bare `return`, and a statement that is only a call or an `await`, are removed;
 - optionally, an assignment to a field or an item is removed.
 
 Annotations, strings, `raise` and `assert` are not mutated, nor are functions that only validate or
@@ -80,12 +80,13 @@ class Mutant:
     def source(self, original: str) -> str:
         """Return `original` with this mutation applied. Other lines keep their numbers."""
         data = original.encode()
-        line_breaks = "\n" * data.count(b"\n", self.start, self.end)
-        if _is_statement(self.after):
-            after = self.after + line_breaks
-        else:
-            after = f"({self.after}{line_breaks})"
+        after = self._replacement("\n" * data.count(b"\n", self.start, self.end))
         return (data[: self.start] + after.encode() + data[self.end :]).decode()
+
+    def _replacement(self, line_breaks: str) -> str:
+        if _is_statement(self.after):
+            return self.after + line_breaks
+        return f"({self.after}{line_breaks})"
 
 
 def mutants(source: str, assignments: bool = False) -> list[Mutant]:
@@ -205,7 +206,7 @@ def _own_changes(node: ast.AST) -> Iterator[tuple[_Node, str]]:
             yield node, str(not value)
         case ast.Constant(value=int() as value):
             yield from ((node, str(value + more)) for more in (1, -1))
-        case ast.Return(value=None) | ast.Expr(value=ast.Call()):
+        case ast.Return(value=None) | ast.Expr(value=ast.Call() | ast.Await()):
             yield node, "pass"
 
 

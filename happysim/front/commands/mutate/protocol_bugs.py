@@ -23,7 +23,8 @@ _SYNC = re.compile(r"_*(sync|fsync|fdatasync|flush|persist|save)(_\w+)?")
 _LOCK = re.compile(r"(\w*_)?(r?lock|mutex|semaphore)s?", re.IGNORECASE)
 # A mutant cannot add an import statement, because it is one edit.
 _PLAIN_FIELD = "__import__('dataclasses').field"
-_NO_LOCK = "__import__('contextlib').nullcontext()"
+# What follows the last item of a `with`, up to its colon.
+_END_OF_HEADER = re.compile(rb"(?:#.*|[^:#])*")
 # The parameter through which `connect` passes the durable part after a restart.
 _SAVED = "saved"
 
@@ -46,12 +47,19 @@ BUGS_OF_DISKS = Bug.FORGOTTEN_FIELD, Bug.DROPPED_SYNC
 class ProtocolBug(Mutant):
     """A mutant that makes a `bug`. `title` describes it, if the replacement would not.
 
-    `fields` are the durable fields that it forgets.
+    `fields` are the durable fields that it forgets. With a `keyword`, it replaces the header of a
+    block, and `after` follows that keyword.
     """
 
     bug: Bug
     title: str = ""
     fields: tuple[str, ...] = ()
+    keyword: str = ""
+
+    def _replacement(self, line_breaks: str) -> str:
+        if self.keyword:
+            return f"{self.keyword} ({self.after}{line_breaks})"
+        return super()._replacement(line_breaks)
 
     @property
     def name(self) -> str:
@@ -81,18 +89,25 @@ def protocol_bugs(source: str) -> list[ProtocolBug]:
     repeats: Counter[str] = Counter()
     tree, starts = ast.parse(source), line_starts(source)
     has_saved = any(isinstance(node, ast.arg) and node.arg == _SAVED for node in ast.walk(tree))
+    refusals = _refusals(tree)
     for scope, node in nodes_in_scope(tree, Scope()):
-        edits = [*_forgotten_fields(node), *_dropped_calls(node), *_overwrites(node)]
+        edits = [*_forgotten_fields(node), *_dropped_syncs(node), *_overwrites(node)]
         # With `saved`, a shorter list of attributes would only break the code that unpacks it.
         edits += _forgotten_saved(node) if has_saved else _forgotten_attributes(node)
-        edits += _dropped_conditions(node)
-        for edit in edits:
-            plain = mutant_at(starts, scope, edit.node, edit.after)
-            mutant = ProtocolBug(**vars(plain), bug=edit.bug, title=edit.title, fields=edit.fields)
+        edits += _dropped_conditions(node, refusals)
+        bugs = [_bug_for(edit, starts, scope) for edit in edits]
+        if isinstance(node, ast.With | ast.AsyncWith):
+            bugs += _dropped_locks(node, source, starts, scope)
+        for mutant in bugs:
             if mutant.edit not in found:
                 repeats[mutant.name] += 1
                 found[mutant.edit] = replace(mutant, repeat=repeats[mutant.name])
     return sorted(found.values(), key=lambda mutant: mutant.edit)
+
+
+def _bug_for(edit: _Edit, starts: list[int], scope: Scope) -> ProtocolBug:
+    plain = mutant_at(starts, scope, edit.node, edit.after)
+    return ProtocolBug(**vars(plain), bug=edit.bug, title=edit.title, fields=edit.fields)
 
 
 def _forgotten(node: ast.expr | ast.stmt, after: str, fields: list[str]) -> _Edit:
@@ -151,15 +166,31 @@ def _without_saved(test: ast.expr, fields: list[str]) -> Iterator[_Edit]:
         yield _forgotten(test, "True", fields)
 
 
-def _dropped_calls(node: ast.AST) -> Iterator[_Edit]:
-    """Leave out a call that syncs, or the taking of a lock."""
+def _dropped_syncs(node: ast.AST) -> Iterator[_Edit]:
+    """Leave out a call that syncs."""
     match node:
         case ast.Expr(value=ast.Call() | ast.Await() as call) if _SYNC.fullmatch(last_name(call)):
             yield _Edit(Bug.DROPPED_SYNC, node, "pass")
-        case ast.withitem(context_expr=lock, optional_vars=None):
-            name = last_name(lock.value if isinstance(lock, ast.Subscript) else lock)
-            if _LOCK.fullmatch(name):
-                yield _Edit(Bug.DROPPED_LOCK, lock, _NO_LOCK, f"{ast.unparse(lock)} is not taken")
+
+
+def _dropped_locks(
+    node: ast.With | ast.AsyncWith, source: str, starts: list[int], scope: Scope
+) -> Iterator[ProtocolBug]:
+    """Leave a lock out of a `with`. A node accepts no other context manager in its place."""
+    last = node.items[-1].optional_vars or node.items[-1].context_expr
+    rest = _END_OF_HEADER.match(source.encode(), mutant_at(starts, scope, last, "").end)
+    assert rest is not None, "the pattern matches an empty text"
+    for item in node.items:
+        lock = item.context_expr
+        name = last_name(lock.value if isinstance(lock, ast.Subscript) else lock)
+        if item.optional_vars is not None or not _LOCK.fullmatch(name):
+            continue
+        others = ", ".join(ast.unparse(other) for other in node.items if other is not item)
+        keyword = "with" if isinstance(node, ast.With) else "async with"
+        title = f"{ast.unparse(lock)} is not taken"
+        bug = _bug_for(_Edit(Bug.DROPPED_LOCK, lock, others or "True", title), starts, scope)
+        start = starts[node.lineno - 1] + node.col_offset
+        yield replace(bug, start=start, end=rest.end(), keyword=keyword if others else "if")
 
 
 def _overwrites(node: ast.AST) -> Iterator[_Edit]:
@@ -176,8 +207,21 @@ def _overwrites(node: ast.AST) -> Iterator[_Edit]:
             yield _Edit(Bug.OVERWRITE, node, f"{ast.unparse(target)} = {ast.unparse(value)}")
 
 
-def _dropped_conditions(node: ast.AST) -> Iterator[_Edit]:
-    """Leave out one condition of a guard, or the guard if it has only one."""
+def _refusals(tree: ast.Module) -> set[ast.AST]:
+    """Return each `raise` in a remote method that sends exceptions to its caller."""
+    found: set[ast.AST] = set()
+    for node in ast.walk(tree):
+        for decorator in getattr(node, "decorator_list", ()):
+            if isinstance(decorator, ast.Call) and last_name(decorator) == "remote":
+                found.update(inner for inner in ast.walk(node) if isinstance(inner, ast.Raise))
+    return found
+
+
+def _dropped_conditions(node: ast.AST, refusals: set[ast.AST]) -> Iterator[_Edit]:
+    """Leave out one condition of a guard, or the guard if it has only one.
+
+    A guard that only raises validates its input, unless that is one of the `refusals`.
+    """
     match node:
         case ast.BoolOp(op=ast.And()):
             yield from _without_one_operand(node)
@@ -187,7 +231,7 @@ def _dropped_conditions(node: ast.AST) -> Iterator[_Edit]:
             yield from _without_one_operand(test)
         case ast.If(test=test, body=body, orelse=[]) if not isinstance(test, ast.BoolOp):
             is_rejection = isinstance(body[-1], ast.Return | ast.Continue | ast.Raise)
-            if not isinstance(body[0], ast.Raise):
+            if body[0] in refusals or not isinstance(body[0], ast.Raise):
                 yield _Edit(Bug.DROPPED_GUARD, test, str(not is_rejection))
         case ast.keyword(arg="when", value=ast.Lambda(body=test)):
             if not (isinstance(test, ast.BoolOp) and isinstance(test.op, ast.And)):
