@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 from typing import Any, NamedTuple
 
 from happysim.conformance.mapping import Entry, LogError, LogMapping
@@ -15,6 +16,7 @@ from happysim.conformance.values import ABSENT, Difference, Record, agrees, diff
 from happysim.errors import HappysimError
 from happysim.model.choice import BUDGET_OF, OF_MESSAGES, OF_NETWORK, Choice, Kind
 from happysim.model.message_class import message_class
+from happysim.model.waiting.text import answer_names, is_answer
 from happysim.worlds.schedule_steps import MessageContent, schedule_step
 from happysim.worlds.step_data import Step, fields_of
 from happysim.worlds.step_lookup import find, is_skipped, moves_like
@@ -209,9 +211,15 @@ def arguments_of(step: Step) -> Record:
 
 
 def handled_by(world: World, node: str) -> set[str]:
-    """Return the names of the message classes that `node` handles."""
+    """Return the names of the messages that `node` handles, with the answers to its calls."""
     kinds = world.node_classes.get(node, ())
-    return {each.__name__ for kind in kinds for each in kind.happysim_handlers.messages}
+    messages = {message for kind in kinds for message in kind.happysim_handlers.messages}
+    names = {message.__name__ for message in messages if not is_answer(message)}
+    if any(map(is_answer, messages)):
+        for callee in chain.from_iterable(world.node_classes.values()):
+            for request in callee.happysim_handlers.message_names:
+                names.update(answer_names(request))
+    return names
 
 
 def _names_of(step: Step) -> tuple[str, ...]:

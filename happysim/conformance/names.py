@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable
+from itertools import filterfalse
 
 from happysim.conformance.mapping import Entry, LogError
 from happysim.content.codec import field_names
@@ -11,6 +12,7 @@ from happysim.model.choice import Kind
 from happysim.model.foreign import Foreign
 from happysim.model.tcp.notices import NOTICE_NAMES
 from happysim.model.timer import ANY_TIMER
+from happysim.model.waiting.text import answer_names, is_answer
 from happysim.trace.divergence.stale_names import stale_name
 from happysim.worlds.step_data import parameters_of
 from happysim.worlds.world import World
@@ -38,13 +40,20 @@ class Names:
         self._worlds, self._is_open = worlds, False
         self._nodes = {name for each in worlds for name in each.tables.names}
         self._declared = defaultdict[str, set[str]](set)
-        for kind in {e for world in worlds for some in world.node_classes.values() for e in some}:
+        kinds = {e for world in worlds for some in world.node_classes.values() for e in some}
+        has_calls = any(kind.happysim_routines is not None for kind in kinds)
+        for kind in kinds:
             own = kind.happysim_handlers
             self._is_open |= own.is_open or Foreign in own.messages or ANY_TIMER in own.timers
             for name, method in (*own.timers.items(), *((each, each) for each in own.actions)):
                 self._declared[name].update(parameters_of(getattr(kind, method)))
-            for each in own.receives:
-                self._declared[each.__name__].update(field_names(each), ["message"])
+            for message in filterfalse(is_answer, own.receives):
+                self._declared[message.__name__].update(field_names(message), ["message"])
+            if has_calls:
+                for request in own.message_names:
+                    returns, raises = answer_names(request)
+                    self._declared[returns].update(["call", "result"])
+                    self._declared[raises].update(["call", "error"])
         self._steps = {*_BUILT_IN, *Kind, *self._declared}
 
     def undeclared(self, names: Iterable[str]) -> list[str]:
