@@ -30,11 +30,15 @@ def _corrupted(value: Any) -> Frozen:
     if isinstance(value, str) and value:
         last = chr(ord(value[-1]) ^ 1)
         return value[:-1] + (last if last.isprintable() else "?")
-    return value[:-1] + bytes([value[-1] ^ 1]) if value else None
+    if isinstance(value, bytes) and value:
+        return value[:-1] + bytes([value[-1] ^ 1])
+    return None
 
 
 def _corrupted_parts(value: tuple[Any, ...]) -> Frozen:
     made, *rest = value
+    if getattr(made, "_is_of_node", False):  # A node's `host.operation` is not the user's data.
+        return None
     if made is bool:
         return (bool, not rest[0])
     if made is float:

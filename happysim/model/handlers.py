@@ -219,6 +219,34 @@ class Handlers:
             found[PeerClosed] = found[Disconnected]
         return found
 
+    def handler_of(self, message: type) -> str | None:
+        """Return the name of the handler for a `message` that has arrived, or None.
+
+        As in any RPC system, a remote method takes the requests for another version of itself, if
+        they have its name, and its parameters accept their arguments.
+        """
+        receives = self.receives
+        if handler := receives.get(message):
+            return handler
+        request = self.namesake_of(message)
+        return receives[request] if request and _takes_arguments(request, message) else None
+
+    def namesake_of(self, message: type) -> type | None:
+        """If `message` is a request, return that of this class's remote method with its name."""
+        if hasattr(message, "happysim_is_request"):
+            for request, handler in self.messages.items():
+                if handler == message.__name__ + SERVER_SUFFIX:
+                    return request
+        return None
+
+
+def _takes_arguments(request: Any, other: Any) -> bool:
+    """Return whether the remote method of `request` can be called with the fields of `other`."""
+    parameters = dataclasses.fields(request)
+    needed = {field.name for field in parameters if field.default is dataclasses.MISSING}
+    given = {field.name for field in dataclasses.fields(other)}
+    return needed <= given <= {field.name for field in parameters}
+
 
 def users_name(handler: str) -> str:
     """Return the method that the user has written for `handler`, or "" if it only ends waits."""

@@ -106,10 +106,41 @@ class TimedOut:
 
     The call is indeterminate (Jepsen's `:info`): it may still take effect, now or later, and it
     stays open in the history. Use `isinstance` to distinguish it from a falsy response.
+
+    It is also the result if a remote method raises `TimeoutError` or `ConnectionError`. It then
+    has the attributes `error` and `message`, like `Rejected`.
     """
 
     def __bool__(self) -> bool:
         return False
+
+
+@dataclass(frozen=True, eq=False)
+class PassedOn(TimedOut):
+    """The response of a remote method that passes on a timeout or a lost connection.
+
+    `error` names the exception's class, and `message` is its text. It equals `TimedOut()`.
+    """
+
+    error: str
+    message: str
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, PassedOn):
+            return (self.error, self.message) == (other.error, other.message)
+        return isinstance(other, TimedOut)
+
+    def __hash__(self) -> int:
+        return hash(TimedOut())
+
+
+# Saved traces show each exception that is sent to a script by this name.
+PassedOn.__name__ = "Rejected"
+
+
+def ending_of(value: Any) -> str:
+    """Return the event of the history for a call whose response has `value`."""
+    return "abandon" if type(value) is PassedOn else "complete"
 
 
 def call(to: str, message: Any, timeout: float | None = None) -> Request:

@@ -31,6 +31,7 @@ from weakref import WeakKeyDictionary
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.model.alterations import Alterations
 from happysim.model.dry_runs import Call, DryRuns, Questions, Result, Send, State
 from happysim.model.fields import ghost
 from happysim.model.foreign import Foreign
@@ -40,9 +41,6 @@ from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.tcp.notices import is_notice
 from happysim.model.timer import DataTimer
-
-# Takes an honest message and its receiver's name. Returns the altered messages.
-Alter = Callable[[Any, str], list[Any]]
 
 NO_LIE = "no lie"
 # The entries of each cache of a traitor. A long simulation must not fill the memory with them.
@@ -100,16 +98,16 @@ class _Step(NamedTuple):
 class Traitor:
     """Adds lies to the steps of nodes of the class `kind`, from up to `states_max` other states."""
 
-    def __init__(self, kind: type[Node], states_max: int, alter: Alter | None) -> None:
+    def __init__(self, kind: type[Node], states_max: int, alterations: Alterations) -> None:
         self._kind = kind
         self._field_names = " ".join(kind.happysim_fields)
         self._states_max = states_max
-        self._alter = alter
+        self._alterations = alterations
         self._steps: WeakKeyDictionary[Site, _Steps] = WeakKeyDictionary()
 
     def __reduce__(self) -> tuple[Any, ...]:
         # An executor may get the node's class by value, and weak references cannot be pickled.
-        return Traitor, (self._kind, self._states_max, self._alter)
+        return Traitor, (self._kind, self._states_max, self._alterations)
 
     def handle(
         self, node: Any, host: Host, name: str, arguments: tuple[Any, ...], run: Callable[[], Any]
@@ -117,7 +115,7 @@ class Traitor:
         """Let `node` lie, and then `run` its handler `name`, which has been given `arguments`."""
         steps = self._steps.get(host._site)
         if steps is None:
-            steps = self._steps[host._site] = _Steps(self._kind, host._site, self._alter)
+            steps = self._steps[host._site] = _Steps(self._kind, host._site, self._alterations)
         if node._field_names != self._field_names:
             node._field_names = self._field_names
             node._other_states = frozenset()
@@ -154,7 +152,7 @@ class Traitor:
         if host._sender is None:
             return Call(name, tuple(map(freeze, arguments)))
         sender, message = arguments
-        if type(message) not in self._kind.happysim_handlers.receives:
+        if self._kind.happysim_handlers.handler_of(type(message)) is None:
             message = Foreign.of(message, host._where)
         return Call(name, (freeze(sender), freeze(message)), sender, host.operation)
 
@@ -162,12 +160,13 @@ class Traitor:
 class _Steps:
     """Computes each `_Step` of the traitor at `site`. Caches the runs that ask no `Questions`."""
 
-    def __init__(self, kind: type[Node], site: Site, alter: Alter | None) -> None:
+    def __init__(self, kind: type[Node], site: Site, alterations: Alterations) -> None:
+        self._site = site
         self._runs = DryRuns(kind, site)
         self._peers = {name: site.receivers[name] for name in site.peers}
-        self._alter = alter
+        self._alterations = alterations
         self._own_calls = lru_cache(_CACHED_MAX)(self._runs.own_calls)
-        self._altered = lru_cache(_CACHED_MAX)(self._alterations)
+        self._altered = lru_cache(_CACHED_MAX)(self._mutations)
         self._results: dict[tuple[State, Call], list[Result]] = {}
         # A search repeats a handler for each of its choices.
         self._last: tuple[object, _Step] | None = None
@@ -223,13 +222,16 @@ class _Steps:
                 self._results[state, call] = results
         return results
 
-    def _alterations(self, send: Send) -> list[Send]:
-        if self._alter is None or isinstance(send.to, Operation):
+    def _mutations(self, send: Send) -> list[Send]:
+        if self._alterations.mutate is None:
             return []
         message = thaw(send.message)
+        if isinstance(send.to, Operation):
+            answers = self._alterations.mutated_answers(message, send.to, self._site)
+            return [Send(send.to, freeze(answer)) for answer in answers or ()]
         if isinstance(message, Foreign):
             message = message.value
-        others = self._alter(message, send.to)
+        others = self._alterations.of_message(message, send.to)
         return [self._runs.checked(send.to, other, "byzantine(mutate=...)") for other in others]
 
     def _copies(self, call: Call) -> list[Send]:

@@ -26,6 +26,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.tree import Constant, Tree
 from happysim.content.standard_values import FORMS, standard_class, standard_name
 from happysim.model.waiting.calls import ErrorClass
+from happysim.model.waiting.methods import RemoteMember
 from happysim.real.errors import SpawnError
 from happysim.real.schema_migration import Layouts, Renamed, layout_of, rearranged
 
@@ -186,6 +187,8 @@ class Encoding:
         found: Any = sys.modules.get(module)
         for part in path.split("."):
             found = getattr(found, "__dict__", {}).get(part)
+        if isinstance(found, RemoteMember):
+            found = vars(found)["request"]
         if not isinstance(found, type) or not _is_plain(found):
             raise ValueError(
                 f"{name!r:.80} is not a dataclass, named tuple or enum that this process has "

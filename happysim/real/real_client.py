@@ -20,6 +20,7 @@ from happysim.model.script import (
     Script,
     Sleep,
     TimedOut,
+    ending_of,
 )
 from happysim.model.site import Site
 from happysim.real.connections import Link, Wiring
@@ -90,7 +91,8 @@ class RealClient:
             await asyncio.wait([answer], timeout=None if limit is None else limit / NS_PER_S)
         finally:
             result = answer.result() if answer.done() else TimedOut()
-            self._record("complete" if answer.done() else "abandon", self._site.name, result)
+            ending = ending_of(result) if answer.done() else "abandon"
+            self._record(ending, self._site.name, result)
         return result
 
     async def run(self, script: Script) -> Any:

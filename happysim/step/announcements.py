@@ -12,10 +12,12 @@ from functools import partial
 from itertools import count
 from typing import Any, NamedTuple
 
-from happysim.content.freeze import Frozen, freeze_attributes
+from happysim.content.freeze import Frozen, freeze, freeze_attributes, thaw
+from happysim.model.answers import reply_in
 from happysim.model.crash_point import RETURN
 from happysim.model.host import Host
 from happysim.model.node import Node
+from happysim.model.script import Operation
 
 # `RECORD` is an entry in the clients' history or a forged message. `STOP` is a sync, or the end of
 # the handler.
@@ -61,13 +63,26 @@ def carries(message: Frozen, before: Frozen, after: Frozen) -> bool:
 
     It does if the field has gained numbers or texts, and the message contains all of them. So
     `send(Decided(value)); self.decided = value` is an announcement, like the reverse order.
+    Only the user's data counts, and not what identifies a call.
     """
     gained = Counter(_atoms(after)) - Counter(_atoms(before))
-    return bool(gained) and gained.keys() <= {*_atoms(message)}
+    return bool(gained) and gained.keys() <= {*_atoms(_payload(message))}
 
 
-def _atoms(frozen: Frozen) -> Iterator[int | str | bytes]:
-    if type(frozen) is tuple:
+def _payload(message: Frozen) -> Frozen:
+    reply = reply_in(message)
+    if reply is None:
+        return message
+    value = reply.value
+    if isinstance(value, BaseException):
+        return freeze((*value.args, *vars(value).values()))
+    return freeze(value)
+
+
+def _atoms(frozen: Any) -> Iterator[int | str | bytes]:
+    if type(frozen) is tuple and isinstance(frozen[0], type) and issubclass(frozen[0], Operation):
+        yield from _atoms(freeze(thaw(frozen).client))
+    elif type(frozen) is tuple:
         for each in frozen:
             yield from _atoms(each)
     elif type(frozen) is not bool and isinstance(frozen, int | str | bytes):

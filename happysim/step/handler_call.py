@@ -7,13 +7,16 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any
 
+from happysim.content.codec import field_names
 from happysim.content.freeze import thaw
 from happysim.errors import DiskFull, NothingToChoose, ProtocolError, is_error
 from happysim.model.caught_errors import Unwind, runs_step
 from happysim.model.host import Host
 from happysim.model.node import Node
+from happysim.model.note import vacuous
 from happysim.model.raised import Raised
 from happysim.model.readings import Readings
+from happysim.model.site import Site
 from happysim.model.tcp.calls import HandlerStart
 from happysim.model.tcp.connections import FIRST
 from happysim.model.timer import DataTimer
@@ -140,9 +143,18 @@ def data_timer(text: Any, timers: Iterable[str]) -> DataTimer:
     return next(timer for timer in timers if timer == text and isinstance(timer, DataTimer))
 
 
-def unknown_message(kind: type[Node], name: str, message: type) -> ProtocolError:
-    """Return the error for a `message` that the node's class `kind` does not handle."""
-    return ProtocolError(
-        f"{name} runs {kind.__name__}, which does not handle {message.__name__}; add a handler, or "
-        "drop such messages with Faults(ignores_unknown=True)"
-    )
+def ignore_unknown(kind: type[Node], site: Site, message: type, is_allowed: bool) -> None:
+    """Drop a `message` that the class `kind` does not handle, if that `is_allowed`, or raise."""
+    problem = f"{site.name} runs {kind.__name__}, which does not handle {message.__name__}"
+    remedy = "add a handler"
+    if request := kind.happysim_handlers.namesake_of(message):
+        given = ", ".join(field_names(message))
+        problem += f"({given}), because its method takes ({', '.join(field_names(request))})"
+        remedy = "accept the parameters of both versions, with defaults"
+    if not is_allowed:
+        raise ProtocolError(
+            f"{problem}; {remedy}, or drop such messages with Faults(ignores_unknown=True)"
+        )
+    if request:
+        text = f"{problem}, so those calls were dropped; {remedy}, or give the method a new name"
+        site.assumed.add(vacuous(text, f"{site.name} dropped calls of {message.__name__}"))

@@ -66,6 +66,9 @@ class NodeSetup:
         self.site.timers = handlers.timers
         # The name of the handler for each class of messages.
         self._message_handlers = handlers.receives
+        for message in self.site.messages:
+            if hasattr(message, "happysim_is_request") and (name := handlers.handler_of(message)):
+                self._message_handlers[message] = name
         self.disk = NodeDisk(self.kind, self.made_with, self.site, self.faults)
         # A program crashes at its own awaits, not at the syncs of the node that runs it.
         self._has_crash_points = (

@@ -29,7 +29,7 @@ from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
 from happysim.model.waiting.text import is_answer
 from happysim.step.guards import enabled_steps
-from happysim.step.handler_call import call_handler, data_timer, new_host, unknown_message
+from happysim.step.handler_call import call_handler, data_timer, ignore_unknown, new_host
 from happysim.step.handler_result import HandlerResult, Picks, other_picks
 from happysim.step.local_step import DISABLED, NEW, UP, Event, NodeState, Outcome
 from happysim.step.node_faults import NodeFaults
@@ -39,7 +39,7 @@ from happysim.step.outcomes import result_of, result_of_failure
 from happysim.step.program_steps import step_programs
 from happysim.step.script_process import ScriptProcess
 
-__all__ = ["CHECKED_EVERY", "NodeProcess", "Process", "unknown_message"]
+__all__ = ["CHECKED_EVERY", "NodeProcess", "Process", "ignore_unknown"]
 
 
 class NodeProcess(NodeFaults):
@@ -139,9 +139,9 @@ class NodeProcess(NodeFaults):
             return Outcome(state._replace(status=UP))
         message = event.what[0]  # type: ignore[index]
         # An answer may come after an upgrade to a class that makes no calls.
-        if self.faults.ignores_unknown or is_notice(event.what) or is_answer(message):
-            return Outcome(state)
-        raise unknown_message(self.kind, self.name, message)
+        if not (is_notice(event.what) or is_answer(message)):
+            ignore_unknown(self.kind, self.site, message, self.faults.ignores_unknown)
+        return Outcome(state)
 
     def _all_runs(
         self, state: NodeState, event: Event, name: str, first: HandlerResult

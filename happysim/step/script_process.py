@@ -28,6 +28,7 @@ from happysim.model.script import (
     Sleep,
     TimedOut,
     continues_choosing,
+    ending_of,
     sends_with_choices,
 )
 from happysim.model.site import Site
@@ -242,7 +243,8 @@ class ScriptProcess:
         number, value = response_parts(event.what)
         if not state.waiting or number != self._step(state.answers).number:
             return [Outcome(state)]
-        return [self._resume(state, value, records=(("complete", self.name, value),))]
+        ending = ending_of(thaw(value))
+        return [self._resume(state, value, records=((ending, self.name, value),))]
 
     def _take(self, state: ScriptState, branch: Branch) -> Outcome:
         answers = (*state.answers, *branch.options)

@@ -120,7 +120,8 @@ class WorldQueries(WorldParts, NodesByName):
     def in_flight(self) -> tuple[Message, ...]:
         """The messages that were sent but not yet delivered or dropped, ordered by receiver.
 
-        Each has the attributes `source`, `target` and `message`. A duplicate is listed twice.
+        Each has the attributes `source`, `target` and `message`. If it answers a call, `answer` has
+        its `name`, `value` and `outcome`. A duplicate is listed twice.
         """
         return sum(map(self.in_flight_to, self.tables.names), ())
 

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from happysim import Node, Rejected, World, remote, spawn
+from happysim import Node, Rejected, TimedOut, World, remote, spawn
 from happysim.content.freeze import freeze
 from happysim.model.waiting.calls import Failure
 from happysim.networks import tcp, unordered
@@ -59,7 +59,7 @@ def test_results_exceptions_and_timeouts_cross_sockets(network):
         await nodes.call("s", Store.put("k", 5))
         assert await nodes.call("f", Front.add(keys="kk")) == 10
         assert await nodes.call("f", Front.add(keys="kx")) == Rejected("KeyError", "'x'")
-        assert await nodes.call("f", Front.relay(1, timeout=0.01)) == Rejected("TimeoutError", "")
+        assert await nodes.call("f", Front.relay(1, timeout=0.01)) == TimedOut()
 
     run(main, network)
 
@@ -119,3 +119,54 @@ def test_a_loop_over_a_dict_that_grows_raises():
     assert asyncio.run(main()) == Rejected(
         "RuntimeError", "dictionary changed size during iteration"
     )
+
+
+class Counter(Node):
+    total: int = 0
+
+    @remote
+    def add(self, host, amount: int, more: tuple[int, ...] = (), note: str = None):  # noqa: RUF013
+        self.total += amount + sum(more)
+        return self.total
+
+
+class NextCounter(Node):
+    @remote
+    def add(self, host, amount, more, note, factor=10):
+        return amount * factor
+
+
+@pytest.mark.parametrize("network", [unordered(), tcp()])
+def test_a_clients_argument_of_a_wrong_type_is_rejected_and_the_node_goes_on(network):
+    async def main():
+        async with spawn(World.of(Counter("s"), network=network)) as nodes:
+            requests = [Counter.add("1"), Counter.add(1, (2, None)), Counter.add(1.5, (2,))]
+            return [await nodes.call("s", request, timeout=60) for request in requests]
+
+    first, second, third = asyncio.run(main())
+    assert isinstance(first, Rejected)
+    assert (first.error, first.message) == ("TypeError", "add: amount must be int, not '1'")
+    assert second.message == "add: more must be tuple[int, ...], not (2, None)"
+    assert third == 3.5
+
+
+def test_a_node_takes_the_requests_of_a_process_with_another_version_of_its_class():
+    async def main():
+        async with (
+            spawn(NextCounter("s")) as new,
+            spawn(Counter("s"), addresses=new.addresses, only=[]) as old,
+        ):
+            return await old.call("s", Counter.add(2), timeout=10)
+
+    assert asyncio.run(main()) == 20
+
+
+def test_a_passed_on_timeout_stays_open_in_the_history():
+    async def main():
+        async with spawn(Gate("s"), Front("f"), history=True) as nodes:
+            return await nodes.call("f", Front.relay(1, timeout=0.01)), nodes.history
+
+    answer, history = asyncio.run(main())
+    assert answer == TimedOut()
+    assert len(history.open) == 1
+    assert not history.completed

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from happysim.errors import ProtocolError
-from happysim.model.waiting.calls import Answer, Failure, NodeCall, QuorumTimeout
+from happysim.model.waiting.calls import ANY_CALL, Answer, Failure, NodeCall, QuorumTimeout
 from happysim.model.waiting.conditions import function_of
 from happysim.model.waiting.gathering import Gatherer
 from happysim.model.waiting.misuse import not_a_request
@@ -90,9 +90,22 @@ class Caller(Gatherer):
                 return index
         return None
 
+    def _calls_to(self, callee: str, request: str) -> list[int]:
+        """Return the numbers of the calls of `request` that wait for an answer of `callee`."""
+        numbers = []
+        for task in self._tasks:
+            if task is not None and type(task.wait) is Calling and task.wait.request == request:
+                quorum = task.wait.quorum
+                if callee == task.wait.to or (quorum is not None and callee in quorum.missing):
+                    numbers.append(task.wait.number)
+        return numbers
+
     def receive(self, sender: str, answer: Answer) -> None:
         """Pass `answer` to the task that waits for it, if there is one."""
-        index = self._index_of_call(answer.number)
+        number = answer.number
+        if number == ANY_CALL and (numbers := self._calls_to(sender, answer.request)):
+            number = self._host.choose(numbers)
+        index = self._index_of_call(number)
         if index is None:
             return
         result = answer.value

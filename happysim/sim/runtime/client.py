@@ -23,6 +23,7 @@ from happysim.model.script import (
     Sleep,
     TimedOut,
     continues_choosing,
+    ending_of,
     sends_with_choices,
 )
 from happysim.sandbox.panics import exception_or_panic
@@ -265,7 +266,7 @@ class LiveClient:
             client.waiting = False
             client.aborted_step = Kind.DELIVER, route.source, message, operation
             if client._resume_script(message.value):
-                client.record("complete", client.name, message.value)
+                client.record(ending_of(message.value), client.name, message.value)
             client.aborted_step = None
         if client.observe is not None:
             client.observe(Kind.DELIVER, client, route.source, message, operation)

@@ -53,7 +53,7 @@ from happysim.step.local_step import (
     raised_in_handler,
 )
 from happysim.step.node_fields import check_fields, freeze_fields
-from happysim.step.process import NodeProcess, unknown_message
+from happysim.step.process import NodeProcess, ignore_unknown
 
 # Called after each step with its kind, process, sender, message or name, and operation.
 Observer = Callable[[Kind, Any, str, Any, Operation | None], None]
@@ -242,14 +242,14 @@ class LiveNode:
             try:
                 result = handler(host, source, message)
             except (exception_or_panic(), SystemExit, Unwind) as error:
-                live._handle_exception(error, live.kind.happysim_handlers.receives.get(kind, ""))
+                live._handle_exception(error, live.kind.happysim_handlers.handler_of(kind) or "")
                 result = None
             if host._errors:
-                live._handle_exception(None, live.kind.happysim_handlers.receives.get(kind, ""))
+                live._handle_exception(None, live.kind.happysim_handlers.handler_of(kind) or "")
             host.is_open = False
             live.calls = calls = live.calls + 1
             if result is not None or calls == live._audit_at:
-                live._audit(result, live.kind.happysim_handlers.receives.get(kind, ""))
+                live._audit(result, live.kind.happysim_handlers.handler_of(kind) or "")
             fields = live._stable_fields
             if fields is not None:
                 stabilise = fields.stabilise
@@ -276,12 +276,13 @@ class LiveNode:
         A program accepts any class. One that only another version of the node handles is an error,
         or is ignored with `Faults(ignores_unknown=True)`.
         """
-        if name := self.kind.happysim_handlers.receives.get(message):
+        if name := self.kind.happysim_handlers.handler_of(message):
             return self.handlers.setdefault(message, getattr(self.node, name))
-        if self.process.faults.ignores_unknown or is_answer(message):
-            return lambda host, sender, message: None
-        self.host.forget()  # the last handler's choices are not part of this step
-        raise unknown_message(self.kind, self.name, message)
+        if not is_answer(message):
+            self.host.forget()  # the last handler's choices are not part of this step
+            process = self.process
+            ignore_unknown(self.kind, process.site, message, process.faults.ignores_unknown)
+        return lambda host, sender, message: None
 
     @runs_step("host")
     def run(self, kind: Kind, what: str, call: Callable[[Any], Any]) -> None:

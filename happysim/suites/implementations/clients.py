@@ -217,6 +217,8 @@ class Interface:
 
     def _is(self, role: str, given: Responses, response: Any) -> bool:
         if isinstance(given, type | tuple):
+            if isinstance(response, Rejected) and response.error in _exception_names(given):
+                return True
             return isinstance(response, given)
         return bool(self.read(role, given, response))
 
@@ -240,6 +242,15 @@ class Interface:
             operation = workload.send(outcome)
             outcome = self.outcome(each.result) if each.done else Failure.UNKNOWN
             yield Attempt(operation, outcome, (each.client, index))
+
+
+def _exception_names(given: type | tuple[type, ...]) -> set[str]:
+    """Return the names of the exception classes among `given`, and of their subclasses."""
+    classes = given if isinstance(given, tuple) else (given,)
+    kinds = [kind for kind in classes if issubclass(kind, BaseException)]
+    for kind in kinds:
+        kinds += type.__subclasses__(kind)
+    return {kind.__name__ for kind in kinds}
 
 
 def _is_cut_off(response: Any) -> bool:

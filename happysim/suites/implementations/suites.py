@@ -305,7 +305,7 @@ def linearizable_store(  # noqa: PLR0913 - each is a keyword that a user sets al
         value: The accessor for the value in the response to a read; by default the response.
         no_effect: The responses which say that a request had no effect, and never will: a class,
             a tuple of classes, or a predicate. `Rejected` and `NotLeader` always count. The classes
-            also match the exceptions of a program's `submit`.
+            also match the exceptions of a remote method, or of a program's `submit`.
         unknown: Likewise those after which it may still take effect, as after a timeout.
         exactly_once: True if the servers detect duplicates by `client` and `serial`. Clients then
             repeat a failed operation, and the network may duplicate it. Otherwise they make a new

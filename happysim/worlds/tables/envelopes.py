@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from happysim.content.codec import field_names
 from happysim.content.freeze import Frozen
 from happysim.errors import ProtocolError
 from happysim.model.network import Stamp
@@ -15,15 +19,35 @@ from happysim.worlds.tables.rows import NOWHERE, Envelope, Numbering
 _new = tuple.__new__
 
 
+def _same_requests(received: Sequence[Iterable[type]]) -> dict[tuple[int, Any], type]:
+    """Map a receiver and a request to the first version of that request with the same fields.
+
+    The versions of a remote method in an upgrade have classes of their own, but one text.
+    """
+    found = {}
+    for target, messages in enumerate(received):
+        firsts: dict[tuple[str, ...], type] = {}
+        for message in messages:
+            if hasattr(message, "happysim_is_request"):
+                first = firsts.setdefault((message.__name__, *field_names(message)), message)
+                if first is not message:
+                    found[target, message] = first
+    return found
+
+
 class Envelopes(Numbering):
     """The numbering of all messages sent in the worlds of one `Tables`."""
 
-    __slots__ = ("_by_text", "_messages", "_sent", "_slots", "rank")
+    __slots__ = ("_by_text", "_messages", "_same_requests", "_sent", "_slots", "rank")
 
-    def __init__(self, slots: int = 0) -> None:
-        """Start without messages. On `tcp()`, `slots` is the number of processes."""
+    def __init__(self, slots: int = 0, received: Sequence[Iterable[type]] = ()) -> None:
+        """Start without messages. On `tcp()`, `slots` is the number of processes.
+
+        `received` has the classes of the messages to each process.
+        """
         super().__init__()
         self._slots = slots
+        self._same_requests = _same_requests(received)
         # The sort key of each envelope in an inbox: the key of its queue, and a text.
         self.rank: dict[int, tuple[int, str]] = {}
         # Maps a message, regardless of its route, to its number and its text.
@@ -38,6 +62,9 @@ class Envelopes(Numbering):
         `operation` is the client's call that it belongs to, if any. Raises `ProtocolError` if a
         message of another class has the same text.
         """
+        if self._same_requests and type(message) is tuple:
+            kind, *fields = message
+            message = self._same_requests.get((target, kind), kind), *fields
         what, text = self._message(message, operation)
         known = self._sent.get((source, target, what))
         if known is None:

@@ -98,7 +98,8 @@ class LocalSteps:
         self._has_faults = any(faults.budgets)
         slots = range(len(processes))
         self.states = [Numbering() for _ in slots]
-        self.envelopes = Envelopes(len(processes) if network.has_connections else 0)
+        received = [process.site.messages for process in processes]
+        self.envelopes = Envelopes(len(processes) if network.has_connections else 0, received)
         self.batches = Numbering(())
         self.record_batches = Numbering(())
         self.misses = 0

@@ -8,9 +8,10 @@ from functools import cache
 from typing import Any
 
 from happysim.content.codec import native_part
-from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, thaw, thaw_shared
+from happysim.model.answers import Reply, reply_in
 from happysim.model.node import Node
+from happysim.model.waiting.text import value_text
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.step.local_step import UP, NodeState
 from happysim.step.process import NodeProcess
@@ -23,7 +24,7 @@ from happysim.worlds.world_parts import WorldParts
 class Message:
     """A read-only message in flight, with `source`, `target` and `message` (a copy of the payload).
 
-    Messages are compared by value.
+    Messages are compared by value. For the answer to a call, read `answer` instead of `message`.
     """
 
     __slots__ = ("_frozen", "source", "target")
@@ -37,6 +38,11 @@ class Message:
     def message(self) -> Any:
         return thaw(self._frozen)
 
+    @property
+    def answer(self) -> Reply | None:
+        """The `name`, `value` and `outcome` of the answer to a call, or None for other messages."""
+        return reply_in(self._frozen)
+
     def _content(self) -> tuple[str, str, Frozen]:
         return self.source, self.target, self._frozen
 
@@ -47,7 +53,7 @@ class Message:
         return hash(self._content())
 
     def __repr__(self) -> str:
-        return f"<{self.source} -> {self.target} {describe(self._frozen)}>"
+        return f"<{self.source} -> {self.target} {value_text(self._frozen)}>"
 
 
 class _StateView(NodeView):
