@@ -23,7 +23,7 @@ _HANDLING = """
     _hs_outer = _hs.exception()
     try: raise _hs.Handling
     except _hs.Handling:
-        _hs.set_handled(_hs_outer if ERROR is None else ERROR)
+        _hs.handle(ERROR, _hs_outer)
         BODY
 """
 
