@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import ClassVar
+from typing import ClassVar, TypeGuard
 
 
 class HappysimError(Exception):
@@ -137,7 +137,7 @@ class HandlerPassedBadArgument(HandlerRaised, ProtocolError):
     """The exception of that handler is a `BadArgument`."""
 
 
-def is_error(exception: BaseException) -> bool:
+def is_error(exception: BaseException) -> TypeGuard[HappysimError]:
     """Return whether the `exception` of a handler or a script is an error, and not a violation."""
     return isinstance(exception, HappysimError) and not isinstance(exception, BadArgument)
 
