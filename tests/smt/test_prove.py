@@ -481,13 +481,13 @@ def test_a_node_that_starts_and_ends_down_may_be_up_in_between() -> None:
 
 
 class Mistaken(Node):
-    """Has one action that sends to an unknown node, and one that violates the property."""
+    """Has one action that sends what is not a message, and one that violates the property."""
 
     did: bool = False
 
     @action(when=lambda self: not self.did)
     def send(self, host: Host) -> None:
-        host.send("nobody", Token())
+        host.send("n", "token")
 
     @action(when=lambda self: not self.did)
     def err(self, host: Host) -> None:
@@ -498,7 +498,7 @@ def test_an_error_of_the_protocol_hides_no_steps() -> None:
     """If one action is an error, the others are unknown. A search raises the error too."""
     prop = always(lambda: World.of(Mistaken("n")))(lambda world: not world["n"].did)
     for judge in (lambda: check(prop, by=bfs()), lambda: prove(prop)):
-        with pytest.raises(ProtocolError, match="there is no node 'nobody'"):
+        with pytest.raises(ProtocolError, match="is not a message"):
             judge()
     assert "a handler fails" in str(margin(prop, "drift"))
 
