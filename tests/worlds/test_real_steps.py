@@ -301,6 +301,16 @@ class BareExceptInALoop(Meddled):
                 self.log = ["caught"]
 
 
+class BareExceptLeadsToErrors(Meddled):
+    async def run(self, host):
+        delay = 1
+        while True:
+            try:
+                await host.sleep(delay)
+            except:  # noqa: E722
+                delay = "no number"
+
+
 class ChoicesLocksAndCancels(Meddled):
     async def run(self, host):
         await host.gather(self.part(host, 1), self.part(host, 2), return_exceptions=True)
@@ -327,12 +337,26 @@ class ChoicesLocksAndCancels(Meddled):
         PlainLoopChangesItsSet,
         FinallyWaits,
         BareExceptInALoop,
+        BareExceptLeadsToErrors,
         ChoicesLocksAndCancels,
     ],
 )
 def test_correct_steps_raise_no_alarm(kind, monkeypatch):
     monkeypatch.setattr(step_log, "_REAL_STEPS_AT_FIRST", sys.maxsize)
     assert verdict(anything, kind("n"), faults=Faults(crashes=1)).holds
+
+
+class Exits(Node):
+    async def on_start(self, host):
+        await host.sleep(1)
+        try:
+            sys.exit(1)
+        finally:
+            await host.sleep(1)
+
+
+def test_an_exit_stays_a_violation():
+    assert verdict(anything, Exits("n")).broken
 
 
 class Voter(Node):

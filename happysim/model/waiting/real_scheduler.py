@@ -16,6 +16,7 @@ from types import CoroutineType
 from typing import Any
 
 from happysim.errors import ProtocolError
+from happysim.model.caught_errors import Unwind, runs_step
 from happysim.model.host import Host
 from happysim.model.waiting.compiler.intrinsics import ERRORS
 from happysim.model.waiting.host import Misuse
@@ -176,6 +177,7 @@ class CoroutineHost(Host):
         """Return the line of the await of each task that has a coroutine."""
         return [_line_of_await(coroutine) for coroutine in filter(_is_open, self.coroutines)]
 
+    @runs_step("self")  # So a loop that catches one error of this host after the other is ended.
     def close_coroutines(self, node: Any) -> None:
         """End all coroutines. Python runs their `finally` blocks, so that spoils `node`."""
         self._closed = False
@@ -184,7 +186,7 @@ class CoroutineHost(Host):
         for coroutine in filter(_is_open, self.coroutines):
             for _ in range(_CLOSES_MAX):
                 # The model has no such step, so nothing that happens in it means anything.
-                with suppress(*ERRORS, SystemExit):
+                with suppress(*ERRORS, SystemExit, Unwind):
                     coroutine.close()
             if _is_open(coroutine):
                 # It has a bare `except` in a loop. If it were ever collected, even at the exit, its

@@ -6,6 +6,8 @@
 - A loop without an await may change its set in the model, as it may in a plain handler.
 - If the model makes an assumption in a step, the verdict says so already.
 - The limit on recursion depends on the depth of the stack.
+- `sys.exit` is a violation at once, even if a `finally` block would wait first.
+- If an exception crashes its node, the outcome does not show whether it is one of those two.
 
 Which steps are exempt does not depend on the hash seed, so neither does an error.
 """
@@ -21,11 +23,12 @@ from happysim.content.names import Name
 from happysim.content.overriding import overriding
 from happysim.model.host import Host
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
-from happysim.step.local_step import Outcome
+from happysim.step.local_step import DOWN, Outcome
 from happysim.worlds.real_steps.differences import class_raised, difference
 from happysim.worlds.real_steps.live_node import LiveNode
 from happysim.worlds.real_steps.recorded_step import RecordedStep
 
+_ABRUPT = (RecursionError.__name__, SystemExit.__name__)
 _SET_ITERATOR = type(iter(set[Any]()))
 # These are not part of a node's state, and would lead to the whole process.
 _OUTSIDE = (type, ModuleType, CodeType, Host)
@@ -60,7 +63,9 @@ def is_exempt_before(live: LiveNode, step: RecordedStep) -> bool:
 
 def is_exempt_after(live: LiveNode, step: RecordedStep, real: Outcome) -> bool:
     """Return whether `step` is exempt, now that `live` has taken it with the outcome `real`."""
-    if RecursionError.__name__ in (class_raised(step.outcome), class_raised(real)):
+    if class_raised(step.outcome) in _ABRUPT or class_raised(real) == RecursionError.__name__:
+        return True
+    if any(outcome.state and outcome.state.status == DOWN for outcome in (step.outcome, real)):
         return True
     # A loop that waits has then taken the first element of a built-in set.
     iterators = (value for value in _held_by(live) if type(value) is _SET_ITERATOR)
