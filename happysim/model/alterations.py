@@ -11,7 +11,7 @@ from happysim.content.freeze import freeze, thaw
 from happysim.errors import HappysimError
 from happysim.model.answers import response_for
 from happysim.model.host_arguments import process_of
-from happysim.model.note import unexplored
+from happysim.model.note import vacuous
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.waiting.calls import Failure
@@ -56,7 +56,7 @@ class Alterations:
             raise
         except Exception as error:
             site.assumed.add(
-                unexplored(
+                vacuous(
                     f"mutate= of {site.name} raised {type(error).__name__} for an answer of the "
                     f"class {type(honest).__name__}, so it altered no such answer; let it return a "
                     "value for answers too, or None",

@@ -18,6 +18,7 @@ from happysim import (
     on,
     program,
     remote,
+    show,
     simulated,
     suites,
 )
@@ -107,6 +108,14 @@ def test_a_passed_on_timeout_has_the_text_that_saved_traces_have():
         "deliver s -> c answer Rejected(error='TimeoutError', message='') to call 1"
     ]
     assert not final(Server("s"), Script("c", work, "TimeoutError")).history.completed
+
+
+def test_a_diagram_says_that_the_outcome_of_a_passed_on_timeout_is_unknown():
+    @always(lambda: World.of(Server("s"), Script("c", work, "TimeoutError")))
+    def is_known(world):
+        return "c~1" not in world.history.open
+
+    assert "raises TimeoutError, outcome unknown" in str(show(check(is_known, workers=1)))
 
 
 class Store(Node):

@@ -13,6 +13,7 @@ from happysim import (
     message,
     on,
     remote,
+    show,
     simulated,
 )
 from happysim.faults import byzantine
@@ -149,7 +150,11 @@ def test_a_forged_answer_completes_a_quorum(by):
     def is_not_fooled(world):
         return not world["c"].is_fooled
 
-    assert check(is_not_fooled, by=by, workers=1).broken
+    fooled = check(is_not_fooled, by=by, workers=1)
+    assert fooled.broken
+    diagram = str(show(fooled))
+    assert "has 1 of 2 answers" in diagram
+    assert "too late" not in diagram
     assert not check(is_not_fooled.over(market, forges=0), by=by, workers=1).broken
 
 

@@ -6,7 +6,9 @@ from typing import NamedTuple
 
 from happysim.content.codec import field_names
 from happysim.content.describe import describe
+from happysim.model.answers import reply_in
 from happysim.model.choice import Choice
+from happysim.model.script import PassedOn
 from happysim.model.tcp.text import on_connection, split_connection
 from happysim.model.waiting.calls import NodeCall
 from happysim.model.waiting.requests import RemoteRequest
@@ -53,6 +55,9 @@ def message_caption(envelope: Envelope, becomes: str) -> str:
     connection = split_connection(envelope.text)[1]
     if result := result_of(envelope.message):
         return on_connection(f"{result.request} {_result_text(result, becomes)}", connection)
+    reply = reply_in(envelope.message)
+    if reply is not None and isinstance(reply.value, PassedOn):
+        return on_connection(f"raises {reply.value.error}, outcome unknown", connection)
     message: tuple[type, ...] = envelope.message  # type: ignore[assignment]
     is_of_node = isinstance(envelope.operation, NodeCall)
     if issubclass(message[0], RemoteRequest):

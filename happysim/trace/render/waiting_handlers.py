@@ -15,6 +15,7 @@ from happysim.content.styled_text import clip
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import WAKE, DataTimer
+from happysim.model.waiting.calls import ANY_CALL
 from happysim.model.waiting.measures import runs_a_method, variables_of
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
 from happysim.model.waiting.text import result_of
@@ -111,7 +112,9 @@ def waiting_notes(before: World, choice: Choice, after: World) -> list[str]:
 def _is_too_late(world: World, choice: Choice, waiters: Collection[_Shown]) -> bool:
     envelope = envelope_of(world, choice) if choice.kind is Kind.DELIVER else None
     result = None if envelope is None else result_of(envelope.message)
-    return result is not None and all(waiter.call != result.call for waiter in waiters)
+    if result is None or result.call == ANY_CALL:
+        return False
+    return all(waiter.call != result.call for waiter in waiters)
 
 
 def _methods(waiters: Sequence[_Shown]) -> Counter[str]:
