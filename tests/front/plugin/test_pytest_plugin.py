@@ -404,9 +404,7 @@ def test_a_trace_that_cannot_be_read_fails_with_file_and_line(
 @pytest.mark.slow
 def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: Runner) -> None:
     project.count("properties/p.py", HOLDS)
-    project.edit(
-        "properties/p.py", ("self.n += 1", "self.n += 1 if self.n < 1 else host.respond(1)")
-    )
+    project.edit("properties/p.py", ("self.n += 1", "self.n += 1 if self.n < 1 else host.reply(1)"))
     result = run()
     result.assert_outcomes(failed=1)
     result.stdout.fnmatch_lines(
@@ -414,7 +412,7 @@ def test_an_error_is_shown_with_the_run_that_leads_to_it(project: Project, run: 
             "no_handler_raises: Error (in 2 steps)",
             "*act go*n: 0 * 1",
             "* 2 *act go*",
-            "Counter.go on a, host.respond: no client operation *",
+            "Counter.go on a, host.reply: no message is being handled*",
             "  at properties/p.py:8, in go",
         ]
     )

@@ -61,7 +61,7 @@ def trace_of_older_release(project: Project, monkeypatch: pytest.MonkeyPatch, *w
 @pytest.mark.parametrize(
     ("handler", "said"),
     [
-        ("host.respond(1)", "host.respond: no client operation is being handled"),
+        ("host.reply(1)", "host.reply: no message is being handled"),
         ("host.set_timer('t', seconds=1)", "host.set_timer: no handler for the timer 't'"),
         ("self.m = 1", "a.m is not a declared field of Counter"),
         ("import time; time.time()", "Counter.go on a calls time.time()"),
@@ -221,9 +221,9 @@ NEVER = RAISES.replace("<", ">")
 @pytest.mark.parametrize(
     ("handler", "judged", "said"),
     [
-        ("host.choose([1, 2]); host.respond(1)", TRUE, "no client operation is being handled"),
-        slow_case("host.send('nobody', request)", TRUE, "nobody"),
-        slow_case("host.respond(host.now)", TRUE, "no client operation is being handled"),
+        ("host.choose([1, 2]); host.send('a', 1)", TRUE, "is not a message"),
+        slow_case("host.send(request, 'a')", TRUE, "the name comes first"),
+        slow_case("host.send('a', host.now)", TRUE, "is not a message"),
         slow_case("return 1", TRUE, "returned a int"),
         slow_case("self.m = 1", TRUE, "a.m is not a declared field"),  # which a live run sees later
         slow_case("import time; time.time()", TRUE, "calls time.time()"),
@@ -257,9 +257,7 @@ def test_a_timed_error_is_a_counterexample_without_needless_faults(
 
 
 @pytest.mark.parametrize("by", ["bfs", "simulated"])
-@pytest.mark.parametrize(
-    "wrong", ["7", slow_case("call('nobody', Add())"), "post('nobody', Add())"]
-)
+@pytest.mark.parametrize("wrong", ["7", slow_case("call('a', Add)"), "post('a', Add)"])
 def test_a_client_script_error_is_a_counterexample(project: Project, wrong: str, by: str) -> None:
     script = f"def user():\n    yield sleep(0.5)\n    yield {wrong}\n"
     project.write("p.py", IN_TIME.format(handler="pass") + script + TRUE)
@@ -278,7 +276,9 @@ def test_an_error_in_one_of_several_properties_is_not_an_expected_violation(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("handler", "code"), [("host.choose([])", 2), ("raise KeyError(7)", 1)])
+@pytest.mark.parametrize(
+    ("handler", "code"), [("host.id", 2), ("host.choose([])", 1), ("raise KeyError(7)", 1)]
+)
 def test_a_timed_run_is_shown(project: Project, handler: str, code: int) -> None:
     project.write("p.py", IN_TIME.format(handler=handler) + TRUE)
     checked = project.run("check", "p.py", "--by", "simulated")

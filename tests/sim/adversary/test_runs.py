@@ -349,7 +349,7 @@ class Misaddressed(Node):
 
     @on.timer("tick")
     def tick(self, host: Host) -> None:
-        host.send("nobody", Get())
+        host.send("a", Get)
 
 
 def test_the_schedule_of_a_recorded_error_ends_with_its_step() -> None:
