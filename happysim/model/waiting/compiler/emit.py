@@ -21,8 +21,7 @@ from happysim.sandbox.type_calls import with_redirected_calls
 
 _AS_COROUTINE = """
     try: BODY
-    except _hs.StopIteration as _hs_raised:
-        raise _hs.stopped(_hs_raised) from _hs_raised
+    except _hs.StopIteration as _hs_raised: RAISE
 """
 _LOGGING_EXCEPT = """
     try: BODY
@@ -72,7 +71,9 @@ def _module_with(source: Source, free_names: list[str], body: Block) -> ast.Modu
                     BODY
     """
     start = template("_hs_is_leaving = False\n_hs_unbound = _hs.UNBOUND", NOWHERE)
-    body = template(_AS_COROUTINE, NOWHERE, BODY=body)
+    # Each entry of a traceback needs a line.
+    raising = template("raise _hs.stopped(_hs_raised) from _hs_raised", source.tree)
+    body = template(_AS_COROUTINE, NOWHERE, BODY=body, RAISE=raising)
     return ast.Module(template(text, source.tree, BODY=start + body), [])
 
 

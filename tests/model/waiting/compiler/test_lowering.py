@@ -2,6 +2,7 @@
 
 import functools
 from contextlib import suppress as ignoring
+from traceback import walk_tb
 
 import pytest
 
@@ -348,3 +349,13 @@ def test_the_type_of_the_node_is_its_class():
                 self.answers += (await getattr(self, "ask")(host),)  # noqa: B009
 
     assert final(Asker("n"))["n"].answers == (True, True, True)
+
+
+def test_the_traceback_of_a_stop_iteration_has_its_lines():
+    async def method(self, host):
+        next(iter(()))
+
+    with pytest.raises(RuntimeError, match="coroutine raised StopIteration") as raised:
+        compile_routine(method).resume(None, None, 0, (), None, None)
+    first = method.__code__.co_firstlineno
+    assert [line for _, line in walk_tb(raised.tb)][1:] == [first, first + 1]
