@@ -107,6 +107,10 @@ class PropertyChecker:
         self.checks_cut_off = False
         self.raised_property = next((p for p in properties if p.sort is Sort.NO_RAISE), None)
         self._state_checks = self._checks_of(properties, *STATE_SORTS)
+        for prop in properties:
+            if prop.seeks_cycles(tables):
+                cycles = self._register(MemoizedProperty(prop.name, prop.judge_cycles))
+                self._state_checks.append((prop, cycles))
         self._step_checks = self._checks_of(properties, Sort.STEP_ALWAYS)
         # A checkpoint does not save the undecided states, so it allows only the quiescent ones.
         continued = [] if journaled else diverging_in(properties, tables)

@@ -85,6 +85,8 @@ class StepChecker:
         self._evaluations: dict[Property, int] = {}
         self._fields = {live.slot: ChangedFields(live) for live in cluster.nodes}
         self._every_step = [CheckedProperty(each) for each in props if each.sort in _EVERY_STEP]
+        tables = cluster.initial_world.tables
+        self._every_step += [CheckedProperty(each) for each in props if each.seeks_cycles(tables)]
         self._step_properties = [
             CheckedProperty(each) for each in props if each.sort is Sort.STEP_ALWAYS
         ]
@@ -253,6 +255,8 @@ class StepChecker:
 
     def _judge(self, prop: Property, *worlds: Any) -> str | None:
         """Evaluate `prop`. A violation counts only if the state of a search would show it too."""
+        if prop.sort is Sort.QUIESCENT:
+            return prop.judge_cycles(*worlds)
         said = prop.judge(*worlds)
         if said is None or not self.world.are_messages_read:
             return said

@@ -1,10 +1,10 @@
-"""Deadlock detection: the property that every terminal state is a proper termination."""
+"""Deadlock detection: no handlers wait in a cycle, and each terminal state is a proper end."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
@@ -14,13 +14,16 @@ from happysim.model.raised import Raised, RaisedReason
 from happysim.model.waiting.text import value_text
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.identity.failed_check import check_in, with_check
-from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
+from happysim.spec.judging.quiescence import FINDS_CYCLES, FINDS_DEADLOCKS, handlers_in_cycles
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.timed_world import TimedWorld
 from happysim.worlds.world import World
+
+if TYPE_CHECKING:
+    from happysim.model.waiting.waiters import Waiter
 
 _NO_END = (
     "no step is possible, and without clients nothing says that the nodes have finished; if this "
@@ -50,7 +53,7 @@ def no_deadlock(
     can still restart, or a partition can still heal, is not terminal. A terminal state is a
     deadlock if:
 
-    - a client script, or a node that called `Host.invoke`, is waiting for a response;
+    - a client is waiting for a response;
     - an `async def` handler waits for a call or a lock, or in `Host.until` if there is no `done`;
     - a task of a program is blocked, for example on a lock, a queue or a socket;
     - `done(world)` is not true;
@@ -60,9 +63,13 @@ def no_deadlock(
     The reason names what is waiting, the nodes that stay down, a partition that never heals, and
     the messages that cannot be delivered.
 
-    The whole system must have stopped. If a timer keeps firing or other nodes keep working, use
-    `every_call_is_answered` or `leads_to`. A simulation checks for deadlock at the end of a run, if
-    all nodes are up and no event is pending. `smt` does not check for it.
+    In any state, it is also a deadlock if `async def` handlers wait for each other in a cycle of
+    locks and calls that only a new fault can break. A cycle is not reported if a timeout, a resend,
+    another answer or a `Host.cancel` anywhere in the node's code might break it.
+
+    For any other wait, the whole system must have stopped. If a timer keeps firing or other nodes
+    keep working, use `every_call_is_answered` or `leads_to`. A simulation has stopped if all nodes
+    are up and no event is pending. `smt` does not check for deadlock.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -80,6 +87,8 @@ def no_deadlock(
     goal = None if done is None else replace(always(scenario, **arguments)(done), name="done")
 
     def terminates_properly(world: World) -> bool | str:
+        if cycle := handlers_in_cycles(world):
+            return f"deadlock: {'; '.join(dict.fromkeys(_cycle_texts(cycle)))}"
         blocked = [*_blocked_programs(world)]
         unfinished = None if goal is None else goal.ask(goal.function, world)
         is_done = goal is not None and unfinished is None
@@ -104,6 +113,7 @@ def no_deadlock(
     terminates_properly.__doc__ = _WITHOUT_DONE if done is None else _WITH_DONE
     terminates_properly.__module__ = getattr(scenario, "__module__", "")
     FINDS_DEADLOCKS.put(terminates_properly, True)
+    FINDS_CYCLES.put(terminates_properly, True)
     _HAS_DONE.put(terminates_properly, done is not None)
     return quiescent(scenario, **arguments)(terminates_properly)
 
@@ -113,7 +123,7 @@ def lack_of_ends(prop: Property, tables: Tables) -> str:
 
     Nodes and programs that are meant to go on forever pass precisely if no run stops.
     """
-    has_clients = len(tables.processes) > len(tables.nodes) or len(tables.record_batches) > 1
+    has_clients = bool(tables.clients) or len(tables.record_batches) > 1
     if tables.has_programs or not (has_clients or _HAS_DONE.of(prop.function)):
         return ""
     return "no run ever stopped; if a timer keeps firing, use every_call_is_answered or leads_to"
@@ -123,7 +133,8 @@ def _has_clients(world: World) -> bool:
     """Return whether a client, a program or a handler that waits defines what it is to finish."""
     kinds = [kind for versions in world.node_classes.values() for kind in versions]
     has_ends = any(is_program(kind) or kind.happysim_routines is not None for kind in kinds)
-    return has_ends or bool(world.script_calls or world.history.lanes)
+    tables = world.tables if isinstance(world, World) else world.initial_tables
+    return has_ends or bool(tables.clients or world.history.lanes)
 
 
 def _unanswered(world: World) -> Iterator[str]:
@@ -150,7 +161,17 @@ def _waiting_handlers(world: World, is_done: bool) -> Iterator[str]:
             # A `gather` waits only for its parts, which are listed too.
             is_harmless = is_done and waiter.waits_for is waiters.WaitsFor.UNTIL
             if not is_harmless and waiter.waits_for is not waiters.WaitsFor.GATHER:
-                yield f"{name} waits in {waiter.place.method} for {waiter.awaited}"
+                yield _wait_text(name, waiter)
+
+
+def _cycle_texts(cycle: list[tuple[str, Waiter]]) -> Iterator[str]:
+    for name, waiter in cycle:
+        if waiter.call is not None or waiter.waits_for == "lock":
+            yield _wait_text(name, waiter)
+
+
+def _wait_text(name: str, waiter: Waiter) -> str:
+    return f"{name} waits in {waiter.place.method} for {waiter.awaited}"
 
 
 def _blocked_programs(world: World) -> Iterator[Raised]:

@@ -46,8 +46,14 @@ def is_saved_failure(trace: Trace, prop: Property, reason: str, as_recorded: boo
         return error == kind_of_message(trace.reason, None, names)
     if as_recorded:  # The system does what it did, so only the message was reworded.
         return True
+    if prop.is_of_deadlock and set(_waits_in(reason)) <= set(_waits_in(trace.reason)):
+        return True  # A cycle is found before the others that were saved begin to wait for it.
     is_saved = _is_saved_check(trace, prop, check_in(reason))
     return _has_saved_wording(trace, prop, reason) if is_saved is None else is_saved
+
+
+def _waits_in(deadlock: str) -> list[str]:
+    return deadlock.partition(": ")[2].split("; ")
 
 
 def _is_saved_check(trace: Trace, prop: Property, check: FailedCheck | None) -> bool | None:

@@ -266,6 +266,7 @@ DEFERRED = tuple(
         *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
         *("search.stages.beyond_bound", "search.state_sets", "search.timing"),
         "search.liveness.endless_actions",
+        "spec.wait_cycles",
         *("model.waiting", "worlds.real_steps", "front.reporting.growing_waits"),
     )
 )

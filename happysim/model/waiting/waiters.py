@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.model.waiting.calls import NodeCall
 from happysim.model.waiting.tasks import (
     Calling,
     Frame,
@@ -64,7 +65,8 @@ class Call(NamedTuple):
     """The call `number` of a `request`, which is the name of a remote method or a message class.
 
     It has `answers` by name, and is `missing` those of other callees. `needed` is how many are
-    enough, or None if a function says that. It `resends` if it was given `resend=`.
+    enough, or None if a function says that. It `resends` if it was given `resend=`, and
+    `has_timeout` if it was given `timeout=`.
     """
 
     number: int
@@ -73,6 +75,7 @@ class Call(NamedTuple):
     answers: dict[str, Any]
     needed: int | None
     resends: bool
+    has_timeout: bool
 
 
 class Waiter(NamedTuple):
@@ -91,6 +94,8 @@ class Waiter(NamedTuple):
         caller: For a part of a `gather`, the index of the waiter that waits for it.
         wake: If it can go on, the data of its timer `WAKE`.
         has_begun: False if none of its code has run yet.
+        owes: The call of a node that it can answer, by `return` or by `Host.respond`.
+        returns_exceptions: Whether it waits in a `gather` with `return_exceptions=True`.
     """
 
     places: tuple[Place, ...]
@@ -104,6 +109,8 @@ class Waiter(NamedTuple):
     caller: int | None
     wake: str | None
     has_begun: bool
+    owes: NodeCall | None
+    returns_exceptions: bool
 
     @property
     def method(self) -> str:
@@ -159,6 +166,8 @@ def _waiter(task: Task, tasks: list[Task], routines: Any) -> Waiter:
     while (index := _caller_of(root, tasks)) is not None:
         root = tasks[index]
     origin = root.origin if isinstance(root.origin, Origin) else Origin()
+    serves = origin.remote if caller is None and not origin.is_detached else None
+    operation = origin.operation if serves or origin.remote is None else None
     return Waiter(
         places=tuple(_place(frame, routines) for frame in frames),
         waits_for=_waits_for(wait),
@@ -167,10 +176,12 @@ def _waiter(task: Task, tasks: list[Task], routines: Any) -> Waiter:
         timer=wait.timer if isinstance(wait, Sleeping | Until) else None,
         holds=task.locks,
         sender=origin.sender,
-        serves=origin.remote if caller is None and not origin.is_detached else None,
+        serves=serves,
         caller=caller,
         wake=wait.wake if isinstance(wait, Ready | Until | Locking) else None,
         has_begun=task.frames[0].label != 0,
+        owes=operation if isinstance(operation, NodeCall) and operation.is_open else None,
+        returns_exceptions=isinstance(wait, Gathering) and wait.return_exceptions,
     )
 
 
@@ -214,8 +225,8 @@ def _waits_for(wait: object) -> WaitsFor:
 def _call(wait: Calling) -> Call:
     resends = wait.resend is not None
     if wait.quorum is None:
-        return Call(wait.number, wait.request, (str(wait.to),), {}, 1, resends)
+        return Call(wait.number, wait.request, (str(wait.to),), {}, 1, resends, wait.has_timeout)
     needed, missing, answers = wait.quorum
-    return Call(
-        wait.number, wait.request, tuple(sorted(missing)), dict(sorted(answers)), needed, resends
-    )
+    callees = tuple(sorted(missing))
+    by_name = dict(sorted(answers))
+    return Call(wait.number, wait.request, callees, by_name, needed, resends, wait.has_timeout)

@@ -90,6 +90,10 @@ def with_vacuity_notes(
     if starts:
         tables = starts[0].tables
         notes += limits_of_convergence(report, passing, tables, has_checkpoint(bounds.by))
+        if tables.has_waiting_handlers:
+            from happysim.spec.wait_cycles import note_on_cycles  # noqa: PLC0415 - few need it
+
+            notes += [note_on_cycles(prop.name, tables) for prop in passing if prop.is_of_deadlock]
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)
         notes += _dropped_in_scripts(starts[:1])

@@ -6,7 +6,7 @@ logged, so that a property is evaluated again only if something that it read has
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NoReturn
 
 from happysim.content.describe import describe
@@ -358,6 +358,12 @@ class LiveWorld(NodesByName):
             known = ", ".join(self._cluster.processes)
             raise ScenarioError(f"no messages go to {name!r}; this world has {known}")
         return tuple(each for each in self.in_flight if each.target == name)
+
+    def waiting(self) -> Iterator[tuple[str, str, Frozen, Operation | None]]:
+        """For the engine: yield (sender, receiver, value, operation) for each message in flight."""
+        self._note_present("in_flight")
+        for route, message, operation in self._cluster.flights_with_operations():
+            yield route.source, route.target.name, freeze(message), operation
 
     @property
     def network(self) -> Network:

@@ -10,6 +10,8 @@ from happysim.worlds.daemon_ends import cycle_of, ends_by_repeating
 
 # Marks on the function of a property. Of `no_deadlock`.
 FINDS_DEADLOCKS: FunctionMark[bool] = FunctionMark("happysim_finds_deadlocks", default=False)
+# Of `no_deadlock`: it is also checked in each state in which handlers wait in a cycle.
+FINDS_CYCLES: FunctionMark[bool] = FunctionMark("happysim_finds_cycles", default=False)
 # Of `converges`: its `Divergence`, from `convergence/divergence.py`.
 DIVERGENCE: FunctionMark[Any] = FunctionMark("happysim_divergence", default=None)
 
@@ -17,13 +19,37 @@ DIVERGENCE: FunctionMark[Any] = FunctionMark("happysim_divergence", default=None
 def is_final_for(prop: Judged, world: Any) -> bool:
     """Return whether the `quiescent` property `prop` is checked in `world`."""
     if FINDS_DEADLOCKS.of(prop.function):
-        return bool(world.is_terminal)
+        return has_wait_cycle_for(prop, world) or bool(world.is_terminal)
     divergence = DIVERGENCE.of(prop.function)
     if divergence is not None and divergence.prepare(world):
         return True
     if ends_by_repeating(world):
         return world.is_quiescent and _is_constant(prop, world)
     return bool(world.is_quiescent)
+
+
+def seeks_cycles(prop: Judged, tables: Any) -> bool:
+    """Return whether `prop` must look for a cycle of waiting handlers in each state of `tables`."""
+    if not (FINDS_CYCLES.of(prop.function) and tables.has_waiting_handlers):
+        return False
+    from happysim.spec import wait_cycles  # noqa: PLC0415 - few models need it
+
+    return wait_cycles.may_have_cycles(tables)
+
+
+def has_wait_cycle_for(prop: Judged, world: Any) -> bool:
+    """Return whether `prop` is a `no_deadlock` that handlers in a cycle violate in `world`."""
+    return FINDS_CYCLES.of(prop.function) and bool(handlers_in_cycles(world))
+
+
+def handlers_in_cycles(world: Any) -> list[tuple[str, Any]]:
+    """Return the node and the `Waiter` of each handler that a cycle blocks in `world`."""
+    kinds = (kind for versions in world.node_classes.values() for kind in versions)
+    if all(kind.happysim_routines is None for kind in kinds):
+        return []
+    from happysim.spec import wait_cycles  # noqa: PLC0415 - few models need it
+
+    return wait_cycles.blocked_handlers(world)
 
 
 def _is_constant(prop: Judged, world: Any) -> bool:

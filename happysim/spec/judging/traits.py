@@ -8,7 +8,13 @@ from typing import Any, cast
 from happysim.model.raised import Raised
 from happysim.spec.judging.errors import PropertyError
 from happysim.spec.judging.judged import Judged
-from happysim.spec.judging.quiescence import DIVERGENCE, FINDS_DEADLOCKS, is_final_for
+from happysim.spec.judging.quiescence import (
+    DIVERGENCE,
+    FINDS_DEADLOCKS,
+    has_wait_cycle_for,
+    is_final_for,
+    seeks_cycles,
+)
 from happysim.spec.judging.sort import Sort
 from happysim.spec.liveness.fairness import Liveness
 from happysim.spec.scenario import Scenario
@@ -55,6 +61,15 @@ class Traits:
         if self.divergence is None or self.divergence.continuations(world) is None:
             return False
         return cast("Judged", self).judge(world) is not None
+
+    def seeks_cycles(self, tables: Any) -> bool:
+        """For the engine: return whether `judge_cycles` must check each state of `tables`."""
+        return seeks_cycles(cast("Judged", self), tables)
+
+    def judge_cycles(self, world: Any) -> str | None:
+        """For the engine: return the message of `no_deadlock` if handlers wait in a cycle."""
+        prop = cast("Judged", self)
+        return prop.judge(world) if has_wait_cycle_for(prop, world) else None
 
     def applies_to(self, world: Any) -> bool:
         """For the engine: return whether a `quiescent` property is checked in `world`."""

@@ -147,7 +147,8 @@ class Candidates:
     def _run(self, run: OrderedRun) -> str | None:
         """Make `run`, and return the property's message at its end, or None."""
         run.follow()
-        is_settled = self._broken.of.has_diverged(run.world)
+        prop = self._broken.of
+        is_settled = prop.has_diverged(run.world) or prop.judge_cycles(run.world) is not None
         if self.is_of_liveness or (self.needs_quiescence and not is_settled):
             run.settle(self._course.until, self.needs_quiescence)
         if self.is_of_liveness:

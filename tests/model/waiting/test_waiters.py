@@ -35,7 +35,9 @@ def test_a_waiter_has_its_place_its_locals_and_what_it_waits_for():
     assert "host.gather(" in linecache.getline(caller.place.file, caller.place.line)
     assert (sleep.waits_for, sleep.caller, sleep.place.line) == ("sleep", 0, caller.place.line)
     assert (read.method, read.place.locals, read.caller) == ("read", {"key": "k"}, 0)
-    assert read.call == Call(1, "echo", ("t",), {"s": "k"}, needed=2, resends=True)
+    assert read.call == Call(
+        1, "echo", ("t",), {"s": "k"}, needed=2, resends=True, has_timeout=False
+    )
     assert waiters_in(world["s"]) == []
 
 
