@@ -23,8 +23,8 @@ from happysim.trace.divergence.legacy_programs import (
 from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_current_texts
 from happysim.trace.file.format import Trace
 from happysim.trace.file.resolve import resolve
+from happysim.trace.file.rules import with_old_wakes
 from happysim.trace.replayed import Replayed
-from happysim.worlds.world import World
 
 _Replay = Callable[[Trace, Property], Replayed]
 
@@ -64,13 +64,6 @@ def follow_under_best_rules(trace: Trace, prop: Property, replay: _Replay) -> Re
     if not best.exact and (older := with_old_clocks(prop, trace)):
         best = min(best, replay(trace, older), key=_distance)
     return best
-
-
-def with_old_wakes(prop: Property, world: World) -> Property | None:
-    """Return `prop` with a handler going on in the step that wakes it, if any in `world` waits."""
-    if not world.tables.has_waiting_handlers:
-        return None
-    return replace(prop, scenario=replace(prop.scenario, has_old_wakes=True), case_of=prop)
 
 
 def _with_joined_steps(today: Replayed, joined: Replayed) -> Replayed:

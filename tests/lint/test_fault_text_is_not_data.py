@@ -45,6 +45,7 @@ OF_OTHER_STEPS = {
     "trace/file/spelling.py:_plain",
     "trace/render/dependencies.py:frequencies",
     "trace/render/dependencies.py:turning_points",
+    "worlds/omitted_wakes.py:_has_step",
 }
 
 

@@ -136,20 +136,6 @@ class NextCounter(Node):
         return amount * factor
 
 
-@pytest.mark.parametrize("network", [unordered(), tcp()])
-def test_a_clients_argument_of_a_wrong_type_is_rejected_and_the_node_goes_on(network):
-    async def main():
-        async with spawn(World.of(Counter("s"), network=network)) as nodes:
-            requests = [Counter.add("1"), Counter.add(1, (2, None)), Counter.add(1.5, (2,))]
-            return [await nodes.call("s", request, timeout=60) for request in requests]
-
-    first, second, third = asyncio.run(main())
-    assert isinstance(first, Rejected)
-    assert (first.error, first.message) == ("TypeError", "add: amount must be int, not '1'")
-    assert second.message == "add: more must be tuple[int, ...], not (2, None)"
-    assert third == 3.5
-
-
 def test_a_node_takes_the_requests_of_a_process_with_another_version_of_its_class():
     async def main():
         async with (

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from happysim.search.property_checker import bound
 from happysim.search.schedule import Run
 from happysim.spec.constraint import Predicate
@@ -15,6 +17,13 @@ def rules_of(trace: Trace, prop: Property, world: World) -> RunRules:
     """Return the rules of the run of `trace` from `world`, in today's scenario of `prop`."""
     kind = kind_of_given(trace.steps, world, trace.loose)
     return rules_of_scenario(prop.scenario, kind)
+
+
+def with_old_wakes(prop: Property, world: World) -> Property | None:
+    """Return `prop` with a handler going on in the step that wakes it, if any in `world` waits."""
+    if not world.tables.has_waiting_handlers:
+        return None
+    return replace(prop, scenario=replace(prop.scenario, has_old_wakes=True), case_of=prop)
 
 
 def constraint_of(run: Run, prop: Property) -> Predicate | None:

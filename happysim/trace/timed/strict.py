@@ -17,7 +17,7 @@ from happysim.sim.simulation import Simulation
 from happysim.spec.property import Property, Sort
 from happysim.trace.file.format import Step, Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of, with_saved_draws
-from happysim.trace.legacy_replays import with_old_wakes
+from happysim.trace.file.rules import with_old_wakes
 
 
 @dataclass(frozen=True)
