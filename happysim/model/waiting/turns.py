@@ -74,7 +74,7 @@ class Turns(Caller):
         if type(woken.result) is Wait:
             # The requests of a `gather` leave in its caller's step, unless a method comes first.
             return is_next and woken.is_new
-        return label <= 0
+        return bool(label <= 0)
 
     def _has_turn(self, index: int) -> bool:
         """Return whether no task was started or cancelled before the task `index` became ready."""
@@ -197,7 +197,9 @@ class Turns(Caller):
             if type(result) is Planned:
                 result = self._wait_of(result, routine, label)
             if error is not None:
-                error = with_traceback(error, task.wait.traceback, self._routines[routine].resume)
+                error = with_traceback(
+                    error, task.wait.traceback, self._routines.functions[routine]
+                )
         self._tasks[index] = task._replace(frames=frames, wait=None)
         self._ready[index] = Woken(result, error, task.wait.is_cancelled, False, task.wait.wake)
 
