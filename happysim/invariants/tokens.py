@@ -19,13 +19,17 @@ from happysim.invariants.accessors import (
 )
 from happysim.invariants.shipped import is_shipped_grant
 from happysim.invariants.subjects import Subjects
+from happysim.model.client_role import CallAll
+from happysim.model.commands import NoResult, Rejected
 from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.property import Property
+from happysim.spec.property_marks import READS_CALLS, ReadsCalls
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import CONTEST, Contest, Witness
-from happysim.worlds.client_history.history import History, Span
+from happysim.worlds.client_history.history import Span
+from happysim.worlds.clients import client_of_lane
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
@@ -73,8 +77,8 @@ def fencing_monotonic(
 ) -> Property:
     """State that fencing tokens increase: a later grant of a lock has a higher token.
 
-    By default this is checked on the calls of clients, such as a `Script`. A grant is later if it
-    was requested after the other was received.
+    By default this is checked on the calls of clients, which are scripts or nodes. A grant is later
+    if it was requested after the other was received.
 
     With `order`, `holds` or `of`, it is checked on the fields of nodes, and each new token in a
     node is a grant. A grant is later if it has a higher `order`, or else if it came second to the
@@ -111,11 +115,13 @@ def fencing_monotonic(
     check_accessor("fencing_monotonic", "token", token)
     check_accessor("fencing_monotonic", "lock", lock)
 
-    def grants(history: History) -> Iterator[Grant]:
-        for span in history.spans():
-            result, client = span.call.result, span.call.client.partition("~")[0]
-            if span.returned is None:
+    def grants(world: World) -> Iterator[Grant]:
+        for span in world.history.spans():
+            result = span.call.result
+            is_refused = isinstance(result, Rejected | NoResult)
+            if span.returned is None or is_refused or type(span.call.operation) is CallAll:
                 continue
+            client = client_of_lane(span.call.client, world)
             if token is None:
                 if is_shipped_grant(result):
                     yield Grant(client, result.token, result.lock, True, span)
@@ -126,16 +132,17 @@ def fencing_monotonic(
                 yield Grant(client, number, name, reentrant, span)
 
     def pairs(world: World) -> Iterator[tuple[Grant, Grant]]:
-        return ((a, b) for a, b in combinations(grants(world.history), 2) if a.lock == b.lock)
+        return ((a, b) for a, b in combinations(grants(world), 2) if a.lock == b.lock)
 
     def fencing_monotonic(world: World) -> bool | str:
         """A later grant of a lock has a higher fencing token."""
         return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
 
     def holders(world: World) -> list[tuple[str, str]]:
-        return [(shown(grant.lock), grant.client) for grant in grants(world.history)]
+        return [(shown(grant.lock), grant.client) for grant in grants(world)]
 
     CONTEST.put(fencing_monotonic, Contest(holders, _ONE_HOLDER, is_in_one_run=True))
+    READS_CALLS.put(fencing_monotonic, ReadsCalls({}))
     lack = "no lock was granted twice"
     if token is None:
         lack += "; pass token= for a lock of your own"

@@ -91,13 +91,13 @@ class Declared:
 
     def delay_ns(self, timer: str, low: float | Fraction, high: float | Fraction) -> Window:
         """Return how long `timer` runs on its node's clock, if it is set to `low` to `high` s."""
-        if self.timing is not None and name_of(timer) in self.timing.timers:
+        if self.timing is not None and name_of(timer) in self.timing.all_timers:
             return _in_ns(*self.timing.timer(timer, (low, high)))
         return _in_ns(low, high)
 
     def drawn_delay_ns(self, timer: str, low: int, high: int) -> tuple[int, int]:
         """Return the range from which a simulation draws `timer`, if it is set to these ns."""
-        if self.timing is None or name_of(timer) not in self.timing.timers:
+        if self.timing is None or name_of(timer) not in self.timing.all_timers:
             return low, high
         least, most = self.delay_ns(timer, 0, 0)
         return least, _UNBOUNDED * max(least, high) if most == inf else int(most)

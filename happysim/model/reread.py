@@ -31,7 +31,7 @@ class Reread(Declared):
         return _window(*(self.timing or Timing(latency=(0, None))).latency_of(source, target))
 
     def delay_ns(self, timer: str, low: float | Fraction, high: float | Fraction) -> Window:
-        if self.timing is None or name_of(timer) not in self.timing.timers:
+        if self.timing is None or name_of(timer) not in self.timing.all_timers:
             return _window(low, high)
         return _window(*self.timing.timer(timer, (low, high)))
 

@@ -17,6 +17,9 @@ ANY_TIMER = "*"
 # The timer of a handler that has waited and can go on. It has no delay, and is not a timeout.
 # Saved traces have this name.
 WAKE = "wake-in"
+# The timer of a client that is about to begin an operation. It has no delay, but under a `Timing`
+# it has no deadline either. It is not a timeout. Saved traces have this name.
+BEGIN = "call-in"
 
 # The name, and the least and most seconds, of each timer that a handler has set.
 Delays = tuple[tuple[str, float, float], ...]

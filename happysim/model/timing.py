@@ -7,7 +7,7 @@ Times do not decrease, and steps at the same time come in any order. The fault b
    between 1 - drift and 1 + drift real seconds. Client scripts have exact clocks.
 2. A timer fires within its range of delays, on its node's clock, unless it is cancelled first. A
    node that has yet to start does so at time 0, and one whose disk failed it crashes at once.
-3. Actions, the calls of client scripts and faults come at any time, or never.
+3. Actions, faults and the calls of scripts and declared clients come at any time, or never.
 4. A message arrives within its latency or never. A duplicate has the same limits.
 5. On an unordered link, a message *must arrive* if `loses` is false or the property is a liveness
    property. It is then lost only by a `drop`, or if its latency ends while its link is cut or its
@@ -34,7 +34,7 @@ from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.link import Link
-from happysim.model.timer import name_of
+from happysim.model.timer import BEGIN, name_of
 
 Seconds = int | float | str | Fraction
 Range = tuple[Seconds, Seconds | None]
@@ -139,9 +139,14 @@ class Timing:
         ahead = max(least, ahead if most is None else min(ahead, most))
         return ahead, max(1 / (1 + limit) - 1, min(drift, 1 / (1 - limit) - 1))
 
+    @property
+    def all_timers(self) -> Mapping[str, Range]:
+        """For the engine: `timers`, and the pause of a client before an operation."""
+        return {BEGIN: (0, None), **self.timers}
+
     def timer(self, name: str, seconds: tuple[Any, Any]) -> tuple[Fraction, Fraction | None]:
         """Return the range of the delay of timer `name`, if its handler set it to `seconds`."""
-        return _exact_range(self.timers.get(name_of(name), seconds))
+        return _exact_range(self.all_timers.get(name_of(name), seconds))
 
 
 def _latencies(link: Link | None) -> Range:

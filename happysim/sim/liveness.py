@@ -17,11 +17,15 @@ from itertools import permutations
 
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
+from happysim.model.client_role import Role, role_of
+from happysim.model.named_messages import serves_its_peers
+from happysim.model.node import Node
 from happysim.sim.lasting_faults import Losses, losses_so_far, of_links, of_nodes
 from happysim.sim.runtime.client import LiveClient
 from happysim.sim.runtime.event_queue import ns_of
 from happysim.sim.runtime.world import HISTORY
 from happysim.sim.simulation import Simulation
+from happysim.spec.liveness.unanswered import Wait
 from happysim.spec.property import Property
 from happysim.spec.suite import advice
 
@@ -42,7 +46,7 @@ def draw_core(simulation: Simulation, random: Random, core: str = "quorum") -> t
     """Return the names of the nodes to heal for the fault-free period.
 
     These are all nodes if `core` is "all", and otherwise a random majority of the nodes of each
-    protocol. A protocol with one or two nodes is included whole.
+    protocol. A protocol with one or two nodes is included whole, and so are the clients.
     """
     if core == "all":
         return tuple(live.name for live in simulation.nodes)
@@ -53,7 +57,14 @@ def draw_core(simulation: Simulation, random: Random, core: str = "quorum") -> t
     for names in families.values():
         random.shuffle(names)
         chosen.update(names if len(names) < 3 else names[: len(names) // 2 + 1])
+    chosen.update(live.name for live in simulation.nodes if _is_only_client(live.kind))
     return tuple(live.name for live in simulation.nodes if live.name in chosen)
+
+
+def _is_only_client(kind: type[Node]) -> bool:
+    """Return whether nodes of `kind` are clients, and not replicas that record their operations."""
+    role = role_of(kind)
+    return role is Role.DECLARED or (role is Role.RECORDING and not serves_its_peers(kind))
 
 
 def heal_core(simulation: Simulation, core: tuple[str, ...]) -> None:
@@ -62,6 +73,7 @@ def heal_core(simulation: Simulation, core: tuple[str, ...]) -> None:
     nemesis.stop()
     clients = [each.name for each in simulation.processes.values() if isinstance(each, LiveClient)]
     spared = {*core, *clients}
+    simulation.world.outside_core = frozenset(simulation.processes.keys() - spared)
     affecting_core = [fault for fault, _ in nemesis.active if not fault.spares(simulation, spared)]
     nemesis.end_where(lambda fault: any(fault is each for each in affecting_core))
     for name in core:
@@ -83,7 +95,8 @@ def unmet_after(
     """Run until all `properties` have been true, or for `seconds`. Return the others with reasons.
 
     They need not be true at the same time. An `eventually_always` property must be true throughout
-    the second half of the period, and ends the run as soon as it is false there.
+    the second half of the period, and ends the run as soon as it is false there. If waits overlap,
+    as in `every_call_is_answered`, one of them must last for that half.
     """
     limit, half = simulation.now + ns_of(seconds), simulation.now + ns_of(seconds) // 2
     losses = losses_so_far(simulation)
@@ -94,8 +107,11 @@ def unmet_after(
         lapsed = [
             each for each in staying if (due is None or due > half) and not each.is_satisfied()
         ]
+        if due is None or due > half:
+            for each in unmet:
+                each.note_waits()
         if due is None or due > limit:
-            unmet += lapsed
+            unmet = [each for each in unmet if due is None or each.has_lasted()] + lapsed
             break
         if lapsed:
             unmet = lapsed
@@ -116,6 +132,27 @@ class _Unmet:
         # If the property read only the history: the version that it saw. It is not evaluated again
         # until that changes.
         self._known: int | None = None
+        # The waits that were open at the middle of the period.
+        self._waits: list[Wait] | None = None
+
+    def note_waits(self) -> None:
+        """Remember the open waits, unless it has done that before."""
+        unanswered = self.prop.liveness.unanswered
+        if unanswered is not None and self._waits is None:
+            self._waits = unanswered.waits(self.simulation.world)  # type: ignore[arg-type]
+
+    def has_lasted(self) -> bool:
+        """Return whether one of those waits is still open, or the property lists none."""
+        unanswered = self.prop.liveness.unanswered
+        if unanswered is None:
+            return True
+        # A node uses the number of a call again, but makes a new object for each.
+        earlier = {(wait.key, id(wait.call)) for wait in self._waits or ()}
+        for wait in unanswered.waits(self.simulation.world):  # type: ignore[arg-type]
+            if (wait.key, id(wait.call)) in earlier:
+                self.said = wait.text
+                return True
+        return False
 
     def is_satisfied(self) -> bool:
         """Return whether the property is true now."""

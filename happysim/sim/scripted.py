@@ -126,7 +126,7 @@ class ScriptedSimulation(Replayer):
             live.timers.may_be_late = not self._complete
         declared, spans = self.cluster.declared, dict[str, Span]()
         if declared.timing:
-            for name in declared.timing.timers:
+            for name in declared.timing.all_timers:
                 low, high = declared.delay_ns(name, 0, 0)
                 spans[name] = low, None if high == inf else int(high)
         for each in self.processes.values():

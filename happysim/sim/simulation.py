@@ -60,6 +60,7 @@ from happysim.sim.startup import (
 from happysim.sim.summary import Summary
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.property import Property
+from happysim.worlds.clients import has_waiting_node
 from happysim.worlds.world import World
 
 # The garbage collector's threshold. Messages are short-lived and form no cycles.
@@ -289,8 +290,8 @@ class Simulation(RunChecks):
 
     @property
     def is_quiescent(self) -> bool:
-        """Whether no event is left and no client script is waiting for a response."""
-        return self.cluster.is_quiescent
+        """Whether no event is left and no client is waiting for a response."""
+        return self.cluster.is_quiescent and not has_waiting_node(self.world)
 
     @property
     def schedule(self) -> tuple[Choice, ...]:

@@ -56,7 +56,9 @@ from happysim.spec.judging.traits import Traits
 from happysim.spec.judging.violations import unless_skipped
 from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import BOUNDS, Bounds, Scenario, ScenarioLike, scenario_of
+from happysim.spec.witness import is_companion
 from happysim.worlds.client_history.impossible import ImpossibleHistory
+from happysim.worlds.clients import has_waiting_node
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
@@ -142,11 +144,17 @@ class Property(Traits):
     def judge(self, *worlds: World) -> str | None:
         """For the engine: evaluate the function on `worlds`, and return None or a message."""
         try:
-            return self.ask(self.function, *worlds)
+            wrong = self.ask(self.function, *worlds)
         except PropertyError as error:
             # Normally this raises it again. A search that wants a run to that error uses
             # `Scenario.collecting_errors`, and then gets the error's text as a violation.
             return collect_or_raise(error, worlds[0])
+        if wrong is not None and self.sort is Sort.QUIESCENT and not is_companion(self):
+            world = worlds[0]
+            if isinstance(world, World) and world.history_number < 0:
+                # If only the history shows that a client waits, the search starts over with it.
+                has_waiting_node(world)
+        return wrong
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:
         """For the engine: call `function` in this property's sandbox, and interpret its result.

@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.property import Property
 
+
+class ReadsCalls(NamedTuple):
+    """What a checker of the history takes: `operations` by the name of a method, or a `model`'s."""
+
+    operations: Mapping[str, type]
+    model: type | None = None
+
+
+# A mark on a property that checks the calls of all clients.
+READS_CALLS: FunctionMark[ReadsCalls | None] = FunctionMark("happysim_reads_calls", default=None)
 # A mark on the function of `together`: the properties that it combines.
 PARTS: FunctionMark[tuple[Property, ...]] = FunctionMark("happysim_parts", default=())
 # A mark that saves a simulation work: can the named process's last step have violated the property?

@@ -1,14 +1,19 @@
-"""`Clients`: who is a client in a world. All that is about clients asks this.
+"""Who is a client in a world, and which operations are open. All that is about clients asks this.
 
 A client is a script, a node whose class says `client=True`, or a node that uses `host.invoke`.
+`model/waiting/operations.py` says what the operations of a node are, and when they may begin.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Any, NamedTuple
 
-from happysim.model.client_role import Role, role_of
+from happysim.model.client_role import Role, has_lanes, role_of
+from happysim.model.waiting.open_calls import calls_in, lanes_in
 from happysim.step.process import NodeProcess, Process
+from happysim.worlds.client_history.impossible import ImpossibleHistory
 
 
 class Clients:
@@ -37,3 +42,60 @@ class Clients:
 
 def _role_of(process: Process) -> Role:
     return role_of(process.kind) if isinstance(process, NodeProcess) else Role.SCRIPT
+
+
+class OpenOperation(NamedTuple):
+    """The `operation` of `client` that is open at that index of a `lane` in the history.
+
+    It `is_given_up` if it timed out, or its client crashed.
+    """
+
+    client: str
+    lane: str
+    index_in_lane: int
+    operation: Any
+    is_given_up: bool
+
+
+def client_of_lane(lane: str, world: Any) -> str:
+    """Return the client in `world` that has a `lane` of its history, such as `c1~1` or `c1/2`."""
+    name = lane.partition("~")[0]
+    owner, _, number = name.rpartition("/")
+    classes = world.node_classes
+    if number.isdecimal() and owner in classes and name not in classes:
+        return owner if any(map(has_lanes, classes[owner])) else name
+    return name
+
+
+def open_operations(world: Any) -> list[OpenOperation]:
+    """Return the operations without a result in `world`, of a search or of a simulation."""
+    history = world.history
+    found = []
+    for lane in history.open:
+        client = client_of_lane(lane, world)
+        is_given_up = "~" in lane
+        if not is_given_up and lane != client:
+            # After a crash, only the node's state shows that it no longer has this lane.
+            node = world[client]
+            is_given_up = not has_lanes(node.__class__) or lane not in lanes_in(node)
+        calls = history.of(lane)
+        found.append(OpenOperation(client, lane, len(calls) - 1, calls[-1].operation, is_given_up))
+    return found
+
+
+def has_waiting_node(world: Any, reads_history: bool = True) -> bool:
+    """Return whether a node of `world` is a client, and waits for an answer or a result.
+
+    For a node whose handlers do not wait, only the history shows that, if it `reads_history`.
+    """
+    for name, kinds in world.node_classes.items():
+        if not role_of(kinds[0]).is_client or not (node := world[name]).is_up:
+            continue
+        if has_lanes(node.__class__):
+            if lanes_in(node) or calls_in(node):
+                return True
+        elif reads_history:
+            with suppress(ImpossibleHistory):  # Only a property that reads the history says so.
+                if name in world.history.open:
+                    return True
+    return False

@@ -19,6 +19,7 @@ from happysim.model.topology import Network
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.client_history.history import History
 from happysim.worlds.client_history.impossible import checked, possible_part
+from happysim.worlds.clients import has_waiting_node
 from happysim.worlds.stopped_clock import STOPPED_AT
 from happysim.worlds.tables.rows import Envelope, FaultState
 from happysim.worlds.views.nodes_by_name import NodesByName
@@ -207,7 +208,7 @@ class WorldQueries(WorldParts, NodesByName):
 
     @property
     def is_quiescent(self) -> bool:
-        """True if only faults are enabled and no client script is waiting for a response.
+        """True if only faults are enabled and no client is waiting for a response.
 
         Messages whose delivery would change nothing may still be in flight, and so may messages to
         a node that is down. A message that a partition or a cut holds back prevents quiescence.
@@ -220,7 +221,11 @@ class WorldQueries(WorldParts, NodesByName):
         if self.happysim_phase() is RunPhase.CUT:
             return False
         states = map(self._local_state, range(len(self.cells)))
-        return not any(getattr(state, "waiting", False) for state in states)
+        if any(getattr(state, "waiting", False) for state in states):
+            return False
+        # The engine asks for the history only once a property fails; see `Property.judge`.
+        reads_history = self.history_number >= 0 or self._log is not None
+        return not has_waiting_node(self, reads_history)
 
     def happysim_phase(self) -> RunPhase:
         """For the engine: how far daemons have got since the other programs ended."""

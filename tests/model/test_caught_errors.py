@@ -30,6 +30,7 @@ from happysim import (
 from happysim.clients import choose
 from happysim.errors import InternalError
 from happysim.model import host_arguments
+from happysim.objects import Read
 from happysim.sim.simulated_strategy import Simulated
 
 TRACER = sys.gettrace()
@@ -334,7 +335,15 @@ def test_a_bad_argument_names_the_handler_that_waits():
     ],
 )
 def test_an_impossible_history_violates_the_properties_that_read_it(attempt, text, by):
-    @always(lambda: World.of(plain_node(plainly, attempt)))
+    class WithoutTimers(Node):
+        def on_start(self, host):
+            host.send(self.name, Read())
+
+        @on(Read)
+        def go(self, host, sender, request):
+            attempt(host)
+
+    @always(lambda: World.of(WithoutTimers("n")))
     def is_short(world):
         return len(world.history.calls) < 5
 

@@ -8,8 +8,8 @@ from typing import Any
 from happysim.errors import ProtocolError
 from happysim.model.waiting.calls import ANY_CALL, Answer, Failure, NodeCall, QuorumTimeout
 from happysim.model.waiting.conditions import function_of
-from happysim.model.waiting.gathering import Gatherer
 from happysim.model.waiting.misuse import not_a_request
+from happysim.model.waiting.operations import Recorder
 from happysim.model.waiting.task_list import new
 from happysim.model.waiting.tasks import (
     CALL_TIMEOUT,
@@ -26,7 +26,7 @@ Requests = list[tuple[str, Any]]
 _LOST = "the connection has ended; the request may still take effect"
 
 
-class Caller(Gatherer):
+class Caller(Recorder):
     """The part of `Scheduler` for calls, and for the connections that they use on `tcp()`."""
 
     __slots__ = ()
@@ -42,7 +42,9 @@ class Caller(Gatherer):
             return None
         quorum = new(Quorum, (needed, frozenset([to for to, _ in requests]), frozenset()))
         if needed == 0 or (needed is None and self._check(is_enough, {})):
-            self._send(requests, quorum, None, None)
+            wait = self._send(requests, quorum, None, None)
+            if wait.lane:
+                self._record_answer(wait, None, None)
             return None
         return self._send(requests, quorum, timeout, resend)
 
@@ -52,7 +54,9 @@ class Caller(Gatherer):
         node = self._node
         host = self._host
         number, node.call_numbers = node.call_numbers.take()
+        first, request = requests[0]
         self._send_requests(requests, number)
+        lane = self._record_call(request, quorum is not None) if node.happysim_client else 0
         if timeout is not None:
             host.set_timer(CALL_TIMEOUT, number, seconds=timeout)
         if resend is not None:
@@ -64,11 +68,10 @@ class Caller(Gatherer):
             connections = frozenset([(to, host._current_connection(to)) for to in peers])
         # A quorum usually leaves answers behind. To reuse its number if not would only add states.
         is_reusable = resend is None and (quorum is None or quorum.needed == len(requests))
-        first, request = requests[0]
         name = type(request).__name__
         to = first if quorum is None else None
         has_timeout = timeout is not None
-        items = (number, name, to, quorum, is_reusable, has_timeout, resend, connections)
+        items = (number, name, to, quorum, is_reusable, has_timeout, resend, connections, lane)
         return new(Calling, items)
 
     def _send_requests(self, requests: Iterable[tuple[str, Any]], number: int) -> None:
@@ -122,7 +125,7 @@ class Caller(Gatherer):
         If it `is_last`, no other answer of that callee can follow.
         """
         wait = self._tasks[index].wait
-        number, request, to, quorum, is_reusable, has_timeout, resend, connections = wait
+        number, request, to, quorum, is_reusable, has_timeout, resend, connections, lane = wait
         is_reusable = is_reusable and is_last
         if quorum is not None:
             needed, missing, answers = quorum
@@ -140,12 +143,14 @@ class Caller(Gatherer):
                 if connections:
                     connections = frozenset([pair for pair in connections if pair[0] != callee])
                 items = (number, request, to, quorum, is_reusable, has_timeout, resend, connections)
-                self._set_wait(index, new(Calling, items))
+                self._set_wait(index, new(Calling, (*items, lane)))
                 return
             is_reusable = is_reusable and not missing
             result = dict(sorted(answers))
         if is_reusable and not self._host._may_get_copy(number):
             self._node.call_numbers = self._node.call_numbers.release(number)
+        if lane:
+            self._record_answer(wait, result, error)
         self._wake(index, result, error)
 
     def _ask_function(
@@ -182,8 +187,10 @@ class Caller(Gatherer):
         """End the call `number`, whose timeout has fired."""
         index = self._index_of_call(number)
         assert index is not None, "a task cancels its timers when it goes on"
-        quorum = self._tasks[index].wait.quorum
-        error = TimeoutError() if quorum is None else QuorumTimeout(dict(quorum.answers))
+        wait = self._tasks[index].wait
+        error = TimeoutError() if wait.quorum is None else QuorumTimeout(dict(wait.quorum.answers))
+        if wait.lane:
+            self._record_answer(wait, None, error)
         self._wake(index, error=error, fired=CALL_TIMEOUT)
 
     def resend(self, number: int) -> None:

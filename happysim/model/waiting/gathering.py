@@ -38,9 +38,9 @@ class Gatherer(TaskList):
             origin = new(Part, (number, position))
             if isinstance(part, Wait):
                 frame = Frame(routine, label, self._saved_function(part, routine))
-                self._add(new(Task, ((frame,), None, origin, (), False)), part)
+                self._add(new(Task, ((frame,), None, origin, (), False, -abs(self._lane))), part)
             else:
-                self._add(new(Task, ((part,), None, origin, (), False)))
+                self._add(new(Task, ((part,), None, origin, (), False, -abs(self._lane))))
         self._frames.append(new(Frame, (routine, label, (UNBOUND,) * len(parts))))
         return new(Gathering, (number, return_exceptions, False))
 
@@ -86,7 +86,7 @@ class Gatherer(TaskList):
     def _end_part(self, part: Part, result: Any, error: BaseException | None) -> None:
         """Pass the `result` or the `error` of `part` to its caller."""
         index = self._caller_of(part)
-        frames, wait, origin, locks, _ = self._tasks[index]
+        frames, wait, origin, locks, _, lane = self._tasks[index]
         if error is not None and not wait.return_exceptions:
             self._detach(index, error)
             self._wake(index, error=error)
@@ -99,7 +99,7 @@ class Gatherer(TaskList):
         for outcome in results:
             if outcome is UNBOUND:
                 frames = (*frames[:-1], new(Frame, (routine, label, tuple(results))))
-                self._tasks[index] = new(Task, (frames, wait, origin, locks, False))
+                self._tasks[index] = new(Task, (frames, wait, origin, locks, False, lane))
                 return
         self._wake(index, tuple(results), CancelledError() if wait.is_cancelled else None)
 

@@ -31,6 +31,7 @@ class RemoteMember:
     """The base of `Remote`, by which a class is known to have one without importing that."""
 
     __wrapped__: Any
+    request: type
 
 
 def has_remote_methods(kind: type) -> bool:

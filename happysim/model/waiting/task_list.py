@@ -64,6 +64,7 @@ class TaskList:
         "_callees_error",
         "_frames",
         "_host",
+        "_lane",
         "_locks",
         "_must_pack",
         "_node",
@@ -99,6 +100,8 @@ class TaskList:
         # For each coroutine that was dropped before it began: what is wrong, and its line.
         self.dropped: tuple[tuple[str, SourceLine], ...] = ()
         self.origin: Origin | None = None
+        # The `Task.lane` of the running task, and 0 while a plain handler runs.
+        self._lane = 0
         self.is_checking = False
         self.has_run_code = False
 
@@ -113,8 +116,8 @@ class TaskList:
                 yield index, task.wait
 
     def _set_wait(self, index: int, wait: Any) -> None:
-        frames, _, origin, locks, _ = self._tasks[index]
-        self._tasks[index] = new(Task, (frames, wait, origin, locks, False))
+        frames, _, origin, locks, _, lane = self._tasks[index]
+        self._tasks[index] = new(Task, (frames, wait, origin, locks, False, lane))
 
     def _add(self, task: Task, wait: Wait | None = None) -> None:
         """Add a `task` that begins with its first frame or else with `wait`."""
@@ -128,11 +131,11 @@ class TaskList:
 
         This cancels the task's timers, except the one that has `fired`.
         """
-        frames, wait, origin, locks, _ = self._tasks[index]
+        frames, wait, origin, locks, _, lane = self._tasks[index]
         kind = type(wait)
         if kind is Gathering:
             frames = frames[:-1]  # That frame has collected the results.
-        self._tasks[index] = new(Task, (frames, None, origin, locks, False))
+        self._tasks[index] = new(Task, (frames, None, origin, locks, False, lane))
         self._ready[index] = new(Woken, (result, error, False, True, None))
         if kind is Calling:
             if wait.has_timeout and not fired:

@@ -14,6 +14,7 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.model.waiting.calls import NodeCall
 from happysim.model.waiting.tasks import (
+    Beginning,
     Calling,
     Frame,
     Gathering,
@@ -28,8 +29,12 @@ from happysim.model.waiting.tasks import (
 
 
 class WaitsFor(enum.StrEnum):
-    """The host's method that a handler awaits, or else its `TURN` to begin or to go on."""
+    """The host's method that a handler awaits, or else its `TURN` to begin or to go on.
 
+    A declared client also waits to `BEGIN` an operation.
+    """
+
+    BEGIN = "begin"
     CALL = "call"
     CALL_ALL = "call_all"
     GATHER = "gather"
@@ -40,6 +45,7 @@ class WaitsFor(enum.StrEnum):
 
 
 _AWAITED = {
+    WaitsFor.BEGIN: "the moment of its next call",
     WaitsFor.GATHER: "the parts of its gather",
     WaitsFor.SLEEP: "the end of its sleep",
     WaitsFor.TURN: "its turn",
@@ -173,7 +179,7 @@ def _waiter(task: Task, tasks: list[Task], routines: Any) -> Waiter:
         waits_for=_waits_for(wait),
         call=_call(wait) if isinstance(wait, Calling) else None,
         lock=wait.name if isinstance(wait, Locking) else None,
-        timer=wait.timer if isinstance(wait, Sleeping | Until) else None,
+        timer=wait.timer if isinstance(wait, Sleeping | Until | Beginning) else None,
         holds=task.locks,
         sender=origin.sender,
         serves=serves,
@@ -213,6 +219,7 @@ def _waits_for(wait: object) -> WaitsFor:
     if isinstance(wait, Calling):
         return WaitsFor.CALL if wait.quorum is None else WaitsFor.CALL_ALL
     kinds: dict[type, WaitsFor] = {
+        Beginning: WaitsFor.BEGIN,
         Gathering: WaitsFor.GATHER,
         Locking: WaitsFor.LOCK,
         Ready: WaitsFor.TURN,

@@ -26,7 +26,7 @@ from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
 from happysim.model.message_class import declared_class
 from happysim.model.script import CHOOSE
-from happysim.model.timer import ANY_TIMER, WAKE, is_named, name_of
+from happysim.model.timer import ANY_TIMER, BEGIN, WAKE, is_named, name_of
 from happysim.model.waiting.text import answer_names, is_answer, is_answer_name
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.spec.liveness.fairness import Duty, Fairness
@@ -242,7 +242,7 @@ class Labels:
         for rule in filter(label.fits, self.rules):
             if rule.how != "patient":
                 owed, is_named_by_rule = _FLAGS[rule.how], bool(rule.steps)
-            elif label.kind is Kind.FIRE and not label.is_wake:
+            elif label.kind is Kind.FIRE and label.name not in (WAKE, BEGIN):
                 self._patience[number] = rule
         if label.is_wake and owed:
             owed |= STRONG

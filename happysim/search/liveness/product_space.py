@@ -20,6 +20,7 @@ from functools import partial
 from typing import NamedTuple
 
 from happysim.content.freeze import freeze
+from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.model.faults import unlimited
 from happysim.sandbox.panics import exception_or_panic
@@ -32,6 +33,7 @@ from happysim.search.property_checker import RULED_OUT, bound
 from happysim.search.run_checker import moves_a_process
 from happysim.spec.constraint import combined, parts_of
 from happysim.spec.continuation_rule import ContinuationRule
+from happysim.spec.liveness.unanswered import Watch, may_call_unrecorded
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.suite import advice
@@ -49,7 +51,7 @@ class State(NamedTuple):
     """
 
     world: World
-    memory: MonitorState | None
+    memory: MonitorState | Watch | None
     fresh: frozenset[int]
 
     @property
@@ -116,8 +118,14 @@ class ProductSpace:
         self.asks = MemoizedProperty(f"{prop.name} (when)", partial(prop.ask, self._when))
         # The flags of all states so far, as evidence that the property had something to check.
         self.seen_marks = 0
-        oldest = prop.liveness.oldest_wait
-        self.oldest_wait = oldest and MemoizedProperty(f"{prop.name} (wait)", oldest)
+        self.oldest_wait: MemoizedProperty | None = None
+        self._watch: Watch | None = None
+        if (unanswered := prop.liveness.unanswered) is not None:
+            kinds = [later.kind for node in tables.nodes for later in (node, *node.upgrades)]
+            if any(map(may_call_unrecorded, kinds)):
+                self._watch = Watch(unanswered)
+            else:
+                self.oldest_wait = MemoizedProperty(f"{prop.name} (wait)", unanswered.oldest)
 
     def unless_fair(self, rule: str, name: str) -> str:
         """Return a clause that advises the fairness `rule` for the step `name` to the user."""
@@ -130,7 +138,7 @@ class ProductSpace:
         Then there is no monitor, view, assumption or record of undelivered messages, and the
         enabled steps alone decide which timers must wait.
         """
-        if self._omits_steps:
+        if self._omits_steps or self._watch is not None:
             return False
         return not (self.is_monitor or self.tracks_fresh or self.view or self.looks_into_queues)
 
@@ -163,7 +171,10 @@ class ProductSpace:
         """Return the state in which a run from `world` begins."""
         if not self.history:
             world = World(self.tables, world.cells, world.ledger, -1)
-        memory, fresh = None, set[int]()
+        memory: MonitorState | Watch | None = None
+        fresh = set[int]()
+        if self._watch is not None:
+            memory = self._watch.after(world, ())
         if self.is_monitor:
             memory = MonitorState(self.prop, self.prop.function()).after(world, self.tables.names)
         if self.tracks_fresh:
@@ -244,7 +255,7 @@ class ProductSpace:
         world = self._world_after(state, offer)
         if not self.is_inside(world):
             return None
-        if memory is not None and moves_a_process(choice):
+        if memory is not None and (moves_a_process(choice) or self._watch is not None):
             memory = memory.after(world, [choice.node])
         if self.tracks_fresh:
             if choice.kind in (Kind.DELIVER, Kind.DROP):
@@ -257,7 +268,19 @@ class ProductSpace:
 
     def unmet_reason(self, state: State) -> str | None:
         """Return None if the goal holds in `state`, and otherwise the property's message or ""."""
-        return self.good(state.world).wrong if state.memory is None else state.memory.hot
+        memory = state.memory
+        if isinstance(memory, Watch):
+            return None if memory.has_begun_again and self._must_go_on(state) else memory.text
+        return self.good(state.world).wrong if memory is None else memory.hot
+
+    def _must_go_on(self, state: State) -> bool:
+        """Return whether a fair run cannot stop in `state`."""
+        _ = state.world.in_flight  # This raises for a state that was made without its messages.
+        try:
+            labels = [self._labelled(state, *step).label for step in state.world.enabled()]
+        except NoClock:  # A handler tried to read its clock, so there is a step.
+            return True
+        return any(self.labels.flags[label] & OWED for label in labels)
 
     def marks(self, state: State) -> int:
         """Return the flags of `state`: `HOT` if the goal is unmet, `ASKED` if a wait begins there.

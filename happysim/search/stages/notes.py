@@ -14,6 +14,7 @@ from happysim.search.stages.stop_cause import with_stop_cause
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.state_sets.obstacles import with_obstacle_notes
 from happysim.search.timing.early_timers import with_timer_note
+from happysim.search.vacuity.missed_clients import with_notes_on_clients
 from happysim.search.vacuity.notes import with_vacuity_notes
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.policy import capabilities
@@ -31,6 +32,8 @@ def annotated_report(search: EndedSearch) -> Report:
         report = _with_coverage(report, scenario, search.branches if bounds.coverage else None)
     report = with_stop_cause(report, search.watchdog)
     report = with_vacuity_notes(report, search.properties, bounds, search.starts)
+    if search.starts and report.stopped != "interrupt":
+        report = with_notes_on_clients(report, search.properties, search.starts[0].tables)
     # The order matters here. The notes above read the steps that the search has cached. Those below
     # follow counterexamples, for which the clocks must run, and that may discard those steps.
     search.clocks.finish()

@@ -38,6 +38,7 @@ from happysim.search.timing.steps import (
     Moment,
     Steps,
 )
+from happysim.spec.liveness.unanswered import Watch
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.run_rules import RunRules
@@ -75,7 +76,7 @@ class Point(NamedTuple):
     """A state of a run, with that of the monitor, and the property's message if it is violated."""
 
     moment: Moment
-    memory: MonitorState | None = None
+    memory: MonitorState | Watch | None = None
     wrong: str | None = None
 
 

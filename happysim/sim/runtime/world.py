@@ -27,6 +27,7 @@ from happysim.spec.property import PropertyError
 from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.worlds.client_history.history import History
 from happysim.worlds.client_history.impossible import checked
+from happysim.worlds.clients import has_waiting_node
 from happysim.worlds.past import Past, index_of, not_kept
 from happysim.worlds.tables.rows import Envelope
 from happysim.worlds.tables.tables import Tables
@@ -206,6 +207,8 @@ class LiveWorld(NodesByName):
         self.are_messages_read = False
         # Whether `in_flight` has the messages that it would have in a search; see `lingering.py`.
         self.shows_lingering = False
+        # The nodes whose faults stay in the fault-free period; see `sim/liveness.py`.
+        self.outside_core: frozenset[str] = frozenset()
         self._views: dict[str, LiveView] = {}
         self._upgradable: dict[str, LiveView] = {}
         self._instead = values or {}
@@ -384,9 +387,9 @@ class LiveWorld(NodesByName):
 
     @property
     def is_quiescent(self) -> bool:
-        """Whether no event is pending and no client script is waiting for a response."""
+        """Whether no event is pending and no client is waiting for a response."""
         self._note_present("is_quiescent")
-        return self._cluster.is_quiescent
+        return self._cluster.is_quiescent and not has_waiting_node(self)
 
     @property
     def is_terminal(self) -> bool:

@@ -168,7 +168,7 @@ class ScheduleFormula:
         for node, timer, seconds, set_by, ended_by, fires in timer_spans(self.start, self.steps):
             at = self.at[set_by] if set_by else self._before(f"timer {timer} of {node}")
             least = most = None
-            if seconds is not None or name_of(timer) in self.terms.timing.timers:
+            if seconds is not None or name_of(timer) in self.terms.timing.all_timers:
                 least, most, _ = self.terms.timer(node, timer, seconds or (0, 0))
             self._end_timer(TimerRun(node, timer, set_by, at, ended_by, fires, least, most))
 

@@ -115,7 +115,7 @@ class TimingTerms:
 
 def delay_of(timing: Timing, timer: str, seconds: Sequence[Any]) -> tuple[Fraction, Any]:
     """Return the range of `timer`, set to `seconds`. Floats are rounded as in a simulation."""
-    given: Sequence[Any] = timing.timers.get(name_of(timer), seconds)
+    given: Sequence[Any] = timing.all_timers.get(name_of(timer), seconds)
     low, high = (
         Fraction(round(each * NS_PER_S), NS_PER_S) if isinstance(each, float) else each
         for each in given

@@ -12,14 +12,16 @@ from happysim.spec.consistency.models import ConsistencyModel, Finding, contract
 from happysim.spec.consistency.read_sources import ReadSources, why_no_sessions
 from happysim.spec.consistency.sequential import check_sequential
 from happysim.spec.consistency.sessions import check_sessions
-from happysim.spec.linearizability import events_in, witness_within
+from happysim.spec.linearizability import in_terms_of, witness_within
 from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.explanation import call_name, call_text
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.limits import LimitReached, Limits
 from happysim.spec.nondeterministic import determinized
-from happysim.spec.objects import Get, Read, SequentialObject, as_object
+from happysim.spec.objects import Get, Read, SequentialObject, as_object, kind_of
 from happysim.spec.property import Property, Sort
+from happysim.spec.property_marks import READS_CALLS, ReadsCalls
+from happysim.spec.remote_operations import operations_of
 from happysim.spec.scenario import scenario_of
 from happysim.worlds.client_history.events import Events, HistoryError, without_collecting
 from happysim.worlds.client_history.history import Call, History
@@ -121,7 +123,7 @@ def consistency(
     limits, promised = Limits(budget, seconds, memory_mib), contract_of(contract)
     object = as_object(object)
     with without_collecting():
-        events = events_in(history)
+        history, events = in_terms_of(history, object)
         if commands := as_commands(events, object, drop_rejected=bool(promised.guarantees)):
             history, object = commands
             events = history.events
@@ -207,4 +209,5 @@ def consistent(
     holds.__name__ = name or promised.name.replace(" ", "_")
     holds.__doc__ = f"Every history satisfies {promised.name}."
     holds.__module__ = getattr(scenario, "__module__", "")
+    READS_CALLS.put(holds, ReadsCalls(operations_of(object), kind_of(object)))
     return Property(Sort.CONSISTENT, scenario_of(scenario, arguments), holds)

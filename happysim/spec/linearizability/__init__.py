@@ -47,6 +47,7 @@ from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.linearizability.timeouts import Deadlines
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import SequentialObject, as_object
+from happysim.spec.remote_operations import with_operations
 from happysim.worlds.client_history.events import Events, HistoryError, without_collecting
 from happysim.worlds.client_history.history import Call, History
 
@@ -167,7 +168,7 @@ def linearize(
     limits = Limits(budget, seconds, memory_mib)
     object = as_object(object)
     with without_collecting():
-        events = events_in(history)
+        history, events = in_terms_of(history, object)
         if commands := as_commands(events, object):
             history, object = commands
             events = history.events
@@ -201,6 +202,13 @@ def linearize(
     part = max(unfinished, key=lambda part: part.left())
     why = f"unknown: {limits.over()}; {progress(part)}"
     return found(Outcome.UNKNOWN, part.longest().copy, why)
+
+
+def in_terms_of(history: History, object: SequentialObject) -> tuple[History, Events]:
+    """Return `history` and its events, with the operations of `object` for remote methods."""
+    events = events_in(history)
+    translated = with_operations(history, events, object)
+    return translated, events if translated is history else translated.events
 
 
 def events_in(history: History) -> Events:

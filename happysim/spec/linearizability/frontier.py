@@ -23,6 +23,7 @@ from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.spec.linearizability.model_calls import ModelCalls
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import SequentialObject
+from happysim.spec.remote_operations import as_operation
 from happysim.worlds.client_history.history import Call, History, Record, SharedRecord
 from happysim.worlds.tables.rows import Numbering
 
@@ -166,7 +167,8 @@ class _FrontierAutomaton:
         """Return the next state and the result of `operation` in `state`, and cache them."""
         contents = self._contents
         content: Frozen = contents.values[state]
-        made = self._asked.ask(self._states[state], content, thaw(contents.values[operation]))
+        asked = as_operation(thaw(contents.values[operation]), self._asked.object)
+        made = self._asked.ask(self._states[state], content, asked)
         following = contents.number(made.state_content)
         self._states.setdefault(following, made.state)
         answer = self._answers[state, operation] = following, contents.number(made.result_content)

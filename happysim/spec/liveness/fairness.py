@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
 from happysim.errors import ScenarioError
+from happysim.spec.liveness.unanswered import Unanswered
 from happysim.worlds.world import World
 
 View = Callable[[World], Hashable]
@@ -53,7 +54,7 @@ class Liveness:
     The function must eventually be true after each state in which `when` is true. Without `when`,
     that applies to the initial state and to each fault. With `stays`, it must be true from some
     state on. If `can_simulate` is false, only a state search can check it. If several waits may
-    overlap, `oldest_wait` identifies the one that began first.
+    overlap, each of which must end, `unanswered` lists them.
     """
 
     rules: tuple[Fairness, ...] = ()
@@ -61,7 +62,7 @@ class Liveness:
     when: Callable[[World], Any] | None = None
     can_simulate: bool = True
     stays: bool = False
-    oldest_wait: Callable[[World], str] | None = None
+    unanswered: Unanswered | None = None
 
     @classmethod
     def of(cls, fair: Any = "weak", view: Any = None) -> Liveness:

@@ -11,6 +11,7 @@ from happysim.content.wrong_calls import explained
 from happysim.spec.failure_kinds import GOAL
 from happysim.spec.liveness.fairness import Fair, Liveness, View
 from happysim.spec.liveness.recovery_search import RECOVERY, RecoverySearch
+from happysim.spec.liveness.unanswered import Unanswered
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, eventually
 from happysim.spec.scenario import ScenarioLike
@@ -84,7 +85,11 @@ def every_call_is_answered(
     view: View | None = None,
     **arguments: Any,
 ) -> Property:
-    """Return the liveness property that every client call eventually gets a response.
+    """Return the liveness property that every call eventually gets a response.
+
+    That covers the operations of clients, and each call of a node that has no `timeout=`. It leaves
+    out the calls of a class with `client=False`, and those of a server to a node that is down or
+    cut off.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -95,33 +100,16 @@ def every_call_is_answered(
         arguments: Keyword arguments for the scenario.
     """
 
-    def waiting(world: World) -> list[str]:
-        return [lane for lane in world.history.open if not (may_give_up and "~" in lane)]
+    unanswered = Unanswered(may_give_up)
 
     def answered(world: World) -> bool | str:
-        """Every client call eventually gets a response."""
-        for lane in waiting(world):
-            client, given_up, _ = lane.partition("~")
-            did = "gave up waiting for" if given_up else "waits for"
-            return f"{client} {did} an answer to {world.history.of(lane)[-1].operation!r}"
-        return True
-
-    def oldest_call(world: World) -> str:
-        def predecessors(lane: str) -> int:
-            calls = world.history.of(lane)
-            return len(calls) + sum(index + 1 for _, index in calls[-1].after)
-
-        lane = min(waiting(world), key=predecessors)
-        return f"{lane} {len(world.history.of(lane))}"
+        """Every call eventually gets a response."""
+        waits = unanswered.waits(world)
+        return waits[0].text if waits else True
 
     answered.__name__ = name or "every_call_is_answered"
     answered.__module__ = getattr(scenario, "__module__", "")
-    # A history only grows, so within a cycle it is the same call that is open all the time.
-    liveness = replace(
-        Liveness.of(fair, view),
-        when=lambda world: bool(world.history.open),
-        oldest_wait=oldest_call,
-    )
+    liveness = replace(Liveness.of(fair, view), when=unanswered.has_call, unanswered=unanswered)
     return replace(eventually(scenario, **arguments)(answered), liveness=liveness)
 
 

@@ -7,7 +7,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from happysim.content.wrong_calls import explained
+from happysim.model.client_role import CallAll
+from happysim.model.commands import NoResult, Rejected
+from happysim.model.waiting.requests import RemoteRequest
 from happysim.spec.property import Property, Sort
+from happysim.spec.property_marks import READS_CALLS, ReadsCalls
+from happysim.spec.remote_operations import unbracketed
 from happysim.spec.scenario import scenario_of
 from happysim.spec.transactions.isolation import isolation
 from happysim.spec.transactions.level import level_of
@@ -38,9 +43,12 @@ class Aborted:
 
 
 def transactions_of(history: History) -> list[Transaction]:
-    """Return the `Transact` calls of `history`. Raises `HistoryError` if it has only others."""
+    """Return the `Transact` calls of `history`. Raises `HistoryError` if it has only others.
+
+    The call of a remote method `transact(operations)` counts as one too.
+    """
     spans = history.spans()
-    found = [_transaction(span) for span in spans if isinstance(span.call.operation, Transact)]
+    found = [_transaction(span) for span in spans if _is_transaction(span.call.operation)]
     if spans and not found:
         raise HistoryError(
             f"{spans[0].call.operation!r:.60} is not a transaction; let clients call Transact("
@@ -50,10 +58,24 @@ def transactions_of(history: History) -> list[Transaction]:
     return found
 
 
+def _is_transaction(operation: Any) -> bool:
+    if type(operation) is CallAll and operation.request.lower() == "transact":
+        raise unbracketed(operation)
+    if isinstance(operation, RemoteRequest):
+        return type(operation).__name__ == "transact" and len(vars(operation)) == 1
+    return isinstance(operation, Transact)
+
+
 def _transaction(span: Span) -> Transaction:
-    call, operations = span.call, span.call.operation.operations
+    call = span.call
+    if isinstance(call.operation, Transact):
+        operations = call.operation.operations
+    else:
+        (operations,) = vars(call.operation).values()
     status = COMMITTED if call.done else UNKNOWN
-    if isinstance(call.result, Aborted):
+    if isinstance(call.result, NoResult):
+        status = UNKNOWN
+    elif isinstance(call.result, Aborted | Rejected):
         status = ABORTED
     elif call.done:
         asked = [(kind, key) for kind, key, *_ in operations]
@@ -99,4 +121,6 @@ def isolated(
     holds.__name__ = name or f"isolated_{promised.replace(' ', '_')}"
     holds.__doc__ = f"Transactions are isolated: {promised}."
     holds.__module__ = getattr(scenario, "__module__", "")
+    if transactions is None:
+        READS_CALLS.put(holds, ReadsCalls({"transact": Transact}))
     return Property(Sort.ISOLATED, scenario_of(scenario, arguments), holds)

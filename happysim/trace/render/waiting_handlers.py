@@ -14,7 +14,7 @@ from happysim.content.snapshots.snapshot import displayed
 from happysim.content.styled_text import clip
 from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
-from happysim.model.timer import WAKE, DataTimer
+from happysim.model.timer import BEGIN, WAKE, DataTimer
 from happysim.model.waiting.calls import ANY_CALL
 from happysim.model.waiting.measures import runs_a_method, variables_of
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
@@ -86,6 +86,8 @@ def timers_of_waits(world: World, name: str) -> dict[str, TimerWords]:
             method = waiter.method
             sleep = TimerWords(f"sleep of {method}", f"{method} wakes")
             timeout = TimerWords(f"timeout of {method}", f"{method} times out")
+            begin = TimerWords(f"call of {method}", f"{method} calls")
+            found[DataTimer(BEGIN, waiter.timer)] = begin
             found[DataTimer(SLEEP, waiter.timer)] = sleep
             found[DataTimer(UNTIL_TIMEOUT, waiter.timer)] = timeout
     return found
@@ -139,7 +141,7 @@ def _wait_note(waiter: _Shown, gone: Sequence[_Shown], come: Sequence[_Shown]) -
         if any(old.call == waiter.call and {*waiter.missing} < {*old.missing} for old in earlier):
             yield waiter.progress
         return
-    if waiter.waits_for is WaitsFor.TURN:
+    if waiter.waits_for in (WaitsFor.TURN, WaitsFor.BEGIN):
         return
     has_stayed = bool(earlier) and waiter.waits_for is not WaitsFor.SLEEP
     has_requests = waiter.waits_for is WaitsFor.GATHER and any(other.call for other in come)

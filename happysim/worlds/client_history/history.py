@@ -207,7 +207,7 @@ class History(_WithOrigin):
         if calls and not calls[-1].done:
             raise HistoryError(
                 f"client {client!r} invoked {operation!r} while its {calls[-1].operation!r} is "
-                "open; complete that call first, or invoke this one from another client"
+                "open; complete or abandon that call first, or invoke this one from another client"
             )
         call = Call(client, operation, self._returned_to(client))
         return self._with(client, calls + (call,))  # noqa: RUF005 - unpacking copies twice

@@ -87,10 +87,12 @@ class HistoryTable:
 
     def _key_after(self, key: _Key, shared: SharedRecord) -> _Key:
         what, client, _ = shared.record
-        if what == "abandon":
-            return tuple(map(self._lane_number, self._applied(key, shared.record).lanes))
         at = bisect_left(key, client, key=self._clients.__getitem__)
         has_lane = at < len(key) and self._clients[key[at]] == client
+        if what == "abandon":
+            if not has_lane or self._lanes[key[at]][1][-1].done:
+                return key
+            return tuple(map(self._lane_number, self._applied(key, shared.record).lanes))
         question: tuple[object, ...] = shared, key[at] if has_lane else _NO_LANE
         if what == "invoke":
             question += tuple(filter(None, map(self._returned.get, key)))

@@ -42,7 +42,7 @@ class Rule(NamedTuple):
     effect: tuple[tuple[Any, ...], ...]
 
 
-class Tabled(Node):
+class Tabled(Node, client=False):
     """Follows its rules. `sends_left` keeps the state space finite."""
 
     rules: tuple[Rule, ...]

@@ -57,7 +57,7 @@ def test_the_oldest_wait_is_the_call_with_the_fewest_before_it(steps, oldest):
     liveness = every_call_is_answered(cluster).liveness
     world = cluster().follow(*steps)
     assert (liveness.when(cluster()), liveness.when(world)) == (False, True)
-    assert liveness.oldest_wait(world) == oldest
+    assert liveness.unanswered.oldest(world) == oldest
 
 
 def test_the_property_has_its_own_name_unless_one_is_given():

@@ -1,0 +1,67 @@
+"""The message classes that some code names, and so may send. This reads code, and runs none."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import is_dataclass
+from types import FunctionType, ModuleType
+from typing import Any
+
+from happysim.model.waiting.methods import RemoteMember, functions_of
+from happysim.sandbox.class_cache import cache_by_node_class
+from happysim.sandbox.cpython import closure_of, names_in
+
+_COLLECTIONS = (tuple, list, set, frozenset)
+
+
+def named_messages(roots: Iterable[Any], kind: type | None = None) -> set[type]:
+    """Return the classes of the messages in `roots`, which are functions and values.
+
+    A function names what it has in globals and closures, and the methods of the node class `kind`.
+    """
+    methods = [] if kind is None else list(functions_of(kind))
+    found: set[type] = set()
+    seen: dict[int, Any] = {}
+    pending = list(roots)
+    while pending:
+        value = pending.pop()
+        if id(value) in seen:
+            continue
+        seen[id(value)] = value
+        if type(value) is FunctionType:
+            pending += _named_by(value, methods)
+        elif isinstance(value, _COLLECTIONS):
+            pending += value
+        elif type(value) is dict:
+            pending += value.values()
+        elif is_dataclass(value):
+            found.add(value if isinstance(value, type) else type(value))
+    return found
+
+
+def _named_by(function: FunctionType, methods: list[tuple[str, FunctionType]]) -> list[Any]:
+    if function.__globals__.get("__name__", "").startswith("happysim."):
+        return []
+    names = names_in(function.__code__)
+    values = [function.__globals__[name] for name in names if name in function.__globals__]
+    values += closure_of(function).values()
+    values += function.__defaults__ or ()
+    for holder in list(values):
+        if isinstance(holder, ModuleType):
+            values += [vars(holder).get(name) for name in names]
+    for holder in list(values):
+        if isinstance(holder, type):
+            members = (vars(base).get(name) for base in holder.__mro__ for name in names)
+            values += [member.request for member in members if isinstance(member, RemoteMember)]
+    return values + [method for name, method in methods if name in names]
+
+
+def methods_named(kind: type, names: Collection[str] | None = None) -> list[FunctionType]:
+    """Return the functions of the methods of `kind` that have these `names`, by default of all."""
+    return [function for name, function in functions_of(kind) if names is None or name in names]
+
+
+@cache_by_node_class
+def serves_its_peers(kind: Any) -> bool:
+    """Return whether the node class `kind` handles a message that it may also send."""
+    return not named_messages(methods_named(kind)).isdisjoint(kind.happysim_handlers.messages)

@@ -1,0 +1,161 @@
+"""Notes on nodes that act as clients, but do not say so. The user decides; nothing is guessed.
+
+It reads the source, so the notes do not depend on the strategy or on its workers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
+
+from happysim.model.client_role import Role, calls_host, role_of
+from happysim.model.named_messages import methods_named, named_messages
+from happysim.model.note import Note, NoteKind, assumption
+from happysim.model.program_node import is_program
+from happysim.model.waiting.requests import RemoteRequest
+from happysim.sandbox.cpython import nested_code
+from happysim.search.vacuity.sources import is_users
+from happysim.spec.property import Property
+from happysim.spec.property_marks import PARTS, READS_CALLS, ReadsCalls
+from happysim.spec.report import Report
+from happysim.spec.suite import is_of_suite
+from happysim.step.process import NodeProcess
+from happysim.worlds.tables.tables import Tables
+
+
+def with_notes_on_clients(report: Report, properties: Sequence[Property], tables: Tables) -> Report:
+    """Return `report` with the notes on the nodes of `tables` that qualify its `properties`."""
+    if is_of_suite(report.scenario):
+        return report
+    nodes = [node for node in tables.nodes if not is_program(node.kind)]
+    checked = [prop for prop in properties if not prop.must_break]
+    passing = [prop for prop in checked if not report[prop].broken]
+    notes = []
+    # A write that a history lacks can also break it.
+    for prop in checked:
+        missed = [node for calls in _calls_read_by(prop) for node in _missed(calls, nodes, tables)]
+        unanswered = prop.liveness.unanswered
+        if prop in passing and unanswered is not None and not unanswered.may_give_up:
+            missed += filter(_may_give_up_unseen, nodes)
+        notes += [_warning(prop, kind, names) for kind, names in _by_class(missed).items()]
+    is_timed = tables.declared.timing is not None
+    if passing and (is_timed or (any(map(_calls_read_by, passing)) and len(tables.clients) > 1)):
+        hasty = (node for node in nodes if _calls_at_once(node.kind, is_timed))
+        notes += [_haste(kind, names) for kind, names in _by_class(hasty).items()]
+    return report.with_warnings(notes)
+
+
+def _calls_read_by(prop: Property) -> list[ReadsCalls]:
+    marks = (READS_CALLS.of(part.function) for part in PARTS.of(prop.function) or (prop,))
+    return [mark for mark in marks if mark is not None]
+
+
+def _by_class(nodes: Iterable[NodeProcess]) -> dict[type, str]:
+    names: dict[type, list[str]] = {}
+    for node in nodes:
+        names.setdefault(node.kind, []).append(node.name)
+    return {kind: ", ".join(dict.fromkeys(own)) for kind, own in names.items()}
+
+
+def _declaration(kind: type, answer: bool) -> str:
+    bases = ", ".join(base.__name__ for base in kind.__bases__)
+    return f"`class {kind.__name__}({bases}, client={answer}):`"
+
+
+def _warning(prop: Property, kind: type, names: str) -> Note:
+    brief = f"the calls of {names} are not in the history"
+    text = (
+        f"{prop.name} may have missed a client: {brief}; write {_declaration(kind, True)}, or "
+        "client=False if it is part of the service"
+    )
+    return Note(NoteKind.WARNING, text, brief, prop.name)
+
+
+def _haste(kind: type, names: str) -> Note:
+    if kind.happysim_routines is None:  # type: ignore[attr-defined]
+        remedy = "begin each in an @action"
+    else:
+        remedy = f"write {_declaration(kind, True)}"
+    brief = f"the calls of {names} begin at once"
+    return assumption(f"{brief}, with no pause before them; to try each moment, {remedy}", brief)
+
+
+def _missed(calls: ReadsCalls, nodes: list[NodeProcess], tables: Tables) -> Iterator[NodeProcess]:
+    """Yield the undecided `nodes` that send the requests of a history unasked, and serve none."""
+    undecided = [node for node in nodes if role_of(node.kind) is Role.UNDECIDED]
+    if not undecided:
+        return
+    handled = {kind for node in nodes for kind in node.kind.happysim_handlers.messages}
+    requests = handled & (_sent_by_clients(tables) | _taken_by(calls, handled))
+    for node in undecided:
+        if not requests.isdisjoint(node.kind.happysim_handlers.messages):
+            continue  # It replicates or forwards.
+        is_suspect = not tables.clients and _only_calls(node.kind)
+        if is_suspect or requests & _sent_unasked(node):
+            yield node
+
+
+def _sent_by_clients(tables: Tables) -> set[type]:
+    found: set[type] = set()
+    clients = tables.clients
+    for process in tables.processes:
+        if not isinstance(process, NodeProcess):
+            found |= named_messages([process.script.function, process.script.arguments])
+        elif process.name in clients:
+            sent = named_messages([*methods_named(process.kind), process.made_with])
+            found |= sent.difference(process.kind.happysim_handlers.messages)
+    return found
+
+
+def _taken_by(calls: ReadsCalls, handled: set[type]) -> set[type]:
+    """Return the classes of the operations that a checker of `calls` takes."""
+    remote = (kind for kind in handled if issubclass(kind, RemoteRequest))
+    taken = {kind for kind in remote if kind.__name__ in calls.operations}
+    taken.update(calls.operations.values())
+    if calls.model is not None:
+        taken |= named_messages(methods_named(calls.model, ["apply", "outcomes"]), calls.model)
+    return taken
+
+
+def _sent_unasked(node: NodeProcess) -> set[type]:
+    """Return the messages that `node` may send from its start, its actions and its timers."""
+    handlers = node.kind.happysim_handlers
+    names = {"on_start", *handlers.actions, *handlers.timers.values()}
+    functions = methods_named(node.kind, names)
+    if not any(map(is_users, functions)):
+        return set()
+    return named_messages([*functions, node.made_with], node.kind)
+
+
+def _only_calls(kind: Any) -> bool:
+    """Return whether the nodes of `kind` call others, and take no message but the answers."""
+    return not kind.happysim_handlers.message_names and calls_host(kind, "call", "call_all")
+
+
+def _may_give_up_unseen(node: NodeProcess) -> bool:
+    """Return whether `node` looks like a client, and may time out outside the history."""
+    if role_of(node.kind) is not Role.UNDECIDED or not _only_calls(node.kind):
+        return False
+    return any(map(_has_timeout, methods_named(node.kind)))
+
+
+def _has_timeout(function: Any) -> bool:
+    """Return whether `function` passes a keyword `timeout`. Its code has a tuple of their names."""
+    constants = [value for code in nested_code(function.__code__) for value in code.co_consts]
+    return any(type(names) is tuple and "timeout" in names for names in constants)
+
+
+def _calls_at_once(kind: Any, is_timed: bool) -> bool:
+    """Return whether nodes of `kind` call from their start, and cannot pause before they do.
+
+    Unless the world `is_timed`, that matters only for the order of the operations in a history.
+    """
+    role = role_of(kind)
+    handlers = kind.happysim_handlers
+    if handlers.actions or not any(map(is_users, methods_named(kind, ["on_start"]))):
+        return False
+    if kind.happysim_routines is None:
+        return role.is_client and not handlers.timers
+    if calls_host(kind, "sleep") and not is_timed:
+        return False
+    return role is Role.RECORDING or (is_timed and role is Role.UNDECIDED and _only_calls(kind))

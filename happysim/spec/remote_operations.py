@@ -1,0 +1,149 @@
+"""Reads the calls of remote methods as the operations of a built-in specification.
+
+A method stands for the operation of its name, with the same arguments in order: `write(value)` is
+`Write(value)`. A call that has raised a declared exception had no effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import MISSING, fields
+from typing import Any
+
+from happysim.content.codec import cache_by_class
+from happysim.model.client_role import CallAll
+from happysim.model.commands import NoResult, Rejected
+from happysim.model.waiting.requests import RemoteRequest
+from happysim.spec.objects import (
+    Append,
+    Cas,
+    CasRegister,
+    Delete,
+    Get,
+    KeyValue,
+    Put,
+    PutIf,
+    Read,
+    Register,
+    SequentialObject,
+    UnknownOperation,
+    Write,
+)
+from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
+from happysim.worlds.client_history.events import Events
+from happysim.worlds.client_history.history import Call, History
+
+_OF_REGISTERS = {"read": Read, "get": Read, "write": Write, "put": Write, "set": Write}
+_OF_MAPS = {"get": Get, "read": Get, "put": Put, "write": Put, "set": Put, "append": Append}
+_SWAPS = ("cas", "compare_and_set", "compare_and_swap")
+# By the `apply` of each specification, which a subclass may override to take other operations.
+_OPERATIONS: dict[Any, dict[str, type]] = {
+    Register.apply: _OF_REGISTERS,
+    CasRegister.apply: _OF_REGISTERS | dict.fromkeys(_SWAPS, Cas),
+    KeyValue.apply: _OF_MAPS | {"delete": Delete} | dict.fromkeys(("put_if", *_SWAPS), PutIf),
+    Queue.apply: {"enqueue": Enqueue, "put": Enqueue, "dequeue": Dequeue, "get": Dequeue},
+    Lock.apply: {"acquire": Acquire, "lock": Acquire, "release": Release, "unlock": Release},
+}
+_WITHOUT_RESULT = (Write, Put, Append, Delete, Enqueue)
+_BRACKET = "record the operation with host.invoke and host.complete"
+
+
+def operations_of(model: SequentialObject) -> Mapping[str, type]:
+    """Return the operation of `model` that each name of a method stands for, if it is built in."""
+    return _OPERATIONS.get(type(model).apply, {})
+
+
+def as_operation(request: Any, model: SequentialObject) -> Any:
+    """Return the operation of `model` that `request` stands for, or else `request` itself.
+
+    Raises `UnknownOperation` for a call that `model` cannot take.
+    """
+    if type(request) is CallAll:
+        raise unbracketed(request)
+    if not isinstance(request, RemoteRequest) or not (operations := operations_of(model)):
+        return request
+    name = type(request).__name__
+    kind = operations.get(name)
+    values = [getattr(request, field.name) for field in fields(request)]  # type: ignore[arg-type]
+    if kind is None or not _least_arguments(kind) <= len(values) <= len(fields(kind)):
+        takes = ", ".join(_signature(*item) for item in operations.items())
+        raise UnknownOperation(
+            f"{type(model).__name__} does not take the call {name}({', '.join(vars(request))}); "
+            f"it takes the methods {takes}; name yours so, or {_BRACKET}"
+        )
+    if kind is Enqueue and list(vars(request))[-1] != "key":
+        values.reverse()  # A method takes the name of its queue first.
+    return kind(*values)
+
+
+def unbracketed(operation: CallAll) -> UnknownOperation:
+    """Return the error for a checker that has come upon `operation`."""
+    return UnknownOperation(
+        f"a client calls {operation.request} with call_all, and only it knows what the answers "
+        f"amount to; {_BRACKET}, or use host.gather if each call is an operation"
+    )
+
+
+@cache_by_class
+def _least_arguments(kind: type) -> int:
+    return sum(field.default is MISSING for field in fields(kind))
+
+
+def _signature(name: str, kind: type) -> str:
+    required = [field.name for field in fields(kind) if field.default is MISSING]
+    return f"{name}({', '.join(required)})"
+
+
+def with_operations(history: History, events: Events, model: SequentialObject) -> History:
+    """Return `history` with the operations of `model` in the place of calls of remote methods.
+
+    `events` are those of `history`.
+    """
+    kinds = set(map(type, events.operations))
+    is_remote = any(issubclass(kind, RemoteRequest) for kind in kinds) and operations_of(model)
+    if not (is_remote or CallAll in kinds):
+        return history
+    calls = {lane: [_as_call(call, model) for call in own] for lane, own in history.lanes}
+    # For each call: the new index of the last call of its lane that is kept, up to it.
+    indexes = {lane: _kept_indexes(own) for lane, own in calls.items()}
+    lanes = []
+    for lane, own in calls.items():
+        kept = [_reordered(call, indexes) for call in own if call is not None]
+        if kept:
+            lanes.append((lane, tuple(kept)))
+    return History(tuple(lanes))
+
+
+def _kept_indexes(calls: list[Call | None]) -> list[int]:
+    indexes = [-1]
+    for call in calls:
+        indexes.append(indexes[-1] + (call is not None))
+    return indexes[1:]
+
+
+def _reordered(call: Call, indexes: Mapping[str, list[int]]) -> Call:
+    after = tuple((lane, indexes[lane][at]) for lane, at in call.after if indexes[lane][at] >= 0)
+    return Call(call.client, call.operation, after, call.done, call.result)
+
+
+def _as_call(call: Call, model: SequentialObject) -> Call | None:
+    """Return `call` in the terms of `model`, or None if it had no effect and shows nothing."""
+    operation = as_operation(call.operation, model)
+    if operation is call.operation:
+        return call
+    result = call.result
+    if isinstance(result, NoResult):
+        return Call(call.client, operation, call.after, call.done, result)
+    if isinstance(result, Rejected):
+        if not (isinstance(operation, Get) and result == Rejected("KeyError", repr(operation.key))):
+            return None
+        result = getattr(model, "default", None)
+    elif isinstance(operation, _WITHOUT_RESULT):
+        if not (result is None or result is True or result in ("ok", "OK")):
+            raise UnknownOperation(
+                f"{type(call.operation).__name__} has returned {result!r:.60}, but "
+                f"{type(operation).__name__} has no result; return None, and raise an exception of "
+                f"@remote(raises=...) if it had no effect; or {_BRACKET}"
+            )
+        result = None
+    return Call(call.client, operation, call.after, call.done, result)
