@@ -206,7 +206,8 @@ class Turns(Caller):
     def _places_of(self, error: BaseException, routine: int) -> tuple[tuple[str, int], ...]:
         """Return the `Ready.traceback` of `error`: its places in the file of method `routine`."""
         file = self._routines[routine].resume.__code__.co_filename
-        places = [(frame.f_code, line) for frame, line in walk_tb(error.__traceback__)]
+        # Code that the compiler adds has no line.
+        places = [(frame.f_code, line) for frame, line in walk_tb(error.__traceback__) if line]
         return tuple([(code.co_name, line) for code, line in places if code.co_filename == file])
 
     def _planned(self, wait: Wait, routine: int) -> Planned:
