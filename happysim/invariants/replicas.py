@@ -15,6 +15,7 @@ from happysim.spec.continuation_rule import ruled_out_text
 from happysim.spec.convergence.agreement import Agreement, Outcome
 from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.divergence import Divergence
+from happysim.spec.convergence.replicas import Subject
 from happysim.spec.convergence.updates import Update, Updates
 from happysim.spec.judging.quiescence import DIVERGENCE
 from happysim.spec.property import Property, Sort
@@ -53,9 +54,10 @@ def converges(
         scenario: The scenario, as for `always`.
         value: The accessor for the replicated value.
         of: The class of the nodes to cover.
-        updates: The steps that write, one or a list: actions and timers, by name or as methods;
-            client scripts, by name or as functions; and the classes of the clients' requests. Do
-            not name a step that also gossips. An empty list says that no step writes. If the
+        updates: What writes, one or a list: actions, timers, remote methods and methods that wait,
+            by name or as methods; clients, by name or as functions or classes; and the classes of
+            requests. Do not name a step that also gossips. An empty list says that nothing writes.
+            Without this, only what replicas do by themselves counts as a repair. If the
             scenario has a parameter `updates`, it goes there instead, unless that parameter's
             default is a number and this is not.
         arguments: Keyword arguments for the scenario.
@@ -95,7 +97,7 @@ def converges(
         is_replica = node.is_up and read.covers(node.__class__)
         return (read.read("value", node),) if is_replica else ()
 
-    divergence = Divergence(value_of, stopping)
+    divergence = Divergence(Subject(value_of, read.covers), stopping)
     DIVERGENCE.put(converges, divergence)
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
     return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT, read=read)
@@ -142,8 +144,8 @@ def _updates_of(updates: object, scenario: ScenarioLike) -> Updates | None:
         return None
     if named is None and own is None and not takes_any:
         raise ScenarioError(
-            f"converges: updates={updates!r:.60} does not name a step; give the name or the method "
-            "of an action or a timer, a client's name, a class of requests, or a list of these"
+            f"converges: updates={updates!r:.60} does not name a step; give a method or its name, "
+            "the name of a timer or a client, a class of requests, or a list of these"
         )
     return named
 

@@ -7,7 +7,7 @@ a continuation
 - injects no fault and loses no message, and may end the faults that are in force;
 - enters no state that `assuming` rules out. A step to such a state is not enabled;
 - counts under a `Timing` only if a run in virtual time does the same (`timed_continuation.py`);
-- for `converges`, makes no write (`convergence/writes.py`).
+- for `converges`, passes only by steps that may repair (`convergence/repairs.py`).
 """
 
 from __future__ import annotations

@@ -183,7 +183,8 @@ def test_an_unnamed_action_is_no_repair(kind, updates):
     assert check(converges(lossy, kind=kind, value="has_item", updates="add"), **limits).broken
     verdict = check(converges(lossy, kind=kind, value="has_item", updates=updates), **limits)
     assert verdict.unknown
-    assert "the action `add`" in warnings_of(verdict)
+    step = "the request `Add`" if kind is Deferred and updates is None else "the action `add`"
+    assert step in warnings_of(verdict)
     assert 'updates="add"' in warnings_of(verdict)
 
 

@@ -1,9 +1,10 @@
 """Proves `converges` from the combinations of local states, each with an empty network.
 
 From any state, end the faults and deliver what is in flight. That is a run, on ordered links too,
-and it reaches a state with an empty network whose combination is checked here. So the proof also
-needs the deliveries to end: see `why_messages_may_stay`. A bounded proof covers the states that get
-there inside the bound.
+and the combination that it reaches is checked here. A delivery that would set off a write is left
+out, because a combination is checked without its messages anyway. So the proof also needs the
+deliveries to end: see `why_messages_may_stay`. A bounded proof covers the states that get there
+inside the bound.
 
 A combination fails unless its continuation reaches an agreement. That may be harmless, as when the
 missing update is in flight, so it counts only if it replays.
@@ -27,10 +28,11 @@ from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.convergence.agreement import EXACT, Agreement, Rounds, unless_given_up
 from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.prompt_run import PromptRun
+from happysim.spec.convergence.repairs import Repairs
 from happysim.spec.convergence.replicas import ABSENT, Point, Replicas
-from happysim.spec.convergence.writes import without_writes
 from happysim.spec.property import Property
 from happysim.step.local_step import DOWN, FAILING, NodeState
+from happysim.step.script_process import ScriptProcess
 
 _ECHOES = "messages may cause each other forever, so the network need not become empty"
 _HELD_BACK = "`assuming` may rule out a delivery, so the network need not become empty"
@@ -48,9 +50,13 @@ class AgreementCheck(Check):
         self.prop = prop
         graph = region.graph
         stopped = prop.divergence.stopped_in(graph.tables)
-        self._agreement = _agreement_for(graph, prop)
+        self._repairs, self._agreement = _runs_for(graph, prop)
         self._bound = region
-        self._stopped_clients = {source.slot for source in stopped if source.kind == "client"}
+        self._stopped_clients = {
+            slot
+            for slot, kind, _ in stopped
+            if kind == "client" and isinstance(graph.tables.processes[slot], ScriptProcess)
+        }
         # The states that pass only within this bound.
         self._held: set[Point] = set()
         # The same replicas without their writes beyond the bound.
@@ -80,7 +86,7 @@ class AgreementCheck(Check):
             ABSENT if slot in self._stopped_clients else graph.number_in_tables(slot, state)
             for slot, state in enumerate(classes[:-1])
         ]
-        work_before = replicas.work
+        work_before = replicas.work + self._repairs.finishing_work
         try:
             with graph.tables.using_up(True):
                 return PASSED if self._passes(Point(tuple(states))) else FAILED
@@ -89,7 +95,8 @@ class AgreementCheck(Check):
             self.obstacle = f"in a state that may be unreachable, {error}"
             return FAILED
         finally:
-            graph.work += prices.SET_COMBINATION + replicas.work - work_before
+            work = replicas.work + self._repairs.finishing_work - work_before
+            graph.work += prices.SET_COMBINATION + work
 
     def is_outside(self, slot: int, state: int) -> bool:
         """Return whether the bound cuts the local `state`, which is a number of the tables."""
@@ -107,6 +114,12 @@ class AgreementCheck(Check):
         return state.status == FAILING or bool(state.full and (faults.frees or 0) >= faults.fills)
 
     def _passes(self, point: Point) -> bool:
+        if self._agrees(point):
+            return True
+        finished = self._repairs.after_begun_writes(point)
+        return finished is not None and self._agrees(finished)
+
+    def _agrees(self, point: Point) -> bool:
         replicas = self._agreement.replicas
         if not _Proof(self, self._agreement, PromptRun(replicas, point), self._held).passes():
             return False
@@ -117,12 +130,12 @@ class AgreementCheck(Check):
         return _Proof(self, self._inside, run, self._held_inside).passes()
 
 
-def _agreement_for(graph: LocalGraph, prop: Property) -> Agreement:
+def _runs_for(graph: LocalGraph, prop: Property) -> tuple[Repairs, Agreement]:
     """Return the results for `prop` that all bounds over `graph` share."""
     if prop not in graph.agreements:
         rule = ContinuationRule.of(graph.tables)
-        replicas = Replicas(rule, prop.divergence.value, prop.divergence.updates)
-        graph.agreements[prop] = Agreement(without_writes(replicas))
+        repairs = Repairs(Replicas(rule, prop.divergence.subject, prop.divergence.updates))
+        graph.agreements[prop] = repairs, Agreement(repairs.replicas)
     return graph.agreements[prop]
 
 

@@ -17,6 +17,7 @@ from happysim.search.state_sets.shared_state import SharedStates
 from happysim.search.state_sets.weaker_network import steps_of
 from happysim.search.unreachable_states import raise_unless_of_user_code
 from happysim.spec.convergence.agreement import Agreement
+from happysim.spec.convergence.repairs import Repairs
 from happysim.spec.property import Property
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE, PAID, Cell, Effect, Numbering
@@ -65,7 +66,7 @@ class LocalGraph:
         self.work = self.steps = 0
         self.faults: set[str] = set()
         self.has_resend = False
-        self.agreements: dict[Property, Agreement] = {}
+        self.agreements: dict[Property, tuple[Repairs, Agreement]] = {}
         self._call_price = int(prices.SET_CALL_SHARE * prices.budget_of_call(search))
         self._ledger = starts[0].ledger
         self._states = [Numbering(None) for _ in tables.processes]

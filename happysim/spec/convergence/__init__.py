@@ -7,6 +7,6 @@ not. Any other state is undecided.
 
 `states.py` turns a world into a `Point`, `prompt_run.py` takes the steps from there, and
 `agreement.py` judges them, with `closure.py`, `prompt_states.py` and `timed_evidence.py`.
-`decision.py` asks it twice: for a pass without the steps of `writes.py`, and for a failure with
-them. `ending.py` shrinks a continuation that has failed.
+`decision.py` asks it twice: for a pass with the steps that `repairs.py` lists, and for a failure
+with all that `stopped_updates.py` leaves. `ending.py` shrinks a continuation that has failed.
 """

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import Any
 
-from happysim.spec.convergence.replicas import AccessorError, ReadValue
+from happysim.spec.convergence.replicas import AccessorError, Subject
 from happysim.spec.convergence.states import Continuations, LiveContinuations
 from happysim.spec.convergence.updates import Source, Updates
 from happysim.worlds.tables.tables import Tables
@@ -13,16 +13,16 @@ from happysim.worlds.world import World
 
 
 class Divergence:
-    """Compares the `value` of replicas, once the `updates` have stopped."""
+    """Compares the values of `subject`, once the `updates` have stopped."""
 
-    def __init__(self, value: ReadValue, updates: Updates | None = None) -> None:
-        self.value = value
+    def __init__(self, subject: Subject, updates: Updates | None = None) -> None:
+        self.subject = subject
         self.updates = updates
         # The latest of each class. A timed check alternates between live worlds and others.
         self._cached: dict[type, Continuations] = {}
 
     def __reduce__(self) -> tuple[object, ...]:
-        return Divergence, (self.value, self.updates)
+        return Divergence, (self.subject, self.updates)
 
     def renew(self) -> None:
         """Discard the cached results, which keep the tables of a search alive."""
@@ -38,11 +38,13 @@ class Divergence:
 
     def stopped_in(self, tables: Tables) -> frozenset[Source]:
         """Return the sources of the updates in `tables`."""
-        return frozenset() if self.updates is None else self.updates.sources(tables)
+        if self.updates is None:
+            return frozenset()
+        return self.updates.sources(tables, self.subject.is_replica)
 
     def new_continuations(self, tables: Tables) -> Continuations:
         """Return continuations for `tables` whose work does not depend on earlier searches."""
-        return Continuations(tables, self.value, self.updates)
+        return Continuations(tables, self.subject, self.updates)
 
     def continuations(self, world: Any) -> Continuations | None:
         """Return cached continuations for `world`, or None unless it `covers` its tables."""
@@ -65,5 +67,5 @@ class Divergence:
         if kind not in self._cached or self._cached[kind].source is not tables:
             if not self.covers(tables):
                 return None
-            self._cached[kind] = kind(tables, self.value, self.updates)
+            self._cached[kind] = kind(tables, self.subject, self.updates)
         return self._cached[kind]

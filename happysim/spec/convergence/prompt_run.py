@@ -1,13 +1,13 @@
 """A run on a prompt network: all messages arrive, in the order sent, before the next timer fires.
 
-A *turn* is one timer, action or request, with the deliveries that it causes. In a *round*, each
-that is enabled has a turn. Nondeterministic choices come from a fixed seed, so a run depends only
-on its first state.
+A *turn* is one timer, action or request, with the deliveries that it causes and the handlers that
+those wake. In a *round*, each that is enabled has a turn. Nondeterministic choices come from a
+fixed seed, so a run depends only on its first state.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from happysim.content.random_streams import floats
@@ -72,6 +72,8 @@ class PromptRun:
         self._is_barred = is_barred
         self._flight_max = (_FLIGHT_MAX + len(self.flight)) * len(self.states)
         self._earlier_values: set[tuple[int, ...]] = set()
+        # The processes whose latest step may have woken a handler.
+        self._waking: dict[int, None] = {}
 
     @property
     def point(self) -> Point:
@@ -108,6 +110,7 @@ class PromptRun:
         values = tuple(self.values)
         changes = self.changes
         self._take(slot, event)
+        self._take_wakes()
         is_own_write = self.changes > changes
         only_resends = self.states[slot] == state and self.draws == turn.draws
         self.drain()
@@ -121,11 +124,13 @@ class PromptRun:
             self.writes += not only_resends or tuple(self.values) not in self._earlier_values
 
     def drain(self) -> None:
-        """Deliver the messages in flight, and those that they cause."""
+        """Deliver the messages in flight, and take the steps that they cause."""
         tables = self._replicas.tables
         is_watched = self._replicas.steps.rule.assumption is not None
         for _ in range(_GENERATIONS_MAX):
-            if not self.flight:
+            if self._waking:
+                self._take_wakes()
+            if not (self.flight or self._waking):
                 return
             if len(self.flight) > self._flight_max:
                 raise GivenUp(Answer.UNCLEAR)
@@ -143,6 +148,20 @@ class PromptRun:
                 else:
                     held.append(message)
             self.flight[:0] = held
+        self._waking.clear()  # Those handlers get turns of their own.
+
+    def _take_wakes(self) -> None:
+        slots = self._waking
+        self._waking = {}
+        for slot in slots:
+            for wake in self._wakes(slot):
+                self._take(slot, wake)
+
+    def _wakes(self, slot: int) -> Iterator[Event]:
+        """Yield the wakes of process `slot`, if each is still enabled when its turn comes."""
+        for wake in self._replicas.wakes(slot, self.states[slot]):
+            if wake in self._replicas.events(slot, self.states[slot]):
+                yield wake
 
     def _below(self, count: int) -> int:
         self.draws += 1
@@ -179,5 +198,7 @@ class PromptRun:
         self.schedule.append(effect.choice)
         self.states[slot] = effect.state
         self.flight += sent
+        if replicas.steps.runs.are_used:
+            self._waking[slot] = None
         if replicas.tables.tracks_connections:
             replicas.tables.update_peers(self.states, effect)

@@ -19,7 +19,7 @@ class _TooMany(Exception):
 def prompt_states(replicas: Replicas, first: Point) -> list[Point] | None:
     """Return the states with an empty network that can follow `first`, or None.
 
-    That is for each order of timers, each choice, and each order of the messages of one turn.
+    That is for each order of timers, each choice, and each order of the steps of one turn.
     """
     turns = _Turns(replicas)
     try:
@@ -48,6 +48,7 @@ class _Turns:
         while points:
             ends += [point for point in points if not point.flight]
             later = [after for point in points for after in self._after_a_delivery(point)]
+            later += [after for point in points for after in self._after_a_wake(point)]
             points = list(dict.fromkeys(later))
         return list(dict.fromkeys(ends))
 
@@ -64,6 +65,12 @@ class _Turns:
             states[slot] = effect.state
             replicas.tables.update_peers(states, effect)
             yield Point(tuple(states), (*point.flight, *sent), point.fault_state)
+
+    def _after_a_wake(self, point: Point) -> Iterator[Point]:
+        if point.flight:  # Otherwise each wake is tried like a timer.
+            for slot, state in enumerate(point.states):
+                for wake in self._replicas.wakes(slot, state):
+                    yield from self.after(point, slot, wake)
 
     def _after_a_delivery(self, point: Point) -> Iterator[Point]:
         replicas = self._replicas

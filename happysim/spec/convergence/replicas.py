@@ -10,9 +10,10 @@ from typing import Any, NamedTuple
 from happysim.content.json_form import frozen_form
 from happysim.errors import ScenarioError
 from happysim.spec.continuation_rule import ContinuationRule
-from happysim.spec.convergence.updates import Source, StepsWithoutUpdates, Updates
+from happysim.spec.convergence.method_runs import is_wake_event
+from happysim.spec.convergence.stopped_updates import StepsWithoutUpdates
+from happysim.spec.convergence.updates import IsReplica, Source, Updates
 from happysim.spec.liveness.continuation import Outcome
-from happysim.spec.liveness.fairness import Duty
 from happysim.step.local_step import UP, Event
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import Cell
@@ -20,8 +21,6 @@ from happysim.worlds.tables.surcharges import CHECK, SMALL_CALL
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
-# Returns a tuple with the value of a node, which is empty unless that is a live replica.
-ReadValue = Callable[[Any], tuple[Any, ...]]
 # In place of the local state of a process that takes no part, or of the value of one without any.
 ABSENT = -1
 # The work of a step whose outcomes are cached; see `search/runs/work.py`.
@@ -30,6 +29,16 @@ _STEP_WORK = 3
 
 class AccessorError(ScenarioError):
     """The `value=` of `converges` has raised, as opposed to a handler."""
+
+
+class Subject(NamedTuple):
+    """What is compared: the nodes whose class `is_replica`.
+
+    `read` returns a tuple with the value of a node, which is empty unless that is a live replica.
+    """
+
+    read: Callable[[Any], tuple[Any, ...]]
+    is_replica: IsReplica
 
 
 class Point(NamedTuple):
@@ -44,7 +53,7 @@ class Point(NamedTuple):
 
 
 class Replicas:
-    """The processes of the tables of `rule`, whose values `read` returns, without the `updates`.
+    """The processes of the tables of `rule`, with the values of `subject`, without the `updates`.
 
     Attributes:
         steps: Their other steps. Use them inside `Tables.using_up(True)`.
@@ -56,15 +65,17 @@ class Replicas:
     def __init__(
         self,
         rule: ContinuationRule,
-        read: ReadValue,
+        subject: Subject,
         updates: Updates | None,
         also_stopped: frozenset[Source] = frozenset(),
     ) -> None:
         self.tables = rule.tables
-        self.read = read
+        self.subject = subject
         self.updates = updates
-        stopped = also_stopped if updates is None else also_stopped | updates.sources(self.tables)
-        self.steps = StepsWithoutUpdates(rule, lambda _: Duty(is_owed=True), stopped)
+        stopped = also_stopped
+        if updates is not None:
+            stopped |= updates.sources(self.tables, subject.is_replica)
+        self.steps = StepsWithoutUpdates(rule, subject.is_replica, stopped)
         self.steps_taken = 0
         self.has_written = False
         self.is_causal = False
@@ -76,7 +87,9 @@ class Replicas:
 
     def over(self, tables: Tables) -> Replicas:
         """Return the same replicas in other `tables`."""
-        return Replicas(self.steps.rule.over(tables), self.read, self.updates, self.steps.sources)
+        return Replicas(
+            self.steps.rule.over(tables), self.subject, self.updates, self.steps.sources
+        )
 
     def with_steps(self, steps: StepsWithoutUpdates) -> Replicas:
         """Return replicas that take only `steps`. They share the numbers of the values."""
@@ -94,6 +107,12 @@ class Replicas:
     def events(self, slot: int, state: int) -> Collection[Event]:
         """Return the timers, actions and requests that process `slot` has left in `state`."""
         return () if state == ABSENT else self.steps.events(slot, state)
+
+    def wakes(self, slot: int, state: int) -> list[Event]:
+        """Return the `events` by which a handler goes on that was started or woken."""
+        if not self.steps.runs.at(slot, state):
+            return []
+        return list(filter(is_wake_event, self.events(slot, state)))
 
     def possible_outcomes(self, point: Point, slot: int, cause: int | Event) -> list[Outcome]:
         """Return the outcomes of `cause` at `point` that the assumption allows.
@@ -123,7 +142,7 @@ class Replicas:
             return ABSENT
         self._reads += 1
         try:
-            value = self.read(world[process.name])
+            value = self.subject.read(world[process.name])
         except ScenarioError as error:
             raise AccessorError(str(error)) from error.__cause__ or error
         if not value:

@@ -18,7 +18,7 @@ from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.decision import Decision
 from happysim.spec.convergence.ending import Ending
 from happysim.spec.convergence.prompt_run import GivenUp
-from happysim.spec.convergence.replicas import Point, ReadValue, Replicas
+from happysim.spec.convergence.replicas import Point, Replicas, Subject
 from happysim.spec.convergence.updates import Source, Updates
 from happysim.step.local_step import DOWN, UP, NodeState
 from happysim.step.script_process import ScriptProcess
@@ -53,11 +53,13 @@ class Continuations:
     # Whether a pass under a `Timing` is confirmed by a run in virtual time.
     checks_timing = True
 
-    def __init__(self, source: Tables, read: ReadValue, updates: Updates | None) -> None:
+    def __init__(self, source: Tables, subject: Subject, updates: Updates | None) -> None:
         self.source = source
-        self._read = read
+        self._subject = subject
         self._updates = updates
-        self._stopped = frozenset() if updates is None else updates.sources(source)
+        self._stopped: frozenset[Source] = frozenset()
+        if updates is not None:
+            self._stopped = updates.sources(source, subject.is_replica)
         self._rule = ContinuationRule.of(source)
         self._is_causal = source.network.kind == "causal"
         self._other_work = 0
@@ -107,11 +109,11 @@ class Continuations:
             # Delivery in the order of sending is causal, and without clocks a state can repeat.
             processes = [replace(process) for process in source.processes]
             tables = Tables(processes, ordered(), source.faults)
-            replicas = Replicas(self._rule.over(tables), self._read, self._updates)
+            replicas = Replicas(self._rule.over(tables), self._subject, self._updates)
             replicas.is_causal = True
             return replicas
         tables = with_faults(source, source.faults)
-        return Replicas(self._rule.over(tables), self._read, self._updates)
+        return Replicas(self._rule.over(tables), self._subject, self._updates)
 
     def _outcome(self, world: Any, effort: Effort) -> Outcome:
         repaired, steps = self._repaired(world)
@@ -227,7 +229,7 @@ class LiveContinuations(Continuations):
             if isinstance(process, ScriptProcess)
         )
         rule = ContinuationRule(with_faults(self.source, faults), assumption=None)
-        return Replicas(rule, self._read, self._updates, clients)
+        return Replicas(rule, self._subject, self._updates, clients)
 
     def _outcome(self, world: Any, effort: Effort) -> Outcome:
         frozen = world.without_time(self._has_stopped)

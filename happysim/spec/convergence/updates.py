@@ -1,4 +1,4 @@
-"""The `updates=` of `converges`: which steps are updates, and which remain without them."""
+"""The `updates=` of `converges`: what it may name, and the sources of writes that a name means."""
 
 from __future__ import annotations
 
@@ -8,27 +8,26 @@ from inspect import isroutine
 from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
-from happysim.model.actions import action_name
-from happysim.model.choice import Choice
 from happysim.model.handlers import users_name
-from happysim.model.timer import ANY_TIMER, name_of
-from happysim.spec.continuation_rule import ContinuationRule
-from happysim.spec.liveness.continuation import Steps
-from happysim.spec.liveness.fairness import Duty
-from happysim.step.local_step import Event
+from happysim.model.timer import ANY_TIMER
 from happysim.step.process import NodeProcess
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.tables.rows import Effect
 from happysim.worlds.tables.tables import Tables
 
-# An action, a timer, a client or a class of requests: by name, or as a function or a class.
+# One of the kinds of `Source`: by name, or as a function or a class.
 Update = str | Callable[..., Any]
+# Returns whether the nodes of a class are replicas.
+IsReplica = Callable[[Any], bool]
+
+_KINDS = ("action", "timer", "method", "client", "request")
 
 
 class Source(NamedTuple):
-    """Something at the process `slot` that can make updates.
+    """Something at the process `slot` that can write.
 
-    `kind` is "action", "timer", "client" or "request". `what` is its name, or a request's class.
+    `kind` is "action", "timer", "method" for one that waits and is not a handler, "client" for a
+    whole process, or "request" for the messages of one class that it sends. `what` is that class,
+    or else a name.
     """
 
     slot: int
@@ -50,65 +49,127 @@ class Updates:
         is_valid = all(isinstance(update, str | type) or isroutine(update) for update in given)
         return cls(given) if is_valid else None
 
-    @property
-    def names(self) -> list[str]:
-        """The name of each."""
-        return sorted(map(_name, self.given))
-
-    def leaves_out_steps(self, tables: Tables) -> bool:
-        """Return whether `tables` have an action or a client that is not among these."""
-        sources = {candidate.source for candidate in _candidates(tables)} - self.sources(tables)
-        return any(source.kind in ("action", "client") for source in sources)
-
-    def sources(self, tables: Tables) -> frozenset[Source]:
+    def sources(self, tables: Tables, is_replica: IsReplica) -> frozenset[Source]:
         """Return their sources in `tables`. Raises `ScenarioError` if an update matches none."""
         if tables.has_programs or tables.externals:
             raise ScenarioError(
                 "converges: updates= does not work with programs or external nodes; leave it out "
                 "and let the clients end, or use eventually_always"
             )
-        candidates = [*_candidates(tables)]
+        candidates = [*_candidates(tables, is_replica)]
         found: set[Source] = set()
         for update in sorted(self.given, key=_name):
             matches = [*_matches(update, candidates)]
             if not matches:
                 raise ScenarioError(
                     f"converges: updates= names {_name(update)!r}, which is not an action, a "
-                    f"timer, a client or a client's request; {_listed(candidates)}"
+                    f"timer, a method that waits, a client or a request; {_listed(candidates)}"
                 )
             found.update(matches)
         return frozenset(found)
 
+    def names(self, tables: Tables, is_replica: IsReplica) -> list[str]:
+        """Return names that mean the same as these updates in `tables`."""
+        names = {update for update in self.given if isinstance(update, str)}
+        others = Updates(tuple(update for update in self.given if not isinstance(update, str)))
+        sources = others.sources(tables, is_replica)
+        return sorted(names.union(names_of(sources, tables, is_replica)))
+
+
+def names_of(sources: Iterable[Source], tables: Tables, is_replica: IsReplica) -> list[str]:
+    """Return a name that `updates=` accepts for each of `sources`, without repetitions.
+
+    A name has its class in front if it would otherwise also mean something else.
+    """
+    candidates = [*_candidates(tables, is_replica)]
+    names = []
+    for source in sources:
+        own = next((it for it in candidates if it.source == source), None)
+        if own is None:  # A timer that only the catch-all handler accepts.
+            names.append(source.what)
+            continue
+        namesakes = [other for other in candidates if own.name in other.names]
+        is_unique = all(_is_alike(own, other) for other in namesakes)
+        names.append(own.name if is_unique else own.names[-1])
+    return list(dict.fromkeys(names))
+
+
+def classes_at(tables: Tables, slot: int) -> list[Any]:
+    """Return the class of the node at `slot` and those of its upgrades. A script has none."""
+    process = tables.processes[slot]
+    if not isinstance(process, NodeProcess):
+        return []
+    return [version.kind for version in (process, *process.upgrades)]
+
 
 class _Candidate(NamedTuple):
-    """A `source`, the `names` that select it, and the functions or class that define it."""
+    """A `source`, the `names` that select it, and the functions or classes that define it.
+
+    The first name is the usual one, and the last is the most exact.
+    """
 
     source: Source
     names: tuple[str, ...]
     definitions: tuple[Any, ...]
 
+    @property
+    def name(self) -> str:
+        return self.names[0]
 
-def _candidates(tables: Tables) -> Iterator[_Candidate]:
-    kinds = [
-        (slot, version.kind)
-        for slot, process in enumerate(tables.processes)
-        if isinstance(process, NodeProcess)
-        for version in (process, *process.upgrades)
-    ]
+
+def _is_alike(one: _Candidate, other: _Candidate) -> bool:
+    """Return whether two candidates of the same name stand for the same write."""
+    if one.source.kind != other.source.kind:
+        return False
+    return one.source.kind in ("action", "timer") or one.definitions[:1] == other.definitions[:1]
+
+
+def _candidates(tables: Tables, is_replica: IsReplica) -> Iterator[_Candidate]:
+    slots = range(len(tables.processes))
+    kinds = [(slot, kind) for slot in slots for kind in classes_at(tables, slot)]
     for slot, kind in kinds:
-        for name in kind.happysim_handlers.actions:
-            yield _Candidate(Source(slot, "action", name), (name,), _methods(kind, name))
-        for timer, name in kind.happysim_handlers.timers.items():
-            if users_name(name):
-                yield _Candidate(Source(slot, "timer", timer), (timer, name), _methods(kind, name))
-    handled = [pair for _, kind in kinds for pair in kind.happysim_handlers.messages.items()]
-    requests = [request for request, name in handled if users_name(name)]
+        yield from _steps_of(slot, kind)
     for slot, process in enumerate(tables.processes):
+        source = Source(slot, "client", process.name)
+        classes = classes_at(tables, slot)
         if isinstance(process, ScriptProcess):
-            name = process.name
-            yield _Candidate(Source(slot, "client", name), (name,), (process.script.function,))
-            for request in dict.fromkeys(requests):
-                yield _Candidate(Source(slot, "request", request), (request.__name__,), (request,))
+            yield _Candidate(source, (process.name,), (process.script.function,))
+        elif not any(map(is_replica, classes)):
+            yield _Candidate(source, (process.name,), tuple(classes))
+    for kind in dict.fromkeys(kind for _, kind in kinds):
+        for request, handler in kind.happysim_handlers.messages.items():
+            if not (method := users_name(handler)):
+                continue
+            names: tuple[str, ...] = (request.__name__, request.__qualname__)
+            if method in _waiting_methods(kind):
+                names = (names[0], method, names[1])
+            definitions = (request, *_methods(kind, method))
+            for slot in slots:
+                yield _Candidate(Source(slot, "request", request), names, definitions)
+
+
+def _steps_of(slot: int, kind: Any) -> Iterator[_Candidate]:
+    """Yield the actions, the timers and the other waiting methods of the class `kind`."""
+    handlers = kind.happysim_handlers
+
+    def candidate(source_kind: str, name: str, method: str) -> _Candidate:
+        names = (name, method, f"{kind.__name__}.{method}")
+        return _Candidate(Source(slot, source_kind, name), names, _methods(kind, method))
+
+    for name in handlers.actions:
+        yield candidate("action", name, name)
+    for timer, name in handlers.timers.items():
+        if users_name(name):
+            yield candidate("timer", timer, name)
+    taken = {*handlers.actions, *handlers.timers.values()}
+    taken.update(map(users_name, handlers.messages.values()))
+    for name in _waiting_methods(kind):
+        if name not in taken:
+            yield candidate("method", name, name)
+
+
+def _waiting_methods(kind: Any) -> list[str]:
+    return [] if kind.happysim_routines is None else [*dict.fromkeys(kind.happysim_routines.names)]
 
 
 def _methods(kind: type, name: str) -> tuple[Any, ...]:
@@ -121,10 +182,11 @@ def _matches(update: Update, candidates: list[_Candidate]) -> Iterable[Source]:
 
     A method of a connected object defines no source, but its timer has its name.
     """
-    function, name = getattr(update, "__func__", update), _name(update)
-    defined = [each.source for each in candidates if function in each.definitions]
-    named = [each.source for each in candidates if name in each.names]
-    catch_all = [each.source for each in candidates if each.source.what == ANY_TIMER]
+    function = getattr(update, "__func__", update)
+    name = _name(update)
+    defined = [it.source for it in candidates if function in it.definitions]
+    named = [it.source for it in candidates if name in it.names]
+    catch_all = [it.source for it in candidates if it.source.what == ANY_TIMER]
     return defined or named or [source._replace(what=name) for source in catch_all]
 
 
@@ -133,53 +195,8 @@ def _name(update: Update) -> str:
 
 
 def _listed(candidates: list[_Candidate]) -> str:
-    by_kind: dict[str, dict[str, None]] = {}
-    for candidate in candidates:
-        by_kind.setdefault(candidate.source.kind, {})[candidate.names[0]] = None
-    lists = [f"{kind}s: {', '.join(names)}" for kind, names in by_kind.items()]
+    lists = []
+    for kind in _KINDS:
+        if names := dict.fromkeys(it.name for it in candidates if it.source.kind == kind):
+            lists.append(f"{kind}s: {', '.join(names)}")
     return f"choose from {'; '.join(lists)}" if lists else "the scenario has none"
-
-
-class StepsWithoutUpdates(Steps):
-    """The steps of continuations under `rule`, in which the `sources` make no further update.
-
-    A client that has stopped still receives its response, and its requests in flight still arrive.
-    """
-
-    def __init__(
-        self, rule: ContinuationRule, duty: Callable[[Choice], Duty], sources: frozenset[Source]
-    ) -> None:
-        super().__init__(rule, duty, fills_rows=False)
-        self.sources = sources
-        self._requesting = {source.slot for source in sources if source.kind == "request"}
-
-    def over(self, tables: Tables) -> Steps:
-        return StepsWithoutUpdates(self.rule.over(tables), self.duty, self.sources)
-
-    def _events(self, slot: int, state: int) -> dict[Event, Duty]:
-        events = super()._events(slot, state)
-        return {event: events[event] for event in events if not self._is_update(slot, state, event)}
-
-    def _is_update(self, slot: int, state: int, event: Event) -> bool:
-        what: Any = event.what
-        if isinstance(self.tables.processes[slot], ScriptProcess):
-            if (slot, "client", self.tables.names[slot]) in self.sources:
-                return True
-            return slot in self._requesting and not self.outcomes(slot, state, event)
-        if event.kind == "act":
-            return (slot, "action", action_name(what)) in self.sources
-        # A timer that only the catch-all handler accepts has both its own name and `ANY_TIMER`.
-        names = (name_of(what), getattr(what, "name", what)) if event.kind == "fire" else ()
-        return any((slot, "timer", name) in self.sources for name in names)
-
-    def _outcomes(
-        self, slot: int, state: int, cause: int | Event, *readings: int
-    ) -> list[tuple[Effect, list[int]]]:
-        outcomes = super()._outcomes(slot, state, cause, *readings)
-        if slot not in self._requesting or isinstance(cause, int):
-            return outcomes
-        return [(effect, sent) for effect, sent in outcomes if not self._has_update(slot, sent)]
-
-    def _has_update(self, slot: int, sent: list[int]) -> bool:
-        messages: list[Any] = [self.tables.envelopes.values[number].message for number in sent]
-        return any((slot, "request", message[0]) in self.sources for message in messages)

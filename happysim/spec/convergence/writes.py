@@ -1,14 +1,10 @@
-"""Observes which steps write, because `updates=` may be missing or incomplete.
+"""Observes which sources write, because `updates=` may be missing or incomplete.
 
-A write is no repair: a second `add` of a lost item makes two carts equal, but the user need not add
-it. So a state passes only by a run without the steps that may write:
+Replicas that agree have nothing to repair. So whatever changes a value then is a write, even if it
+only sends a message. Short trials look for that in the initial state, and after one write. They
+depend on no search, and can only take steps off the list in `repairs.py`.
 
-- Every step of a client.
-- An action that changes its own replica's value, or that was seen to write (`observed_writers`).
-- A timer that was seen to write. If it changes its own value otherwise, it may replay a buffer.
-- Without `updates=`, every action, and a timer that does either or that belongs to no replica.
-
-Such a step may also be a repair, so a difference that only it ends is undecided, and not a failure.
+`tests/spec/convergence/test_writes.py` has the smallest design that needs each rule.
 """
 
 from __future__ import annotations
@@ -17,220 +13,281 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import NamedTuple
 
-from happysim.errors import HappysimError, InternalError, NoClock
-from happysim.model.actions import action_name
-from happysim.model.timer import name_of
+from happysim.errors import HappysimError, InternalError
 from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.convergence.prompt_run import GivenUp, PromptRun
-from happysim.spec.convergence.replicas import ABSENT, Point, Replicas
-from happysim.spec.convergence.updates import StepsWithoutUpdates
-from happysim.spec.liveness.continuation import Steps
+from happysim.spec.convergence.replicas import Point, Replicas
+from happysim.spec.convergence.updates import Source, classes_at
 from happysim.step.local_step import Event
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.start import started_world
 from happysim.worlds.tables.renumber import with_faults
-from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # The rounds of timers within which a step must have changed a value, to be seen as a write.
-_ROUNDS = 4
+_ROUNDS = 8
 # The most states after one write from which the other steps are tried, such as a removal.
 _STARTS_MAX = 8
+# The most local states through which the handlers that one step has woken are followed.
+_WOKEN_STATES_MAX = 100
 
 
-class Writer(NamedTuple):
-    """A "client", an "action" or a "timer", with the `name` that `updates=` would have for it."""
+class Writers(NamedTuple):
+    """The `sources` that began a write, and the `requests` by which replicas have carried one."""
 
-    kind: str
-    name: str
+    sources: frozenset[Source]
+    requests: frozenset[Source]
 
-
-def writer_of(tables: Tables, slot: int, event: Event) -> Writer | None:
-    """Return the source of `event` at process `slot`, or None if it is a node's start."""
-    if isinstance(tables.processes[slot], ScriptProcess):
-        return Writer("client", tables.names[slot])
-    if event.kind == "act":
-        return Writer("action", action_name(event.what))  # type: ignore[arg-type]
-    if event.kind == "fire":
-        return Writer("timer", name_of(event.what))  # type: ignore[arg-type]
-    return None
+    @property
+    def all(self) -> frozenset[Source]:
+        """Both of them."""
+        return self.sources | self.requests
 
 
-def without_writes(replicas: Replicas) -> Replicas:
-    """Return `replicas` without the steps that may write. It is the same object if none is left."""
-    observed = observed_writers(replicas)
-    updates = replicas.updates
-    if updates is not None and not updates.leaves_out_steps(replicas.tables):
-        timers = {writer.name for writer in observed if writer.kind == "timer"}
-        if timers.issubset(updates.names):
-            return replicas
-    return replicas.with_steps(_StepsWithoutWrites(replicas, observed))
-
-
-class _StepsWithoutWrites(StepsWithoutUpdates):
-    def __init__(self, replicas: Replicas, observed: frozenset[Writer]) -> None:
-        steps = replicas.steps
-        super().__init__(steps.rule, steps.duty, steps.sources)
-        self._replicas = replicas
-        self._observed = observed
-
-    def over(self, tables: Tables) -> Steps:
-        return _StepsWithoutWrites(self._replicas.over(tables), self._observed)
-
-    def _is_update(self, slot: int, state: int, event: Event) -> bool:
-        writer = writer_of(self.tables, slot, event)
-        if writer is None:
-            return False
-        if writer.kind == "client" or super()._is_update(slot, state, event):
-            return True
-        replicas = self._replicas
-        if replicas.updates is None:
-            if writer.kind == "action" or replicas.value(slot, state) == ABSENT:
-                return True
-        elif writer.kind == "timer":
-            return writer in self._observed
-        return writer in self._observed or _changes_own_value(replicas, slot, state, event)
-
-
-def _changes_own_value(replicas: Replicas, slot: int, state: int, event: Event) -> bool:
-    try:
-        outcomes = replicas.steps.outcomes(slot, state, event)
-    except NoClock:  # Only a run in virtual time can take it.
-        return False
-    states = {effect.state for effect, _ in outcomes if effect.raised is None} - {state}
-    return any(replicas.value(slot, after) != replicas.value(slot, state) for after in states)
-
-
-def observed_writers(replicas: Replicas) -> frozenset[Writer]:
-    """Return the steps that change a value although the replicas have nothing to repair.
-
-    They are tried in the initial state, and in the agreements after one write. That finds a write
-    that only sends a message, or that a timer applies later. The result depends on no search.
-    """
+def observed_writers(replicas: Replicas) -> Writers:
+    """Return what is seen to write. With `updates=`, that omits what may also be gossip."""
     tables = with_faults(replicas.tables, replicas.tables.faults)
     tables.assumption = None
-    trials = _Trials(Replicas(ContinuationRule.of(tables), replicas.read, None))
-    is_cautious = replicas.updates is None
-    with tables.using_up(True), _until_given_up():
+    trials = _Trials(Replicas(ContinuationRule.of(tables), replicas.subject, None))
+    with tables.using_up(True), until_given_up():
         world = started_world(World, tables)
         states = tuple(map(world.state_number, range(len(world.cells))))
         trials.try_all(Point(states, tuple(tables.in_flight(world.cells))))
-    return frozenset(trials.writers if is_cautious else trials.writers - trials.may_be_gossip)
+    if replicas.updates is None:
+        return Writers(frozenset(trials.writers), frozenset(trials.requests))
+    return Writers(frozenset(trials.writers - trials.may_be_gossip), frozenset())
 
 
-class _Change(NamedTuple):
-    """A `timer` that has changed a value. If it `only_sends`, a replica's messages did that."""
+def changes_own_value(
+    replicas: Replicas, slot: int, state: int, event: Event, counts_locks: bool = False
+) -> bool:
+    """Return whether `event`, or a handler that it starts or wakes, changes the value at `slot`.
 
-    timer: Writer
-    only_sends: bool
+    A handler that waits for a lock belongs to the step that has queued it, and not to the one that
+    frees the lock. If it `counts_locks`, the former is taken to change the value.
+    """
+    steps = replicas.steps
+    queued = steps.runs.queued(slot, state)
+    seen = {state}
+    pending = [(state, event)]
+    for before, cause in pending:
+        for effect, _ in steps.outcomes(slot, before, cause):
+            after = effect.state
+            if effect.raised is not None or after in seen:
+                continue
+            seen.add(after)
+            if replicas.value(slot, after) != replicas.value(slot, state):
+                return True
+            if counts_locks and len(steps.runs.queued(slot, after)) > len(queued):
+                return True
+            for wake in replicas.wakes(slot, after):
+                runs = steps.runs.continued_by(slot, after, wake)
+                if not any(run.is_queued and run.name in queued for run in runs):
+                    pending.append((after, wake))
+        if len(seen) > _WOKEN_STATES_MAX:
+            return True
+    return False
+
+
+class _Trial(PromptRun):
+    """A run whose turns do not include the handlers that were started or queued before them.
+
+    Attributes:
+        first_change: The cause of the first step that has changed a value.
+    """
+
+    def __init__(self, replicas: Replicas, point: Point) -> None:
+        super().__init__(replicas, point)
+        self.watch_values()
+        self.first_change: int | Event | None = None
+        self._earlier = self._earlier_methods()
+
+    def take_turn(self, slot: int, event: Event | None) -> None:
+        self._earlier = self._earlier_methods()
+        super().take_turn(slot, event)
+
+    def start_nodes(self) -> None:
+        """Start the nodes whose start makes a choice. Their messages stay in flight."""
+        for slot, event in self.next_round():
+            if event is not None and event.kind == "start":
+                self._take(slot, event)
+
+    def _earlier_methods(self) -> set[tuple[int, str]]:
+        runs = self._replicas.steps.runs
+        return {
+            (slot, run.name)
+            for slot, state in enumerate(self.states)
+            for run in runs.at(slot, state)
+            if run.is_queued or not run.waiter.has_begun
+        }
+
+    def _wakes(self, slot: int) -> Iterator[Event]:
+        for wake in super()._wakes(slot):
+            runs = self._replicas.steps.runs.continued_by(slot, self.states[slot], wake)
+            if not any((slot, run.name) in self._earlier for run in runs):
+                yield wake
+
+    def _take(self, slot: int, cause: int | Event, waiting: tuple[int, ...] = ()) -> None:
+        super()._take(slot, cause, waiting)
+        if self.changes and self.first_change is None:
+            self.first_change = cause
 
 
 class _Trials:
-    """Short runs of `replicas` that collect their `writers`.
+    """Short runs of `replicas` that collect the `writers` and the `requests` of `Writers`.
 
     Attributes:
-        may_be_gossip: The timers among them that only send, while the replicas differ in other
+        may_be_gossip: The writers that only send, at a time when the replicas may differ in other
             fields. Two counters that have each counted once are equal, but gossip changes both.
     """
 
     def __init__(self, replicas: Replicas) -> None:
         self._replicas = replicas
-        self.writers: set[Writer] = set()
-        self.may_be_gossip: set[Writer] = set()
+        self._steps = replicas.steps
+        self.writers: set[Source] = set()
+        self.requests: set[Source] = set()
+        self.may_be_gossip: set[Source] = set()
 
     def try_all(self, first: Point) -> None:
-        run = _drained(self._replicas, first)
-        if not self._replicas.are_equal(run.values):
-            return
-        are_alike = _have_equal_fields(self._replicas, run.point)
-        while change := self._first_changing_timer(_drained(self._replicas, first)):
-            self.writers.add(change.timer)
-            if change.only_sends and not are_alike:
-                self.may_be_gossip.add(change.timer)
-        for agreed in self._try_writes(run.point)[:_STARTS_MAX]:
-            self._try_writes(agreed)
+        run = _Trial(self._replicas, first)
+        run.start_nodes()
+        agreements = []
+        if self._replicas.are_equal(run.values):
+            are_alike = self._have_equal_fields(run.point)
+            agreements += self._try_steps(self._try_messages(run.point, are_alike), are_alike)
+        agreements += self._try(run.point, None)  # The nodes may have written as they started.
+        for agreed in agreements[:_STARTS_MAX]:
+            self._try_steps(agreed, are_alike=False)
 
-    def _try_writes(self, start: Point) -> list[Point]:
-        """Try each step at `start` that may write. Return the agreements that follow the writes."""
-        replicas = self._replicas
-        if self._first_changing_timer(_drained(replicas, start)):
-            return []
-        agreed = []
-        for slot, event, writer in _turns(replicas, start):
-            if writer.kind == "timer" and writer not in self.writers:
+    def _try_messages(self, first: Point, are_alike: bool) -> Point:
+        """Try each message of `first` alone. Return the state after those that do not write."""
+        start = Point(first.states)
+        for message in first.flight:
+            alone = Point(start.states, (message,))
+            run = _Trial(self._replicas, alone)
+            run.drain()
+            if not run.changes:
+                start = Point(run.point.states)
                 continue
-            with _until_given_up():
-                run = _drained(replicas, start)
-                run.take_turn(slot, event)
-                self._spread(run)
-                if run.changes:
-                    self.writers.add(writer)
-                if run.changes and replicas.are_equal(run.values):
-                    agreed.append(run.point)
-        return agreed
+            slot = self._replicas.tables.envelopes.values[message].source
+            if slot not in self._steps.replicas:
+                source = self._steps.client_at(slot)
+            elif caller := self._steps.runs.caller_of(message, first.states[slot]):
+                source = self._steps.source_of_run(slot, caller)
+            else:
+                source = Source(slot, "request", self._steps.runs.class_of(message))
+            self._note(source, run, may_be_gossip=slot in self._steps.replicas and not are_alike)
+        return start
 
-    def _spread(self, run: PromptRun) -> None:
-        """Fire timers until the write of `run` has spread, and note those that write after that."""
-        replicas = self._replicas
-        for number in range(2 * _ROUNDS):
-            for slot, event, timer in self._other_timers(run):
-                if run.changes and _changes_own_value(replicas, slot, run.states[slot], event):
-                    if replicas.are_equal(run.values):
-                        self.writers.add(timer)
-                        continue
-                    if number < _ROUNDS:  # It may undo the write, so gossip goes first.
-                        continue
-                run.take_turn(slot, event)
+    def _try_steps(self, start: Point, are_alike: bool) -> list[Point]:
+        """Try the timers at `start`, then each other step. Return the agreements after writes."""
+        while self._finds_writing_timer(_Trial(self._replicas, start), True, are_alike):
+            pass
+        agreements = []
+        for slot, event, source in self._turns(start):
+            if source in self.writers or not self._is_timer(slot, event):
+                with until_given_up():
+                    agreements += self._try(start, (slot, event, source))
+        return agreements
 
-    def _first_changing_timer(self, run: PromptRun) -> _Change | None:
+    def _try(self, start: Point, turn: tuple[int, Event, Source] | None) -> list[Point]:
+        """Take the `turn`, if any, and let its write spread. Return the agreement after that."""
+        while True:
+            run = _Trial(self._replicas, start)
+            run.drain()
+            if turn is not None:
+                run.take_turn(*turn[:2])
+            if not self._finds_writing_timer(run, is_at_rest=False, are_alike=False):
+                break
+        if not run.changes:
+            return []
+        if turn is not None and turn[2] not in self.writers:
+            self._note(turn[2], run, may_be_gossip=False)
+        return [Point(run.point.states)] if self._replicas.are_equal(run.values) else []
+
+    def _finds_writing_timer(self, run: _Trial, is_at_rest: bool, are_alike: bool) -> bool:
+        """Fire the timers of `run` until one changes equal values, and note that one as a writer.
+
+        Unless the run `is_at_rest`, its first change is that of a write which a timer applies.
+        """
         replicas = self._replicas
-        with _until_given_up():
-            for _ in range(_ROUNDS):
-                for slot, event, timer in self._other_timers(run):
-                    is_own = _changes_own_value(replicas, slot, run.states[slot], event)
+        with until_given_up():
+            for number in range(_ROUNDS):
+                for slot, event, source in self._other_timers(run):
+                    changes = run.changes
+                    are_equal = replicas.are_equal(run.values)
+                    is_own = changes_own_value(replicas, slot, run.states[slot], event)
+                    if is_own and not are_equal and number < _ROUNDS // 2:
+                        continue  # It may undo the write, so gossip goes first.
                     run.take_turn(slot, event)
-                    if run.changes:
-                        return _Change(timer, only_sends=run.values[slot] != ABSENT and not is_own)
-        return None
+                    if run.changes > changes and are_equal and (is_at_rest or changes):
+                        is_outside = slot not in self._steps.replicas
+                        self._note(source, run, not (is_own or are_alike or is_outside))
+                        return True
+        return False
 
-    def _other_timers(self, run: PromptRun) -> Iterator[tuple[int, Event, Writer]]:
+    def _note(self, source: Source, run: _Trial, may_be_gossip: bool) -> None:
+        """Note that `source` has written in `run`."""
+        alike = self._alike(source)
+        if may_be_gossip:
+            self.may_be_gossip |= alike
+        self.writers |= alike
+        message = run.first_change
+        if isinstance(message, int):
+            envelope = self._replicas.tables.envelopes.values[message]
+            request = self._steps.runs.class_of(message)
+            is_pulled = self._steps.runs.is_answer(message)
+            if envelope.source in self._steps.replicas and not is_pulled:
+                self.requests |= self._alike(Source(envelope.source, "request", request))
+
+    def _alike(self, source: Source) -> set[Source]:
+        """Return `source` at each process where it is the same code."""
+        tables = self._replicas.tables
+        if source.kind == "client":
+            return {source}
+        slots: list[int] = list(range(len(tables.names)))
+        if source.kind == "method":
+            code = getattr(classes_at(tables, source.slot)[0], source.what, None)
+            slots = [
+                slot
+                for slot in slots
+                if any(getattr(it, source.what, None) is code for it in classes_at(tables, slot))
+            ]
+        return {source._replace(slot=slot) for slot in slots}
+
+    def _other_timers(self, run: PromptRun) -> Iterator[tuple[int, Event, Source]]:
         """Yield one round of the timers of `run` that are not known to write."""
-        for slot, event, writer in _turns(self._replicas, run.point):
-            is_pending = event in self._replicas.events(slot, run.states[slot])
-            if is_pending and writer.kind == "timer" and writer not in self.writers:
-                yield slot, event, writer
+        for slot, event, _ in list(self._turns(run.point)):
+            state = run.states[slot]
+            if self._is_timer(slot, event) and event in self._replicas.events(slot, state):
+                source = self._steps.source_of(slot, state, event)
+                if source is not None and source not in self.writers:
+                    yield slot, event, source
 
+    def _is_timer(self, slot: int, event: Event) -> bool:
+        is_script = isinstance(self._replicas.tables.processes[slot], ScriptProcess)
+        return event.kind == "fire" and not is_script
 
-def _have_equal_fields(replicas: Replicas, point: Point) -> bool:
-    """Return whether the replicas at `point` differ only in their names."""
-    fields = set()
-    for slot, state in enumerate(point.states):
-        if replicas.value(slot, state) != ABSENT:
-            fields.add(replicas.tables.states[slot].values[state].fields)
-    return len(fields) <= 1
+    def _turns(self, point: Point) -> Iterator[tuple[int, Event, Source]]:
+        for slot, state in enumerate(point.states):
+            for event in self._replicas.events(slot, state):
+                if source := self._steps.source_of(slot, state, event):
+                    yield slot, event, source
 
-
-def _turns(replicas: Replicas, point: Point) -> Iterator[tuple[int, Event, Writer]]:
-    for slot, state in enumerate(point.states):
-        for event in replicas.events(slot, state):
-            if writer := writer_of(replicas.tables, slot, event):
-                yield slot, event, writer
-
-
-def _drained(replicas: Replicas, point: Point) -> PromptRun:
-    """Return a run from `point` whose messages have arrived, and whose nodes have started."""
-    run = PromptRun(replicas, point)
-    run.drain()
-    run.watch_values()
-    for slot, event in run.next_round():
-        if event is not None and event.kind == "start":
-            run.take_turn(slot, event)
-    run.changes = 0
-    return run
+    def _have_equal_fields(self, point: Point) -> bool:
+        """Return whether the replicas at `point` differ only in their names and their waits."""
+        tables = self._replicas.tables
+        contents = set()
+        for slot in self._steps.replicas:
+            kind = classes_at(tables, slot)[0]
+            values = tables.states[slot].values[point.states[slot]].fields
+            fields = zip(kind.happysim_fields, values, strict=True)
+            contents.add(tuple(value for name, value in fields if name not in kind.happysim_hidden))
+        return len(contents) <= 1
 
 
 @contextmanager
-def _until_given_up() -> Iterator[None]:
+def until_given_up() -> Iterator[None]:
     """End a trial at an error of the user's code. A search reports that, if it gets there."""
     try:
         yield
@@ -238,22 +295,3 @@ def _until_given_up() -> Iterator[None]:
         raise
     except (GivenUp, HappysimError):
         return
-
-
-def omitted_writers(replicas: Replicas, without: Replicas, point: Point) -> list[Writer]:
-    """Return the steps that `replicas` have at `point`, and those `without` writes lack.
-
-    If some of them change a value at once, return only those.
-    """
-    omitted = []
-    changing = []
-    for slot, event, writer in _turns(replicas, point):
-        if event in without.events(slot, point.states[slot]):
-            continue
-        omitted.append(writer)
-        with _until_given_up():
-            run = _drained(replicas, point)
-            run.take_turn(slot, event)
-            if run.changes:
-                changing.append(writer)
-    return list(dict.fromkeys(changing or omitted))

@@ -11,15 +11,18 @@ from dataclasses import asdict, dataclass, field, replace
 DELETE = 0
 # The `times` of a writer that never stops.
 ENDLESS = 0
+# The steps of a writer that is a node of its own. An answer or a reply prompts its next write.
+OWN_NODES = ("calls", "replies")
 
 
 @dataclass
 class Writer:
     """A step that writes `item`, at most `times` times."""
 
-    # That of its action, timer or script.
+    # That of its action, timer, method, script or node.
     name: str
-    # "action", "timer", "script", or "start" for a write in the first `on_start`.
+    # "action", "timer", "script", "start" for a write in the first `on_start`, "sleep" for a method
+    # that sleeps before each write, or one of `OWN_NODES`.
     step: str
     # The nodes that take the step: replicas, or "client".
     at: list[str]
@@ -27,6 +30,10 @@ class Writer:
     to: list[str] = field(default_factory=list)
     item: int = 1
     times: int = 1
+    # For a node of its own: whether its class says that it is a client.
+    is_declared: bool = False
+    # For a "sleep": whether the write then happens in a method that it starts.
+    is_delayed: bool = False
 
 
 @dataclass
@@ -39,6 +46,8 @@ class Design:
     is_durable: bool = True
     # Whether a replica sends each write that changes its value to the others, once.
     pushes: bool = True
+    # Whether a replica applies such a write in a method that it starts.
+    applies_later: bool = False
     writers: list[Writer] = field(default_factory=list)
     # What starts an exchange of values, which is called sync: "action", "timer", "start" or "".
     sync: str = ""
@@ -78,9 +87,16 @@ class Design:
         return [writer.name for writer in self.writers if writer.step != "start"]
 
     @property
+    def client_nodes(self) -> list[str]:
+        """The names of the writers that are nodes of their own."""
+        return [writer.name for writer in self.writers if writer.step in OWN_NODES]
+
+    @property
     def is_legal(self) -> bool:
         """False if a name refers to nothing, or if the oracle's walk would not end."""
-        steps = [*self.updates, "sync"] if self.sync else self.updates
+        steps = [it.name for it in self.writers if it.step in ("action", "timer", "script")]
+        if self.sync:
+            steps.append("sync")
         named = {self.assumed_step, *self.fair} - {"", "repairs", "synchrony"}
         if not self.writers or not named <= set(steps):
             return False
@@ -139,6 +155,7 @@ def _smaller(design: Design) -> Iterator[Design]:
         replace(design, sync=""),
         replace(design, pushes=False),
         replace(design, is_durable=True),
+        replace(design, applies_later=False),
         replace(design, data="set"),
         replace(design, network="unordered"),
         replace(design, strategy=""),

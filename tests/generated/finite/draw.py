@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import TypeVar
 
-from tests.generated.finite.design import DELETE, ENDLESS, Design, Writer
+from tests.generated.finite.design import DELETE, ENDLESS, OWN_NODES, Design, Writer
 
 _T = TypeVar("_T")
 
@@ -22,6 +22,15 @@ _FAULTS = [
     ({"cuts": 1}, 0.5),
 ]
 _SECOND_FAULTS = ["drops", "crashes", "partitions"]
+_STEPS = {
+    "action": 5,
+    "timer": 2,
+    "script": 1.5,
+    "start": 0.4,
+    "sleep": 1.5,
+    "calls": 5,
+    "replies": 2.5,
+}
 # The limit on `_size`, under which nearly all designs have fewer states than the oracle walks.
 _SIZE_MAX = 300
 
@@ -48,6 +57,7 @@ def _design(random: Random) -> Design:
     design.sync = _pick(random, {"": 2.5, "timer": 7, "action": 2, "start": 0.3})
     design.window = _pick(random, {0: 1.5, 1: 1.5, 2: 7})
     design.pushes = not design.sync or random.random() < 0.5
+    design.applies_later = design.pushes and random.random() < 0.15
     if design.sync in ("", "start") and random.random() < 0.25:
         design.replicas = ["a", "b", "c"]
     for number in range(_pick(random, {1: 3, 2: 5, 3: 1})):
@@ -65,16 +75,21 @@ def _design(random: Random) -> Design:
 
 def _writer(random: Random, design: Design, number: int) -> Writer:
     replicas = design.replicas
-    step = _pick(random, {"action": 6, "timer": 2, "script": 1.5, "start": 0.4})
+    step = _pick(random, _STEPS)
     writer = Writer(f"write_{number}", step, at=[random.choice(replicas)])
     writer.item = random.choice([1, 1, 2])
     writer.times = _pick(random, {1: 3, 2: 1, ENDLESS: 4})
     if step == "start":
         writer.times = 1
-    if step == "script":
-        writer.times = random.choice([1, 2])  # An endless script has infinitely many states.
+    writer.is_declared = step in OWN_NODES and random.random() < 0.3
+    writer.is_delayed = step == "sleep" and random.random() < 0.5
+    if step in ("script", "sleep") or writer.is_declared:
+        writer.times = random.choice([1, 2])  # An endless one has infinitely many states.
     shape = _pick(random, {"own": 3, "everywhere": 3, "sent": 2, "client": 2})
-    if step == "script" or shape == "client":
+    if step in OWN_NODES:
+        writer.at = [writer.name]
+        writer.to = random.choice([replicas[:1], list(replicas), replicas[::-1]])
+    elif step == "script" or shape == "client":
         writer.at = ["client"]
         writer.to = random.choice([replicas[:1], replicas[-1:], list(replicas)])
     elif shape == "sent":
@@ -120,6 +135,10 @@ def _size(design: Design) -> float:
     size = 1.0
     for writer in design.writers:
         size *= 1 + len(writer.at) * max(writer.times, 1) * (1 + 2 * len(writer.to))
+        if writer.step == "sleep":
+            size *= 1 + len(writer.at) * (0.5 + writer.is_delayed)
+    if design.applies_later:
+        size *= 1.5
     if design.pushes:
         size *= len(design.replicas) ** 2 / 2
     if design.sync:

@@ -4,6 +4,7 @@ proofs-are-right       Nothing holds that the oracle refutes.
 failures-are-right     Nothing is broken that the oracle confirms. A counterexample obeys the
                        assumption, and that of `converges` or `recovers` ends in a dead state.
 unnamed-writes         Leaving out `updates=`, or a part of it, never turns `Broken` into `Holds`.
+advice-is-accepted     The `updates=` that a warning shows is accepted, and proves nothing false.
 excluded-states        A pass under `assuming=` stands if the excluded step is removed instead.
 harmless-clock         A property's read of the clock hides no violation, and a handler's proves
                        nothing false.
@@ -13,8 +14,10 @@ It runs as a command in the folder of a `design.json`, and prints JSON.
 
 from __future__ import annotations
 
+import ast
 import contextlib
 import json
+import re
 import runpy
 import sys
 from collections.abc import Callable
@@ -22,7 +25,8 @@ from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
 
-from happysim import Broken, Verdict, World, check
+from happysim import Broken, ScenarioError, Verdict, World, check
+from happysim.invariants import converges
 from tests.generated.finite.design import Design
 from tests.generated.finite.oracle import Graph, TooLarge
 from tests.generated.finite.write import IN_FLIGHT_MAX, source
@@ -36,6 +40,7 @@ _TIMED_STEPS_MAX = 5
 _TIMED_TARGETS = 2
 # The manual allows such a failure although a late message could still bring an agreement.
 _ONLY_IF_PROMPT = "as long as messages arrive promptly"
+_ADVICE = re.compile(r'as in updates=("[^"]*"|\[[^]]*\])')
 
 
 class File:
@@ -138,6 +143,22 @@ def _unnamed(checks: Checks) -> None:
     for name in names:
         if checks.check(name).holds and checks.verdicts["converges"].broken:
             checks.breach("unnamed-writes", f"converges is broken, but {name} holds")
+    notes = " ".join(note for name in names for note in checks.verdicts[name].notes)
+    for argument in sorted(set(_ADVICE.findall(notes))):
+        _paste(checks, argument)
+
+
+def _paste(checks: Checks, argument: str) -> None:
+    names = checks.file.names
+    updates = ast.literal_eval(argument)
+    names["my_advised"] = converges(names["cluster"], value="value", updates=updates)
+    try:
+        verdict = checks.file.check("advised")
+    except ScenarioError as error:
+        checks.breach("advice-is-accepted", f"updates={argument} is rejected: {error}")
+        return
+    if verdict.holds and checks.verdicts["converges"].broken:
+        checks.breach("advice-is-accepted", f"converges is broken, but updates={argument} holds")
 
 
 def _excluded(checks: Checks) -> None:

@@ -71,7 +71,9 @@ class Graph:
         """
         if not self.design.gossips_freely or _step_name(choice) != "sync":
             return False
-        return any(envelope.source == choice.node for envelope in world.in_flight)
+        # The answer to a client that has stopped stays in flight.
+        others = [sent for sent in world.in_flight if sent.target not in self.design.client_nodes]
+        return any(sent.source == choice.node for sent in others)
 
     def where(self, condition: Condition) -> set[int]:
         return {number for number, world in enumerate(self.worlds) if condition(world)}
@@ -127,7 +129,10 @@ class Graph:
         return {world[name].value for name in self.design.replicas if world[name].is_up}
 
     def _is_write(self, choice: Choice) -> bool:
-        return choice.kind is Kind.INVOKE or _step_name(choice) in self.design.updates
+        if choice.kind is Kind.INVOKE or choice.node in self.design.client_nodes:
+            return True
+        name = _step_name(choice)
+        return any(name in (update, f"sleep-in {update!r}") for update in self.design.updates)
 
     def _is_owed(self, choice: Choice) -> bool:
         fair = self.design.fair

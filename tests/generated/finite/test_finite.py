@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim import Broken, Holds
+from happysim import Broken, Holds, Unknown
 from properties.support.sizes import sized
 from tests.generated.finite.design import DELETE, ENDLESS, Design, Writer, reduce
 from tests.generated.finite.draw import draw
@@ -21,6 +21,11 @@ PUSHES_ONCE = Design(
 SYNCS = replace(PUSHES_ONCE, sync="timer", window=2, pushes=False)
 # Each replica can write the item that it has missed.
 WRITES_AGAIN = replace(PUSHES_ONCE, writers=[Writer("add", "action", ["a", "b"], times=ENDLESS)])
+# A node calls a and then b, with the same write.
+CALLS_AGAIN = replace(
+    PUSHES_ONCE, writers=[Writer("user", "calls", ["user"], ["a", "b"], times=ENDLESS)]
+)
+SLEEPS = replace(PUSHES_ONCE, writers=[Writer("add", "sleep", ["a", "b"], is_delayed=True)])
 CRASHES = replace(SYNCS, faults={"crashes": 1})
 ALL = set(CLAIMS)
 
@@ -32,6 +37,9 @@ KNOWN = {
     "sync is ruled out": (replace(SYNCS, assumption="never", assumed_step="sync"), ALL),
     "sync is unfair": (replace(SYNCS, fair=["sync"]), {"eventually"}),
     "a write is no repair": (WRITES_AGAIN, {"converges"}),
+    "nor is a delayed one": (SLEEPS, {"converges"}),
+    "a call may be lost": (CALLS_AGAIN, ALL),
+    "a client need not call again": (replace(CALLS_AGAIN, faults={}, pushes=False), {"converges"}),
     "restart is not owed": (CRASHES, {"eventually"}),
     "restart is owed": (replace(CRASHES, fair=["repairs"]), set()),
 }
@@ -54,12 +62,17 @@ def laws_broken_by(verdicts, design, folder, monkeypatch):
 
 PASSES = Holds(None)
 FAILS = Broken(None, reason="", schedule=())
+ADVISES = Unknown(None, reason="", notes=("name them, as in updates=[]",))
 WRONG = {
     "proofs-are-right": (PUSHES_ONCE, lambda name, design: PASSES),
     "failures-are-right": (SYNCS, lambda name, design: FAILS),
     "unnamed-writes": (
         replace(WRITES_AGAIN, stages={"unnamed": []}),
         lambda name, design: PASSES if name == "unnamed" else FAILS,
+    ),
+    "advice-is-accepted": (
+        replace(WRITES_AGAIN, stages={"unnamed": []}),
+        lambda name, design: {"unnamed": ADVISES, "advised": PASSES}.get(name, FAILS),
     ),
     "excluded-states": (
         replace(SYNCS, assumption="never", assumed_step="sync", stages={"excluded": []}),
@@ -102,6 +115,11 @@ def test_each_shape_of_write_and_of_sync_is_drawn():
         assert (step, True, True, True) in shapes
     assert ("script", True, True, False) in shapes
     assert any(writer.item == DELETE and len(writer.at) > 1 for writer in writers)
+    assert ("calls", False, True, True) in shapes
+    assert ("replies", False, True, True) in shapes
+    assert any(writer.is_declared for writer in writers)
+    assert any(writer.is_delayed for writer in writers)
+    assert 3 * sum(bool(design.client_nodes) for design in designs) >= len(designs)
     syncs = {(design.sync, design.gossips_freely) for design in designs}
     assert syncs >= {("action", False), ("action", True), ("timer", False), ("timer", True)}
 

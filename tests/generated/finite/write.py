@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from textwrap import indent
 
-from tests.generated.finite.design import DELETE, ENDLESS, Design, Writer
+from tests.generated.finite.design import DELETE, ENDLESS, OWN_NODES, Design, Writer
 
 # The bound of a search in which replicas gossip without waiting.
 IN_FLIGHT_MAX = 2
@@ -21,7 +21,7 @@ ASSUMPTIONS = {
     "never": f"not {_IS_MARKED}",
     "after_drops": f'not {_IS_MARKED} or world.faults_left["drops"] == 0',
     "value": 'world["b"].value != ITEM',
-    "few_in_flight": "len(world.in_flight) <= 2",
+    "few_in_flight": "sum(sent.target in REPLICAS for sent in world.in_flight) <= 2",
 }
 _MERGES = {
     "set": "self.value | other",
@@ -50,6 +50,7 @@ class _Class:
 
     name: str
     design: Design
+    is_client: bool = False
     fields: list[str] = field(default_factory=list)
     starts: list[str] = field(default_factory=list)
     methods: list[str] = field(default_factory=list)
@@ -64,13 +65,17 @@ class _Class:
     def add_step(
         self, name: str, step: str, nodes: list[str], guards: list[str], body: list[str]
     ) -> None:
-        """Add an action, a recurring timer or a part of `on_start`, to run `body` at `nodes`."""
+        """Add an action, a timer, a loop or a part of `on_start`, to run `body` at `nodes`."""
         place = "False" if name == self.design.removed_step else f"self.name in {nodes}"
         mark = ["self.is_marked = True"] if name == self.design.assumed_step else []
         condition = " and ".join([place, *guards])
         head = f"def {name}(self, host)"
         if step == "action":
             self.add_method(f"@action(when=lambda self: {condition})\n{head}", mark + body)
+        elif step == "sleep":
+            self.starts.append(_block(f"if {place}", [f"host.start(self.{name}(host))"]))
+            loop = _block(f"while {' and '.join(guards)}", ["await host.sleep(1)", *body])
+            self.add_method(f"async {head}", [loop])
         elif step == "start":
             self.starts.append(_block(f"if {condition}", body))
         else:
@@ -82,7 +87,8 @@ class _Class:
 
     def text(self) -> str:
         on_start = ["", _block("def on_start(self, host)", self.starts)] if self.starts else []
-        return _block(f"class {self.name}(Base)", self.fields + on_start + self.methods)
+        bases = "Base, client=True" if self.is_client else "Base"
+        return _block(f"class {self.name}({bases})", self.fields + on_start + self.methods)
 
 
 def source(design: Design) -> str:
@@ -94,6 +100,7 @@ def source(design: Design) -> str:
         client = _Class("Client", design)
         _add_writers(client, writers)
         parts.append(client.text())
+    parts += [_client_node(design, it) for it in design.writers if it.step in OWN_NODES]
     parts += [_script(design, writer) for writer in _scripts(design)]
     parts += [_scenario(design), *_claims(design)]
     return "\n\n\n".join(parts) + "\n"
@@ -120,7 +127,7 @@ def _client_writers(design: Design) -> list[Writer]:
 
 
 def _sends_writes(design: Design) -> bool:
-    return any(writer.to and writer.step != "script" for writer in design.writers)
+    return any(writer.to and writer.step not in ("script", "calls") for writer in design.writers)
 
 
 def _messages(design: Design) -> list[str]:
@@ -155,7 +162,13 @@ def _replica(design: Design) -> str:
         push = _block("if self.value != before", [_to_others("Update(value)")])
         write = ["before = self.value", *write, push]
     replica.add_method("def write(self, host, value)", write)
-    replica.add_handler("Update", ["self.apply(host, message.value)"])
+    if design.applies_later:
+        replica.add_method("async def apply_later(self, host, value)", ["self.apply(host, value)"])
+        replica.add_handler("Update", ["host.start(self.apply_later(host, message.value))"])
+    else:
+        replica.add_handler("Update", ["self.apply(host, message.value)"])
+    if any(writer.step == "calls" for writer in design.writers):
+        replica.add_method("@remote\ndef put(self, host, value)", ["self.write(host, value)"])
     if _scripts(design):
         replica.add_handler("Request", ["self.write(host, message.value)", "host.respond(None)"])
     if _sends_writes(design):
@@ -163,7 +176,7 @@ def _replica(design: Design) -> str:
         replica.add_handler("Write", ["self.write(host, message.value)", done])
     if design.sync:
         _add_sync(replica)
-    _add_writers(replica, [writer for writer in design.writers if writer.at != ["client"]])
+    _add_writers(replica, [writer for writer in design.writers if writer.at[0] in design.replicas])
     return replica.text()
 
 
@@ -207,12 +220,33 @@ def _add_writers(kind: _Class, writers: list[Writer]) -> None:
             body.append(f"{count} = {len(writer.to)}")
             answered = f"{count} = max(0, {count} - 1)"
             on_done.append(_block(f'if message.writer == "{waiting}"', [answered]))
-        body += [f'host.send("{target}", Write({value}, "{waiting}"))' for target in writer.to]
-        if not writer.to:
-            body.append(f"self.write(host, {value})")
+        write = [f'host.send("{target}", Write({value}, "{waiting}"))' for target in writer.to]
+        write = write or [f"self.write(host, {value})"]
+        if writer.is_delayed:
+            kind.add_method(f"async def {writer.name}_later(self, host)", write)
+            write = [f"host.start(self.{writer.name}_later(host))"]
+        body += write
         kind.add_step(writer.name, writer.step, writer.at, guards, body)
     if on_done:
         kind.add_handler("Done", on_done)
+
+
+def _client_node(design: Design, writer: Writer) -> str:
+    """Return the class of a node that sends each write once the previous one is answered."""
+    value = _value(design, writer.item)
+    node = _Class(writer.name.title(), design, is_client=writer.is_declared)
+    if writer.step == "calls":
+        loop = "while True" if writer.times == ENDLESS else f"for _ in range({writer.times})"
+        calls = [f'await host.call("{target}", Replica.put({value}))' for target in writer.to]
+        node.add_method("async def on_start(self, host)", [_block(loop, calls)])
+        return node.text()
+    node.fields.append(f"targets: tuple = {tuple(writer.to * max(writer.times, 1))}")
+    rest = "self.targets[1:] + self.targets[:1]" if writer.times == ENDLESS else "self.targets[1:]"
+    send = [f'host.send(self.targets[0], Write({value}, "next"))', f"self.targets = {rest}"]
+    node.add_method("def send_next(self, host)", [_block("if self.targets", send)])
+    node.starts.append("self.send_next(host)")
+    node.add_handler("Done", ["self.send_next(host)"])
+    return node.text()
 
 
 def _script(design: Design, writer: Writer) -> str:
@@ -225,6 +259,7 @@ def _scenario(design: Design) -> str:
     nodes = ["*map(Replica, REPLICAS)"]
     if _client_writers(design):
         nodes.append('Client("client")')
+    nodes += [f'{name.title()}("{name}")' for name in design.client_nodes]
     nodes += [f'Script("{writer.name}", {writer.name})' for writer in _scripts(design)]
     faults = [f"{name}={budget}" for name, budget in design.faults.items()]
     if "crashes" in design.faults:

@@ -12,6 +12,7 @@ from happysim.errors import ScenarioError
 from happysim.spec.convergence import closure
 from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.divergence import Divergence
+from happysim.spec.convergence.replicas import Subject
 from happysim.spec.convergence.updates import Updates
 from happysim.spec.liveness import dead_states
 from happysim.spec.liveness.counting import Forecast, Outlook
@@ -58,8 +59,11 @@ def value_of(node):
     return (node.value,) if node.is_up and hasattr(node, "value") else ()
 
 
+SUBJECT = Subject(value_of, lambda kind: "value" in kind.happysim_fields)
+
+
 def answer_for(world, updates=None):
-    divergence = Divergence(value_of, updates and Updates.of(updates))
+    divergence = Divergence(SUBJECT, updates and Updates.of(updates))
     return divergence.continuations(world).outcome(world).answer
 
 
@@ -143,7 +147,7 @@ class Concatenating(Replica):
 
 def test_a_timer_that_writes_through_a_peer_is_not_accused():
     assert answer_for(World.of(Requesting("a"), Requesting("b"))) is Answer.AGREES
-    assert answer_for(World.of(Requesting("a", 1), Requesting("b"))) is Answer.KEEPS_CHANGING
+    assert answer_for(World.of(Requesting("a", 1), Requesting("b"))) is Answer.NEEDS_WRITE
 
 
 @pytest.mark.parametrize("value", ["x", (1,)])
@@ -186,8 +190,8 @@ def test_an_unknown_update_is_an_error_that_lists_the_choices():
     with pytest.raises(ScenarioError) as raised:
         is_permanent(World.of(Writing("a"), Writing("b")), "wirte")
     assert str(raised.value) == (
-        "converges: updates= names 'wirte', which is not an action, a timer, a client or a "
-        "client's request; choose from actions: write; timers: gossip, bump"
+        "converges: updates= names 'wirte', which is not an action, a timer, a method that waits, "
+        "a client or a request; choose from actions: write; timers: gossip, bump; requests: Note"
     )
 
 
@@ -197,7 +201,7 @@ def test_updates_of_another_form_are_invalid(updates):
 
 
 def test_one_divergence_serves_several_scenarios_but_none_with_a_single_node():
-    divergence = Divergence(value_of)
+    divergence = Divergence(SUBJECT)
     worlds = (World.of(Replica("a", 2), Replica("b", 1, listens)) for listens in (False, True))
     answers = [divergence.continuations(world).outcome(world).answer for world in worlds]
     assert answers == [Answer.FAILS, Answer.AGREES]

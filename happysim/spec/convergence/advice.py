@@ -1,0 +1,103 @@
+"""Words the warning for a state that agrees only by a step which may be a write."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from happysim.spec.convergence.prompt_run import PromptRun
+from happysim.spec.convergence.repairs import Repairs, RepairSteps
+from happysim.spec.convergence.replicas import Point, Replicas
+from happysim.spec.convergence.updates import Source, names_of
+from happysim.spec.convergence.writes import until_given_up
+from happysim.step.local_step import Event
+
+
+class Advice:
+    """Names the steps of `replicas` that their `repairs` lack, and shows the `updates=` to give."""
+
+    def __init__(self, replicas: Replicas, repairs: Repairs) -> None:
+        self._replicas = replicas
+        self._repairs = repairs
+        self._turns = cache(self._turns_at)
+        self._text = cache(self._text_for)
+
+    def about(self, point: Point, end: Point) -> str:
+        """Return the advice for `point`, whose repairs have led to `end` without an agreement."""
+        arrival = _WatchedRun(self._replicas, point, self._repairs.steps)
+        with until_given_up():
+            arrival.drain()
+        runs = [arrival, *self._turns(end)]
+        changing = [source for run in runs for source in run.changing]
+        omitted = changing or [source for run in runs for source in run.omitted]
+        # A request only carries a write, so its source says more.
+        omitted.sort(key=lambda source: source.kind == "request")
+        return self._text(tuple(dict.fromkeys(omitted)))
+
+    def _turns_at(self, point: Point) -> list[_WatchedRun]:
+        runs = []
+        for slot, event in PromptRun(self._replicas, point).next_round():
+            runs.append(_WatchedRun(self._replicas, point, self._repairs.steps))
+            with until_given_up():
+                runs[-1].take_turn(slot, event)
+        return runs
+
+    def _text_for(self, omitted: tuple[Source, ...]) -> str:
+        replicas = self._replicas
+        step = self._description(omitted[0]) if omitted else "a step"
+        named = []
+        writers = [source for source in omitted if source not in replicas.steps.sources]
+        if replicas.updates is not None:
+            named = replicas.updates.names(replicas.tables, replicas.steps.is_replica)
+            if omitted and not writers:
+                return (
+                    f"they stay different without {step}, which is named as a write but does not "
+                    "stop; let it sleep between two writes, or leave its repairs to another method"
+                )
+        elif self._repairs.writers.sources:
+            writers = list(self._repairs.writers.sources)
+        names = [*dict.fromkeys([*named, *sorted(self._names(writers))])]
+        argument = ", ".join(f'"{name}"' for name in names)
+        if len(names) != 1:
+            argument = f"[{argument}]"
+        return (
+            f"they stay different without {step}, which may be a write; "
+            f"name the steps that write, as in updates={argument}"
+        )
+
+    def _description(self, source: Source) -> str:
+        [name] = self._names([source])
+        if source.kind == "client" and name not in self._replicas.tables.clients:
+            return f"the next message of `{name}`"
+        return f"the {source.kind} `{name}`"
+
+    def _names(self, sources: list[Source]) -> list[str]:
+        return names_of(sources, self._replicas.tables, self._replicas.steps.is_replica)
+
+
+class _WatchedRun(PromptRun):
+    """A run that notes the source of each of its steps that `repairs` lack.
+
+    Attributes:
+        omitted: Those sources.
+        changing: Those of them after which a value has changed.
+    """
+
+    def __init__(self, replicas: Replicas, point: Point, repairs: RepairSteps) -> None:
+        super().__init__(replicas, point)
+        self.watch_values()
+        self._repairs = repairs
+        self.omitted: list[Source] = []
+        self.changing: list[Source] = []
+
+    def _take(self, slot: int, cause: int | Event, waiting: tuple[int, ...] = ()) -> None:
+        state = self.states[slot]
+        count = len(self.flight)
+        changes = self.changes
+        super()._take(slot, cause, waiting)
+        if not self.omitted:  # The later steps may be only its consequences.
+            sent = self.flight[count:]
+            source = self._repairs.objection(slot, state, cause)
+            source = source or self._repairs.objection_to_sending(slot, state, cause, sent)
+            self.omitted += [source] if source else []
+        if self.changes > changes:
+            self.changing = self.omitted

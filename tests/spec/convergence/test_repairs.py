@@ -1,0 +1,293 @@
+"""Only the steps on the list repair, in each engine. The advice of a warning can be pasted in."""
+
+import ast
+import re
+
+import pytest
+
+from happysim import (
+    Node,
+    Script,
+    Timing,
+    World,
+    action,
+    bfs,
+    call,
+    check,
+    guided,
+    on,
+    remote,
+    shrink,
+    simulated,
+    uniform,
+)
+from happysim.invariants import converges
+from happysim.proofs import state_sets
+from tests.spec.convergence import carts
+from tests.spec.convergence.carts import Acting, Added, Cart, shop
+from tests.support.tables import combinations
+
+
+def verdict_of(scenario, updates=None, by=None, **arguments):
+    prop = converges(scenario, value="has_item", updates=updates, **arguments)
+    return check(prop, by=by or bfs(), workers=1, max_worlds=3000)
+
+
+def warnings_of(verdict):
+    return " ".join(note for note in verdict.notes if note.fails_strict)
+
+
+def advice_of(verdict):
+    [argument] = set(re.findall(r'updates=("[^"]*"|\[[^]]*\])', warnings_of(verdict)))
+    return ast.literal_eval(argument)
+
+
+def is_proved(verdict):
+    return verdict.holds and not warnings_of(verdict)
+
+
+# -- a write is no repair --------------------------------------------------------------------------
+
+# In each design a second write makes up for a lost message. Each has the name of that write.
+LOSSY = {
+    "loop of calls": ({"user": carts.Calling}, "user"),
+    "two calls": ({"user": carts.CallingTwice}, "user"),
+    "declared client": ({"user": carts.Declared}, "user"),
+    "plain messages": ({"user": carts.Sending}, "user"),
+    "user that sleeps": ({"user": carts.Sleeping}, "shop"),
+    "after a sleep": ({"cart": carts.AfterSleep}, "buy"),
+    "under a lock": ({"cart": carts.UnderLock}, "buy"),
+    "started by a timer": ({"cart": carts.StartedByTimer}, "buy"),
+    "woken by a timer": ({"cart": carts.WokenByTimer}, "buy"),
+    "after a call": ({"cart": carts.AfterCall}, "buy"),
+    "action that waits": ({"cart": carts.AsyncAction}, "buy"),
+}
+
+
+@pytest.mark.parametrize("updates", [None, []])
+@pytest.mark.parametrize("design", LOSSY)
+def test_the_warning_names_the_write_and_that_name_shows_the_bug(design, updates):
+    arguments, name = LOSSY[design]
+    advice = advice_of(verdict_of(shop, updates, **arguments))
+    assert advice == name
+    verdict = shrink(verdict_of(shop, advice, **arguments))
+    assert "if the updates stop here" in verdict.reason
+
+
+@pytest.mark.parametrize("design", LOSSY)
+def test_without_the_loss_each_design_is_proved(design):
+    arguments, name = LOSSY[design]
+    assert is_proved(verdict_of(shop, None, drops=0, **arguments))
+    assert is_proved(verdict_of(shop, name, drops=0, **arguments))
+
+
+@pytest.mark.parametrize("updates", [None, []])
+@pytest.mark.parametrize("cart", [carts.CallingReplica, carts.SendingReplica])
+def test_a_replica_whose_answers_prompt_its_writes_is_never_proved(cart, updates):
+    advice = advice_of(verdict_of(shop, updates, cart=cart))
+    assert "is named as a write but" in warnings_of(verdict_of(shop, advice, cart=cart))
+
+
+@pytest.mark.parametrize(
+    ("user", "updates"),
+    [
+        (carts.Calling, Cart.add),
+        (carts.Calling, "add"),
+        (carts.Calling, "Cart.add"),
+        (carts.Calling, carts.Calling),
+        (carts.Calling, carts.Calling.on_start),
+        (carts.Declared, Cart.add),
+        (carts.Declared, "Declared.on_start"),
+        (carts.Sending, carts.Write),
+        (carts.Sleeping, carts.Sleeping.shop),
+        (carts.Sleeping, "Sleeping.shop"),
+    ],
+)
+def test_updates_takes_a_client_a_request_or_a_method(user, updates):
+    assert verdict_of(shop, updates, user=user).broken
+    assert is_proved(verdict_of(shop, updates, user=user, drops=0))
+
+
+ENGINES = {
+    "sets": state_sets(),
+    "uniform": uniform(runs=100),
+    "guided": guided(runs=500),
+}
+
+
+@pytest.mark.parametrize(("design", "engine"), combinations(LOSSY, ENGINES))
+def test_no_strategy_takes_the_write_for_a_repair(design, engine):
+    arguments, name = LOSSY[design]
+    unnamed = verdict_of(shop, None, ENGINES[engine], **arguments)
+    assert unnamed.unknown
+    named = verdict_of(shop, name, ENGINES[engine], **arguments)
+    if engine == "sets":  # It reports a failure only if its first candidate replays.
+        assert not named.holds
+    else:
+        assert warnings_of(unnamed)
+        assert named.broken
+
+
+class Mute(Cart):
+    def tell(self, host):
+        """Its message is always lost."""
+
+
+class Slow(Node):
+    async def on_start(self, host):
+        await host.call("a", Cart.add())
+        await host.sleep(100)
+        await host.call("b", Cart.add())
+
+
+@pytest.mark.parametrize("timing", [None, Timing(latency=(0, 0.1))], ids=["simulated", "timed"])
+def test_nor_does_a_run_in_virtual_time(timing):
+    def mute():
+        return World.of(Mute("a"), Mute("b"), Slow("user"), timing=timing)
+
+    by = bfs() if timing else simulated(runs=2, until=5)
+    advice = advice_of(verdict_of(mute, None, by))
+    assert verdict_of(mute, advice, by).broken
+
+
+# -- repairs that wait -----------------------------------------------------------------------------
+
+
+class Applying(Acting):
+    """Applies the other cart's message in a later step."""
+
+    has_news: bool = False
+
+
+class InStartedMethod(Applying):
+    def added(self, host, sender, added):
+        host.start(self.apply(host))
+
+    async def apply(self, host):
+        self.has_item = True
+
+
+class AfterUntil(Applying):
+    async def on_start(self, host):
+        await host.until(lambda: self.has_news)
+        self.has_item = True
+
+    def added(self, host, sender, added):
+        self.has_news = True
+
+
+class Locked(Applying):
+    async def on_start(self, host):
+        async with host.lock():
+            await host.sleep(1)
+
+    @on(Added)
+    async def added(self, host, sender, added):
+        async with host.lock():
+            self.has_item = True
+
+
+class PullsUnderLock(Locked):
+    def tell(self, host):
+        """Only the other cart's question spreads the item."""
+
+    async def on_start(self, host):
+        await host.gather(Locked.on_start(self, host), self.pull(host))
+
+    async def pull(self, host):
+        while not self.has_item:
+            await host.sleep(1)
+            has_item = await host.call(self.other, Cart.read())
+            async with host.lock():
+                self.has_item |= has_item
+
+
+@pytest.mark.parametrize("updates", [None, "buy"])
+@pytest.mark.parametrize("cart", [InStartedMethod, AfterUntil, Locked, PullsUnderLock])
+def test_gossip_that_is_applied_in_a_later_step_repairs(cart, updates):
+    assert is_proved(verdict_of(shop, updates, cart=cart, drops=0))
+
+
+class Replicating(Cart):
+    """Its write is complete only after several calls, and is sent again if it is lost."""
+
+    @action(when=lambda self: self.name == "a" and not self.has_item)
+    async def buy(self, host):
+        await self.replicate(host)
+
+    async def replicate(self, host):
+        await host.call("b", Cart.read())
+        await host.call("b", Replicating.copy())
+        await host.sleep(1)
+        self.has_item = True
+
+    @remote
+    def copy(self, host):
+        self.has_item = True
+
+
+class ReplicatingInLoop(Replicating):
+    @action(when=lambda self: False)
+    def buy(self, host):
+        """Its loop writes instead."""
+
+    async def on_start(self, host):
+        while self.name == "a":
+            await host.sleep(1)
+            async with host.lock():
+                await self.replicate(host)
+
+
+@pytest.mark.parametrize("cart", [Replicating, ReplicatingInLoop])
+def test_a_named_write_that_has_begun_may_finish(cart):
+    advice = advice_of(verdict_of(shop, None, cart=cart, drops=0))
+    assert is_proved(verdict_of(shop, advice, cart=cart, drops=0))
+
+
+class Relayed(Acting):
+    def tell(self, host):
+        host.send("user", Added())
+
+
+class Relay(Node):
+    @on(Added)
+    def pass_on(self, host, sender, added):
+        host.send("b" if sender == "a" else "a", added)
+
+
+def test_a_relay_repairs_once_the_writes_are_named():
+    relayed = {"cart": Relayed, "user": Relay, "drops": 0}
+    assert advice_of(verdict_of(shop, None, **relayed)) == "buy"
+    assert is_proved(verdict_of(shop, "buy", **relayed))
+
+
+class Gateway(Node):
+    @on(carts.Write)
+    async def pass_on(self, host, sender, write):
+        await host.call("a", Cart.add())
+        await host.call("b", Cart.add())
+        host.respond(None)
+
+
+def write_once():
+    yield call("gateway", carts.Write())
+
+
+@pytest.mark.parametrize("updates", ["user", carts.Write, [carts.Write, Cart.add]])
+def test_a_gateway_passes_on_a_request_that_it_has_accepted(updates):
+    def fanned_out():
+        return World.of(Mute("a"), Mute("b"), Gateway("gateway"), Script("user", write_once))
+
+    assert is_proved(verdict_of(fanned_out, updates))
+
+
+class Namesake(Node):
+    async def on_start(self, host):
+        await host.sleep(1)
+        await host.call("a", Cart.add())
+        await host.call("b", Cart.add())
+
+
+def test_the_advice_has_the_class_of_a_method_whose_name_another_class_uses():
+    arguments = {"cart": Locked, "user": Namesake}
+    assert advice_of(verdict_of(shop, None, **arguments)) == ["Namesake.on_start", "buy"]

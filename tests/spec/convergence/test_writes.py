@@ -1,0 +1,384 @@
+"""Each rule of the trials in `writes.py` has the smallest design whose writers it decides."""
+
+import pytest
+
+from happysim import Node, World, action, message, on, remote
+from happysim.spec.continuation_rule import ContinuationRule
+from happysim.spec.convergence.replicas import Replicas, Subject
+from happysim.spec.convergence.updates import Updates
+from happysim.spec.convergence.writes import observed_writers
+
+
+@message
+class Set:
+    value: int
+
+
+@message
+class Share:
+    value: int
+
+
+class Cell(Node):
+    value: int = 0
+
+    def set_all(self, host, value):
+        for name in "ab":
+            host.send(name, Set(value))
+
+    @on(Set)
+    def set(self, host, sender, request):
+        self.value = request.value
+
+    @on(Share)
+    def merge(self, host, sender, share):
+        self.value = max(self.value, share.value)
+
+    @remote
+    def get(self, host):
+        return self.value
+
+
+class Ticking(Cell):
+    def on_start(self, host):
+        host.set_timer("tick")
+
+    @on.timer("tick")
+    def on_tick(self, host):
+        self.tick(host)
+        host.set_timer("tick")
+
+
+def writers_of(*nodes, updates=None):
+    """Return what `observed_writers` finds. A single class stands for the replicas a and b."""
+    if isinstance(nodes[0], type):
+        nodes = nodes[0]("a"), nodes[0]("b"), *nodes[1:]
+    subject = Subject(
+        lambda node: (node.value,) if issubclass(node.__class__, Cell) else (),
+        lambda kind: issubclass(kind, Cell),
+    )
+    rule = ContinuationRule.of(World.of(*nodes).tables)
+    return observed_writers(Replicas(rule, subject, updates))
+
+
+def seen(*nodes, has_names=True):
+    found = writers_of(*nodes, updates=Updates(()) if has_names else None)
+    return {getattr(source.what, "__name__", source.what) for source in found.sources}
+
+
+# -- the messages of the initial state -------------------------------------------------------------
+
+
+def test_a_message_of_a_node_that_is_not_a_replica_makes_that_node_a_writer():
+    class User(Node):
+        def on_start(self, host):
+            host.send("a", Set(1))
+
+    assert seen(Cell, User("user")) == {"user"}
+
+
+def test_so_does_one_from_a_start_that_chooses():
+    class User(Node):
+        def on_start(self, host):
+            host.send(host.choose("ab"), Set(1))
+
+    assert seen(Cell, User("user")) == {"user"}
+
+
+def test_a_call_of_a_replica_makes_its_method_a_writer():
+    class Calling(Cell):
+        async def on_start(self, host):
+            await host.call("a", Set(1))
+
+    assert seen(Calling) == {"on_start"}
+
+
+def test_a_plain_message_of_a_replica_makes_its_class_a_writer():
+    class Sending(Cell):
+        def on_start(self, host):
+            host.send("a", Set(1))
+
+    assert seen(Sending) == {"Set"}
+
+
+def test_a_message_that_writes_does_not_hide_a_timer_with_the_same_write():
+    class Repeating(Ticking):
+        def on_start(self, host):
+            super().on_start(host)
+            self.tick(host)
+
+        def tick(self, host):
+            self.set_all(host, 1)
+
+    assert seen(Repeating) == {"Set", "tick"}
+
+
+def test_a_message_that_does_not_write_has_arrived_before_the_timers_are_tried():
+    class Asking(Cell):
+        async def on_start(self, host):
+            await host.call("a", Cell.get())
+            await host.sleep(1)
+            self.set_all(host, 1)
+
+    assert seen(Asking) == {"on_start"}
+
+
+# -- timers ----------------------------------------------------------------------------------------
+
+
+class Slow(Ticking):
+    ticks: int = 0
+
+    def tick(self, host):
+        self.ticks += 1
+        if self.ticks == 3:
+            self.set_all(host, 1)
+
+
+def test_a_timer_that_only_sends_is_seen_within_several_rounds():
+    assert seen(Slow) == {"tick"}
+
+
+def test_a_timer_that_writes_at_one_replica_counts_at_each():
+    found = writers_of(Slow("a"), Slow("b", ticks=3))
+    assert {source.slot for source in found.sources} == {0, 1}
+
+
+def test_but_a_method_does_not_count_at_a_class_with_other_code():
+    class Writing(Cell):
+        async def on_start(self, host):
+            await host.sleep(1)
+            self.value = 1
+
+    class Resting(Cell):
+        async def on_start(self, host):
+            await host.sleep(1)
+
+    assert {source.slot for source in writers_of(Writing("a"), Resting("b")).sources} == {0}
+
+
+def test_a_method_is_not_blamed_for_one_that_was_started_with_it():
+    class Starting(Cell):
+        def on_start(self, host):
+            host.start(self.greet(host))
+            host.start(self.write(host))
+
+        async def greet(self, host):
+            host.broadcast(Share(0))
+
+        async def write(self, host):
+            self.value = 1
+
+    assert seen(Starting) == {"write"}
+
+
+def test_nor_for_one_that_has_waited_for_its_lock():
+    class Queued(Cell):
+        async def on_start(self, host):
+            async with host.lock():
+                host.start(self.write(host))
+                await host.sleep(1)
+                await host.sleep(1)
+
+        async def write(self, host):
+            async with host.lock():
+                self.value = 1
+
+    assert seen(Queued) == {"write"}
+
+
+# -- what may be gossip ----------------------------------------------------------------------------
+
+
+class Counting(Ticking):
+    """Its value counts the names that it knows. It begins with its own."""
+
+    known: int = 0
+
+    def tick(self, host):
+        host.broadcast(Share(self.known))
+
+    def merge(self, host, sender, share):
+        self.known |= share.value
+        self.value = self.known.bit_count()
+
+
+class Greeting(Counting):
+    def on_start(self, host):
+        self.tick(host)
+
+
+@pytest.mark.parametrize(("kind", "name"), [(Counting, "tick"), (Greeting, "Share")])
+def test_what_replicas_with_different_fields_send_is_a_write_only_without_names(kind, name):
+    counters = kind("a", value=1, known=1), kind("b", value=1, known=2)
+    assert seen(*counters) == set()
+    assert seen(*counters, has_names=False) == {name}
+
+
+def test_but_a_change_of_their_own_value_is_one():
+    class Own(Counting):
+        def tick(self, host):
+            self.value = 1
+
+    assert seen(Own("a", known=1), Own("b")) == {"tick"}
+
+
+def test_and_so_is_what_another_node_sends():
+    class Late(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            host.send("a", Set(1))
+
+    class Early(Node):
+        def on_start(self, host):
+            host.send("a", Set(1))
+
+    assert seen(Slow("a", ticks=3), Cell("b"), Late("user")) == {"on_start"}
+    assert seen(Slow("a", ticks=3), Cell("b"), Early("user")) == {"user"}
+
+
+def test_replicas_are_alike_although_only_one_of_them_waits():
+    class One(Cell):
+        async def on_start(self, host):
+            if self.name == "a":
+                await host.sleep(1)
+                self.set_all(host, 1)
+
+    assert seen(One) == {"on_start"}
+
+
+# -- actions, and what follows one write -----------------------------------------------------------
+
+
+class Adding(Cell):
+    @action
+    def add(self, host):
+        self.set_all(host, 1)
+
+
+def test_an_action_that_only_sends_is_seen():
+    assert seen(Adding) == {"add"}
+
+
+def test_a_timer_that_applies_a_write_is_not_the_writer():
+    class Deferring(Cell):
+        @action
+        def add(self, host):
+            host.set_timer("apply")
+
+        @on.timer("apply")
+        def apply(self, host):
+            self.value = 1
+
+    assert seen(Deferring) == {"add"}
+
+
+def test_an_action_is_also_tried_after_one_write():
+    class Clearing(Adding):
+        @action
+        def clear(self, host):
+            self.set_all(host, 0)
+
+    assert seen(Clearing) == {"add", "clear"}
+
+
+def test_also_if_the_nodes_write_as_they_start():
+    class Clearing(Ticking):
+        def tick(self, host):
+            host.broadcast(Share(self.value))
+
+        @action
+        def clear(self, host):
+            self.set_all(host, 0)
+
+    assert seen(Clearing("a", value=1), Clearing("b")) == {"clear"}
+
+
+def test_or_if_a_message_or_a_timer_has_made_that_write():
+    class Clearing(Slow):
+        ticks: int = 2
+
+        @action
+        def clear(self, host):
+            self.set_all(host, 0)
+
+    class User(Node):
+        def on_start(self, host):
+            Cell.set_all(self, host, 1)
+
+    assert seen(Clearing) == {"tick", "clear"}
+    assert seen(Clearing("a", ticks=3), Cell("b"), User("user")) == {"user", "clear"}
+
+
+def test_gossip_spreads_a_write_before_a_timer_can_undo_it():
+    class Expiring(Ticking):
+        def on_start(self, host):
+            super().on_start(host)
+            host.set_timer("expire")
+
+        @action
+        def add(self, host):
+            self.value = 1
+
+        def tick(self, host):
+            host.broadcast(Share(self.value))
+
+        @on.timer("expire")
+        def expire(self, host):
+            self.value = 0
+            host.set_timer("expire")
+
+    assert seen(Expiring) == {"add", "expire"}
+
+
+def test_but_then_a_timer_may_apply_what_gossip_has_brought():
+    class Buffering(Ticking):
+        buffer: int = 0
+
+        @action
+        def add(self, host):
+            self.value = 1
+            host.broadcast(Share(1))
+
+        def merge(self, host, sender, share):
+            self.buffer = share.value
+
+        def tick(self, host):
+            self.value |= self.buffer
+            self.buffer = 0
+
+        @action
+        def clear(self, host):
+            self.set_all(host, 0)
+
+    assert seen(Buffering) == {"add", "clear"}
+
+
+def test_a_timer_that_only_sends_after_a_write_is_a_writer_only_without_names():
+    class Expiring(Adding, Ticking):
+        def tick(self, host):
+            self.set_all(host, 0)
+
+    assert seen(Expiring) == {"add"}
+    assert seen(Expiring, has_names=False) == {"add", "tick"}
+
+
+# -- requests --------------------------------------------------------------------------------------
+
+
+def test_the_message_by_which_a_replica_carries_a_write_is_noted_only_without_names():
+    assert {source.what for source in writers_of(Adding).requests} == {Set}
+    assert not writers_of(Adding, updates=Updates(())).requests
+
+
+def test_but_not_an_answer_or_the_message_of_another_node():
+    class Reading(Cell):
+        @action
+        async def add(self, host):
+            self.value = 1 + await host.call("a", Cell.get())
+
+    class User(Node):
+        def on_start(self, host):
+            host.send("a", Set(1))
+
+    assert not writers_of(Reading, User("user")).requests
