@@ -7,6 +7,8 @@ from collections.abc import Iterable
 from fractions import Fraction
 
 from happysim.errors import HappysimError
+from happysim.model.timer import WAKE
+from happysim.worlds.assembly import timer_names
 from happysim.worlds.world import World
 
 # The exit code for bad usage or input. It is never 1, which means that a property failed.
@@ -86,8 +88,9 @@ def _timer_range(text: str) -> tuple[str, Range]:
 def check_timers(names: Iterable[str], world: World) -> None:
     """Raise `UsageError` if one of `names` is a timer that no node of `world` handles."""
     processes = world.tables.processes
-    known = sorted({timer for process in processes for timer in process.site.timers})
+    declared = {timer for process in processes for timer in process.site.timers} - {WAKE}
+    known = declared | timer_names(world.tables)
     for name in names:
         if name not in known:
-            there = ", ".join(known) or "none"
+            there = ", ".join(sorted(timer_names(world.tables, is_brief=True))) or "none"
             raise UsageError(f"--timer {name}: no node has such a timer; the timers are: {there}")

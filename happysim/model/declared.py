@@ -17,7 +17,7 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.link import Link
 from happysim.model.network import Delivery
 from happysim.model.tcp.resending import with_resending
-from happysim.model.timer import name_of
+from happysim.model.timer import name_among
 from happysim.model.timing import Timing
 
 # The least and the most nanoseconds, which may be infinite.
@@ -89,15 +89,19 @@ class Declared:
         """Return how long a message from `source` to `target` may take, if it arrives."""
         return (0, inf) if self.timing is None else _in_ns(*self.timing.latency_of(source, target))
 
+    def timer_name(self, timer: str) -> str:
+        """Return the name by which the timing knows `timer`. Its delay may be cached by that."""
+        return name_among(timer, () if self.timing is None else self.timing.timers)
+
     def delay_ns(self, timer: str, low: float | Fraction, high: float | Fraction) -> Window:
         """Return how long `timer` runs on its node's clock, if it is set to `low` to `high` s."""
-        if self.timing is not None and name_of(timer) in self.timing.all_timers:
+        if self.timing is not None and self.timing.overrides(timer):
             return _in_ns(*self.timing.timer(timer, (low, high)))
         return _in_ns(low, high)
 
     def drawn_delay_ns(self, timer: str, low: int, high: int) -> tuple[int, int]:
         """Return the range from which a simulation draws `timer`, if it is set to these ns."""
-        if self.timing is None or name_of(timer) not in self.timing.all_timers:
+        if self.timing is None or not self.timing.overrides(timer):
             return low, high
         least, most = self.delay_ns(timer, 0, 0)
         return least, _UNBOUNDED * max(least, high) if most == inf else int(most)

@@ -12,7 +12,7 @@ from happysim.content.freeze import freeze
 from happysim.errors import BadArgument, ProtocolError
 from happysim.model.script import Operation, not_negative
 from happysim.model.site import Site
-from happysim.model.timer import DEFAULT_DELAY, DataTimer
+from happysim.model.timer import DEFAULT_DELAY, DataTimer, OfWait
 
 # The default of an argument for which None is a valid value.
 OMITTED: Any = ...
@@ -62,7 +62,8 @@ def delay_beside_data(second: Any, seconds: Any, where: str) -> Any:
 
 def timer_with_data(site: Site, name: str, data: Any, where: str) -> str:
     """Return the timer called `name` that carries `data`."""
-    timer = DataTimer(name, freeze(data, f"{where}: the data"))
+    data, aliases = data if type(data) is OfWait else (data, ())
+    timer = DataTimer(name, freeze(data, f"{where}: the data"), aliases)
     if timer in site.timers:
         raise ProtocolError(f"{where}: there is a timer {str(timer)!r} without data; rename it")
     return timer

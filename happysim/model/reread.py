@@ -9,7 +9,6 @@ from fractions import Fraction
 from math import inf
 
 from happysim.model.declared import Declared, Window
-from happysim.model.timer import name_of
 from happysim.model.timing import Timing
 
 _NS, _HOUR = 10**9, 3600
@@ -31,7 +30,7 @@ class Reread(Declared):
         return _window(*(self.timing or Timing(latency=(0, None))).latency_of(source, target))
 
     def delay_ns(self, timer: str, low: float | Fraction, high: float | Fraction) -> Window:
-        if self.timing is None or name_of(timer) not in self.timing.all_timers:
+        if self.timing is None or not self.timing.overrides(timer):
             return _window(low, high)
         return _window(*self.timing.timer(timer, (low, high)))
 

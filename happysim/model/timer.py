@@ -6,8 +6,8 @@ data as an attribute.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Any
+from collections.abc import Collection, Container, Iterable
+from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen
@@ -34,25 +34,39 @@ class DefaultDelay(float):
 DEFAULT_DELAY = DefaultDelay(1.0)
 
 
-class DataTimer(str):
-    """A timer's name and the data for its handler, as a string: `lease Job(number=1)`."""
+class OfWait(NamedTuple):
+    """Given as the data of a timer: its real `data`, and its `DataTimer.aliases`."""
 
-    __slots__ = ("data", "name")
+    data: Any
+    aliases: tuple[str, ...]
+
+
+class DataTimer(str):
+    """A timer's name and the data for its handler, as a string: `lease Job(number=1)`.
+
+    The timer of a wait has `aliases`: the names that it gets from its methods, most specific first.
+    They are not in its text, so a cache that is keyed by a timer must not depend on them.
+    """
+
+    __slots__ = ("aliases", "data", "name")
 
     name: str
     data: Frozen
+    aliases: tuple[str, ...]
 
-    def __new__(cls, name: str, data: Frozen) -> DataTimer:
+    def __new__(cls, name: str, data: Frozen, aliases: tuple[str, ...] = ()) -> DataTimer:
         """Create the timer called `name` that carries the frozen value `data`."""
         if name == ANY_TIMER:
             made: DataTimer = str.__new__(_Undeclared, data)
         else:
             made = super().__new__(cls, f"{name} {describe(data)}")
-        made.name, made.data = name, data
+        made.name = name
+        made.data = data
+        made.aliases = aliases
         return made
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return DataTimer, (self.name, self.data)
+        return DataTimer, (self.name, self.data, self.aliases)
 
 
 class _Undeclared(DataTimer):
@@ -67,6 +81,19 @@ class _Undeclared(DataTimer):
 def name_of(timer: str) -> str:
     """Return the name that `timer` was declared with in `@on.timer(name)`."""
     return timer.name if type(timer) is DataTimer else timer
+
+
+def aliases_of(timer: object) -> tuple[str, ...]:
+    """Return the names that `timer` gets from its methods, if it is the timer of a wait."""
+    return timer.aliases if type(timer) is DataTimer else ()
+
+
+def name_among(timer: str, names: Container[str]) -> str:
+    """Return the most specific name of `timer` that is in `names`, or else its declared name."""
+    for alias in aliases_of(timer):
+        if alias in names:
+            return alias
+    return name_of(timer)
 
 
 def named(name: str, timers: Iterable[str]) -> list[str]:

@@ -34,7 +34,7 @@ from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
 from happysim.model.link import Link
-from happysim.model.timer import BEGIN, name_of
+from happysim.model.timer import BEGIN, name_among
 
 Seconds = int | float | str | Fraction
 Range = tuple[Seconds, Seconds | None]
@@ -63,8 +63,10 @@ class Timing:
             rate, and one of its seconds lasts `1 - drift` to `1 + drift` real seconds.
         drifts: Overrides `drift`, by node name.
         offset: The range of a clock's reading at the start.
-        timers: The range of a timer's delay, by timer name. By default a timer has the delay that
-            its handler set. Delays are measured on the node's clock.
+        timers: The range of a timer's delay, by timer name. The name of an `async def` method
+            stands for the sleeps, timeouts and resends in it and in the methods that it awaits, and
+            `"sleep-in 'renew'"` for one kind of them. The innermost name applies. By default a
+            timer has the delay that its handler set. Delays are measured on the node's clock.
         loses: If False, only a declared fault loses a message. That is always so on an `ordered()`
             network, and for a liveness property.
 
@@ -144,9 +146,13 @@ class Timing:
         """For the engine: `timers`, and the pause of a client before an operation."""
         return {BEGIN: (0, None), **self.timers}
 
+    def overrides(self, timer: str) -> bool:
+        """Return whether `all_timers` gives the range of `timer`."""
+        return name_among(timer, self.timers) in self.all_timers
+
     def timer(self, name: str, seconds: tuple[Any, Any]) -> tuple[Fraction, Fraction | None]:
         """Return the range of the delay of timer `name`, if its handler set it to `seconds`."""
-        return _exact_range(self.all_timers.get(name_of(name), seconds))
+        return _exact_range(self.all_timers.get(name_among(name, self.timers), seconds))
 
 
 def _latencies(link: Link | None) -> Range:

@@ -26,7 +26,6 @@ from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
 from happysim.model.note import info
-from happysim.model.timer import name_of
 from happysim.model.timing import Timing, exact
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.property_checker import bound
@@ -137,7 +136,7 @@ def margin(
     Args:
         prop: An `always` property.
         parameter: `"drift"`, `"latency"` (the maximum latency), or `"timer NAME"` (the delay of
-            that timer).
+            that timer, which is named as in `Timing.timers`).
         timing: The other timing bounds, by default the world's. Its value for `parameter` is
             ignored, except for the overrides in `links` and `drifts`.
         safe: `"below"` finds the smallest value that allows a violation. `"above"` finds the
@@ -404,11 +403,11 @@ class _MarginFinder:
             return
         for slot, graph in enumerate(closure.graphs):
             name = closure.tables.names[slot]
-            timers = {
-                name_of(timer)
+            timers = [
+                timer
                 for vertex in graph.vertices
                 for timer in getattr(closure.tables.states[slot].values[vertex.state], "timers", ())
-            }
-            if self.parameter.name in timers and len(timers) > 1 and self.timing.drift_of(name):
-                others = ", ".join(sorted(timers - {self.parameter.name}))
+            ]
+            others = ", ".join(self.parameter.timers_beside(timers, self.timing))
+            if others and self.timing.drift_of(name):
                 raise _NoMarginError(f"{name} has other timers ({others}) on a clock that drifts")

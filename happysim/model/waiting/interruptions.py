@@ -49,7 +49,7 @@ def interruptions_in(kind: Any) -> Interruptions:
     routines = kind.happysim_routines
     if routines is None:
         return Interruptions()
-    code = _Code(kind)
+    code = _Code(kind, kind)
     cancelled = set()
     if "cancel" in code.names:
         is_any = not _REFLECTION.isdisjoint(code.names)
@@ -66,8 +66,13 @@ def interruptions_in(kind: Any) -> Interruptions:
     )
 
 
+def names_behind(method: FunctionType, kind: type) -> set[str]:
+    """Return the names in all the code that `method` of the node class `kind` can lead to."""
+    return _Code(kind, method).names
+
+
 class _Code:
-    """The code that the methods of the node class `kind` can lead to.
+    """The code that `start` can lead to, which is the node class `kind` or one of its methods.
 
     Attributes:
         names: Its globals, attributes, keywords and strings.
@@ -75,17 +80,18 @@ class _Code:
         values: The functions that it finds in a variable or a collection.
     """
 
-    def __init__(self, kind: type) -> None:
+    def __init__(self, kind: type, start: Any) -> None:
         self.names: set[str] = set()
         self.uncalled: set[str] = set()
         self.values: set[FunctionType] = set()
-        self._bases = kind.__mro__
-        self._packages = {base.__module__.partition(".")[0] for base in self._bases}
+        # The classes that count with all their members.
+        self._bases = kind.__mro__ if start is kind else ()
+        self._packages = {base.__module__.partition(".")[0] for base in kind.__mro__}
         # The values keep their ids in use.
         seen: dict[int, Any] = {}
         # Of modules and of some classes, only the members that the code names count.
-        self._namespaces: dict[int, Any] = {}
-        pending: list[Any] = [kind]
+        self._namespaces: dict[int, Any] = {id(kind): kind}
+        pending = [start]
         while pending:
             value = pending.pop()
             if id(value) not in seen:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from happysim.content.error_lines import at_line
 from happysim.errors import ProtocolError
-from happysim.model.timer import WAKE
+from happysim.model.timer import WAKE, OfWait
 from happysim.model.waiting.compiler import aliases
 from happysim.model.waiting.misuse import SourceLine
 from happysim.model.waiting.routine_table import Routines
@@ -25,6 +25,7 @@ from happysim.model.waiting.tasks import (
     Task,
     Until,
 )
+from happysim.model.waiting.wait_names import aliases_for
 
 if TYPE_CHECKING:
     from happysim.model.host import Host
@@ -162,8 +163,14 @@ class TaskList:
         while data in used:
             number += 1
             data = f"{name} {number}"
-        self._host.set_timer(timer, data, seconds=seconds)
+        self._set_timer(timer, data, seconds, self._frames)
         return data
+
+    def _set_timer(self, timer: str, data: Any, seconds: Any, frames: Sequence[Frame]) -> None:
+        """Set `timer` with `data` for the task that has these `frames`."""
+        methods = [self._routines.names[frame.routine] for frame in frames]
+        names = aliases_for(timer, methods, self._host._site.receivers)
+        self._host.set_timer(timer, OfWait(data, names), seconds=seconds)
 
     def _is_held(self, name: Any) -> bool:
         """Return whether a task other than the running one holds the lock `name`."""

@@ -3,7 +3,8 @@
 A label is a choice without its handler's picks: one message on one link, or one timer or action of
 one node, with its values of `over`. So `host.choose` is not assumed to be fair. With a view, values
 differ from round to round, so a label is a class of messages on one link, or a timer regardless of
-its data. A label is *owed* if weak or strong fairness applies to it.
+its data, except that each method's waits have labels of their own. A label is *owed* if weak or
+strong fairness applies to it.
 
 An outcome of an action that changes nothing is a stuttering step. As with `WF_vars` in TLA+, it
 neither makes the action enabled nor counts as taking it, so it gets an optional label.
@@ -18,7 +19,8 @@ message that arrives in that very instant could overtake it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from dataclasses import replace
 from typing import NamedTuple
 
 from happysim.content.wrong_names import misspelled
@@ -26,7 +28,8 @@ from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
 from happysim.model.message_class import declared_class
 from happysim.model.script import CHOOSE
-from happysim.model.timer import ANY_TIMER, BEGIN, WAKE, is_named, name_of
+from happysim.model.timer import BEGIN, ANY_TIMER, WAKE, aliases_of, is_named, name_of
+from happysim.model.timer_names import SCRIPT_TIMERS, timer_names_in
 from happysim.model.waiting.text import answer_names, is_answer, is_answer_name
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.spec.liveness.fairness import Duty, Fairness
@@ -43,6 +46,7 @@ _FLAGS = {
 }
 # The name in the label of a failing node's crash, which is its only possible step.
 _FAILED = "(failed)"
+_KINDS = frozenset(kind.value for kind in Kind if kind.is_fault or not kind.is_timed)
 _OF_HANDLERS = (Kind.DELIVER, Kind.FIRE, Kind.ACT)
 
 
@@ -50,6 +54,7 @@ class Label(NamedTuple):
     """The identity of an action for fairness: steps with equal labels count as the same action.
 
     `name` is the class of a message, a timer or an action. No fairness applies if `is_optional`.
+    The timer of a wait also has `aliases`, as in `DataTimer`.
     """
 
     kind: Kind
@@ -58,12 +63,14 @@ class Label(NamedTuple):
     name: str
     content: str
     is_optional: bool
+    aliases: tuple[str, ...] = ()
 
     @property
     def is_wake(self) -> bool:
         return self.kind is Kind.FIRE and self.name == WAKE
 
-    def fits(self, rule: Fairness) -> bool:
+    def fits(self, rule: Fairness, taken: Collection[str]) -> bool:
+        """Return whether `rule` applies. The names in `taken` mean other steps than waits."""
         if rule.how == "eventual_synchrony":
             return self.kind in REPAIRS
         if not self.kind.is_fault and (not rule.steps or self.node in rule.steps):
@@ -71,6 +78,10 @@ class Label(NamedTuple):
         words = [self.kind.value] if self.kind.is_fault else [self.kind.value, self.name]
         if self.kind is Kind.ACT:
             words.append(self.content)
+        if self.kind is Kind.FIRE:
+            words += [
+                alias for alias in self.aliases if rule.how == "patient" or alias not in taken
+            ]
         return any(word in rule.steps or f"{self.node} {word}" in rule.steps for word in words)
 
 
@@ -87,7 +98,7 @@ class Labels:
         self.values: list[Label] = []
         self.flags: list[int] = []
         self._numbers: dict[Label, int] = {}
-        self._of_choices: dict[tuple[str, bool, bool], int] = {}
+        self._of_choices: dict[tuple[str, bool, bool, tuple[str, ...]], int] = {}
         self._patience: dict[int, Fairness] = {}
         self._variants: dict[tuple[int, ...], int] = {}
         # The timers that must fire even if they keep being reset.
@@ -96,8 +107,42 @@ class Labels:
             sorted(_declared(tables, at)[0] - {ANY_TIMER}, key=len)
             for at in tables.slot_of.values()
         ]
+        # An action or a remote method keeps its name, although it may also wait.
+        self._taken = {*tables.names, *_KINDS}
+        for slot in tables.slot_of.values():
+            self._taken.update(*_declared(tables, slot))
         for rule in self.rules:
             _check(rule, tables, prop.name)
+
+    def in_state(self, choice: Choice, state: int) -> Choice:
+        """Return `choice` with the timer that it fires in the local `state` of its node, if any.
+
+        `of` needs that, because the text of a wait's timer does not name all its methods.
+        """
+        if choice.kind is Kind.FIRE:
+            value = self.tables.states[self.tables.slot_of[choice.node]].values[state]
+            for timer in getattr(value, "timers", ()):
+                if aliases_of(timer) and timer == choice.what:
+                    return replace(choice, what=timer)
+        return choice
+
+    def of_move(
+        self, slot: int, cell: int, choice: Choice, move: Move | int, is_optional: bool
+    ) -> int:
+        """Like `of`, for a step of process `slot` from its `cell`."""
+        if choice.kind is Kind.FIRE:
+            choice = self.in_state(choice, self.tables.state(slot, cell))
+        return self.of(choice, move, is_optional)
+
+    def without_resets(self, label: int) -> int:
+        """Return the label of which `label` may be a `variant`."""
+        return self._numbers[self.values[label]]
+
+    def name_of(self, label: int) -> str:
+        """Return the name by which any rule can refer to the steps with `label`."""
+        value = self.values[label]
+        names = [alias for alias in value.aliases[:2] if alias not in self._taken]
+        return names[-1] if names else value.name
 
     def of(self, choice: Choice, move: Move | int | None = None, is_optional: bool = False) -> int:
         """Return the number of the fairness label of the enabled `choice`, whose result is `move`.
@@ -115,13 +160,15 @@ class Labels:
         fails = isinstance(move, Move) and move.cost == FAIL
         if choice.kind is Kind.FIRE and isinstance(move, Move) and move.cost > IGNORED:
             is_optional = True  # a fault inside a program
-        key = str(choice), fails, is_optional
+        aliases = aliases_of(choice.what)
+        key = str(choice), fails, is_optional, aliases
         known = self._of_choices.get(key)
         if known is None:
             name = _FAILED if fails else self._name(choice)
             has_content = (self.by_content or choice.kind is Kind.ACT) and not choice.is_fault
-            content = choice.what if has_content or choice.kind is Kind.MEND else ""
-            label = Label(choice.kind, choice.node, choice.source, name, content, is_optional)
+            content = str(choice.what) if has_content or choice.kind is Kind.MEND else ""
+            route = choice.kind, choice.node, choice.source
+            label = Label(*route, name, content, is_optional, aliases)
             known = self._of_choices[key] = self._number(label)
         return known
 
@@ -191,7 +238,7 @@ class Labels:
         free, others = self.tables.moves(slot, cell)
         return [
             self.variant(
-                self.of(move.choice, move, self.stutters(slot, cell, move)),
+                self.of_move(slot, cell, move.choice, move, self.stutters(slot, cell, move)),
                 self.reset_timers(slot, cell, move),
             )
             for move in (*free, *others)
@@ -239,7 +286,9 @@ class Labels:
         is_named_by_rule = False
         if patience is not None:
             self._patience[number] = patience
-        for rule in filter(label.fits, self.rules):
+        for rule in self.rules:
+            if not label.fits(rule, self._taken):
+                continue
             if rule.how != "patient":
                 owed, is_named_by_rule = _FLAGS[rule.how], bool(rule.steps)
             elif label.kind is Kind.FIRE and label.name not in (WAKE, BEGIN):
@@ -256,7 +305,7 @@ def _timers_reset_by(tables: Tables, slot: int, cell: int, move: Move) -> tuple[
     """Return the timers that the step `move` of process `slot` resets, as choices to fire them.
 
     `cell` numbers the local state and inbox before the step. Replacing a timer by another of the
-    same name counts as a reset.
+    same name, and of the same method, counts as a reset.
     """
     choice, states = move.choice, tables.states[slot].values
     timers = getattr(states[tables.state(slot, cell)], "timers", ())
@@ -266,11 +315,15 @@ def _timers_reset_by(tables: Tables, slot: int, cell: int, move: Move) -> tuple[
     after = states[tables.state(slot, move.cell)].timers
     if after == timers and not move.delays:
         return ()
-    untouched, names = {*after} - {timer for timer, _, _ in move.delays}, {*map(name_of, after)}
+    untouched = {*after} - {timer for timer, _, _ in move.delays}
+    # A handler that can go on has no delay that could begin again.
+    names = {(name_of(timer), aliases_of(timer)) for timer in after if name_of(timer) != WAKE}
     return tuple(
-        Choice(Kind.FIRE, choice.node, "", str(timer))
+        Choice(Kind.FIRE, choice.node, "", timer if aliases_of(timer) else str(timer))
         for timer in timers
-        if timer != fired and timer not in untouched and name_of(timer) in names
+        if timer != fired
+        and timer not in untouched
+        and (name_of(timer), aliases_of(timer)) in names
     )
 
 
@@ -283,7 +336,7 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
     """Return the names of the timers, the actions and the message classes of process `slot`."""
     process = tables.processes[slot]
     if not isinstance(process, NodeProcess):
-        return {"timeout", "sleep"}, {CHOOSE}, {"answer"}
+        return {*SCRIPT_TIMERS}, {CHOOSE}, {"answer"}
     versions = [each.kind.happysim_handlers for each in (process, *process.upgrades)]
     actions = [action for each in versions for action in each.actions.values()]
     received = {kind for each in versions for kind in each.receives}
@@ -310,10 +363,15 @@ def _check(rule: Fairness, tables: Tables, name: str) -> None:
     if tables.externals:
         return  # Their timers are not known until they are set.
     steps, classes = set(tables.names), set[str]()
-    kinds = {kind.value for kind in Kind if kind.is_fault or not kind.is_timed}
     for node, slot in tables.slot_of.items():
         timers, actions, messages = _declared(tables, slot)
-        words = timers if rule.how == "patient" else timers | actions | messages | kinds
+        process = tables.processes[slot]
+        if isinstance(process, NodeProcess):
+            versions = (process, *process.upgrades)
+            timers = {name for version in versions for name in timer_names_in(version.kind)}
+        if ANY_TIMER in timers:  # Its timers are not known until they are set.
+            timers |= {step.removeprefix(f"{node} ") for step in rule.steps}
+        words = timers if rule.how == "patient" else timers | actions | messages | _KINDS
         steps |= words | {f"{node} {word}" for word in words}
         classes |= messages
     what = "timer" if rule.how == "patient" else "timer, action, message, node or kind of choice"

@@ -158,7 +158,10 @@ class Prefix:
         if choice.kind is not Kind.FIRE or not (self.space.holds_timers and self._has_arrivals()):
             return False
         timer = Choice(Kind.FIRE, choice.node, "", choice.what)
-        if not self.space.labels.duty(timer).is_patient:
+        world, labels = self.state.world, self.space.labels
+        slot = world.tables.slot_of[choice.node]
+        timer = labels.in_state(timer, world.tables.state(slot, world.cells[slot]))
+        if not labels.duty(timer).is_patient:
             return False
         held = (each.choice for each in self.space.offers(self.state) if each.is_held)
         return any((each.node, each.what) == (choice.node, choice.what) for each in held)

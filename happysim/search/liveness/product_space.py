@@ -230,7 +230,9 @@ class ProductSpace:
         reset_timers: tuple[Choice, ...] = ()
         if isinstance(move, Move) and not (is_copy and move.is_ignored):
             reset_timers = labels.reset_timers(slot, cell, move)
-        label = labels.of(choice, move, is_copy or labels.stutters(slot, cell, move))
+        label = labels.of_move(
+            slot, cell, choice, move, is_copy or labels.stutters(slot, cell, move)
+        )
         return Offer(choice, slot, move, label, reset_timers)
 
     def _must_wait(self, state: State, offer: Offer, offers: list[Offer]) -> bool:

@@ -263,9 +263,10 @@ class Walk:
 
     def _reset_text(self, timer: int, step: int) -> str:
         label = self.space.labels.values[timer]
+        name = self.space.labels.name_of(timer)
         return (
-            f"step {step} resets the timer `{label.name}` of {label.node}, so it need not fire"
-            + self.space.unless_fair("strongly_fair", label.name)
+            f"step {step} resets the timer `{name}` of {label.node}, so it need not fire"
+            + self.space.unless_fair("strongly_fair", name)
         )
 
     def _owed(self, offer: Offer) -> tuple[int, str] | None:
@@ -276,6 +277,8 @@ class Walk:
         labels, choice = self.space.labels, offer.choice
         is_exact = self.space.tracks_fresh or choice.kind is Kind.ACT
         label = offer.label if is_exact else labels.of(choice, offer.move)
+        if labels.values[offer.label].aliases:
+            label = labels.without_resets(offer.label)
         is_owed = labels.flags[label] & OWED and not (offer.is_held or choice.is_fault)
         return (label, choice.what) if is_owed else None
 

@@ -246,7 +246,8 @@ class Steps:
         """Return process `slot` and `cause`, or a message for which that `patient` timer waits."""
         if (labels := self.fairness) is not None and isinstance(cause, str):
             names, envelopes = self.tables.names, self.tables.envelopes.values
-            timer = labels.of(Choice(Kind.FIRE, names[slot], "", str(cause)))
+            fire = Choice(Kind.FIRE, names[slot], "", str(cause))
+            timer = labels.of(labels.in_state(fire, moment.states[slot]))
             is_patient = labels.flags[timer] & PATIENT and cause not in (START, FAIL, RESUME)
             if is_patient:
                 for each in self.coming(moment):
@@ -509,7 +510,7 @@ class Steps:
         for name, low, high in delays:
             if name in names:
                 timers[name] = self._window(
-                    new.clocks[slot], now, *self._delay(name_of(name), low, high)
+                    new.clocks[slot], now, *self._delay(self.declared.timer_name(name), low, high)
                 )
         if getattr(value, "status", UP) in _AT_ONCE:
             timers[_AT_ONCE[value.status]] = now, now

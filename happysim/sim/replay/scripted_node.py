@@ -15,7 +15,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.draws import Draw, draws_in
 from happysim.model.picks import distinct_options
 from happysim.model.readings import COPIED, FULL, OF_OBJECT
-from happysim.model.timer import name_of
+from happysim.model.timer import name_among
 from happysim.sim.given_times import Span
 from happysim.sim.runtime.event_queue import EventQueue, seconds_text
 from happysim.sim.runtime.host import LiveHost
@@ -69,14 +69,14 @@ class ScriptedTimers(Timers):
     def set(self, name: str, low: int, span: int, now: int) -> None:
         """Set timer `name`, which the schedule may fire after at least `low` nanoseconds."""
         self._set(name, low, span)
-        self.deadlines[name] += self.spans.get(name_of(name), (low, None))[0]
+        self.deadlines[name] += self.spans.get(name_among(name, self.spans), (low, None))[0]
 
     def resume(self, name: str, low: int, span: int) -> None:
         """Set a timer that is pending in an initial world in mid-run. It may be due at once."""
         self._set(name, low, span)
 
     def _set(self, name: str, low: int, span: int) -> None:
-        _, most = self.spans.get(name_of(name), (low, low + span))
+        _, most = self.spans.get(name_among(name, self.spans), (low, low + span))
         self.deadlines[name] = local = self._local_time(self._event_queue.now)
         # Allow one more nanosecond, because clock readings are rounded down.
         self._dues[name] = None if most is None else local + most + 1

@@ -17,7 +17,6 @@ from fractions import Fraction
 from typing import Any, NamedTuple
 
 from happysim.model.choice import Kind
-from happysim.model.timer import name_of
 from happysim.model.timing import seconds_text
 from happysim.search.timing.precedence import total_order
 from happysim.smt.timed.timing_terms import TimingTerms
@@ -168,7 +167,7 @@ class ScheduleFormula:
         for node, timer, seconds, set_by, ended_by, fires in timer_spans(self.start, self.steps):
             at = self.at[set_by] if set_by else self._before(f"timer {timer} of {node}")
             least = most = None
-            if seconds is not None or name_of(timer) in self.terms.timing.all_timers:
+            if seconds is not None or self.terms.timing.overrides(timer):
                 least, most, _ = self.terms.timer(node, timer, seconds or (0, 0))
             self._end_timer(TimerRun(node, timer, set_by, at, ended_by, fires, least, most))
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.errors import ScenarioError
 from happysim.model.latency import NS_PER_S
-from happysim.model.timer import name_of
+from happysim.model.timer import is_wake, name_among
 from happysim.model.timing import Timing, exact, seconds_text
 
 KINDS = ("drift", "latency", "timer")
@@ -31,6 +31,18 @@ class Parameter:
                 f'{text!r} is not a timing parameter; expected "drift", "latency" or "timer NAME"'
             )
         return cls(kind, name)
+
+    def covers(self, timer: str, timing: Timing) -> bool:
+        """Return whether this is the delay of `timer`, and no closer name in `timing` sets that."""
+        return self.kind == "timer" and self._name_of(timer, timing) == self.name
+
+    def timers_beside(self, timers: Iterable[str], timing: Timing) -> list[str]:
+        """Return the names of the other `timers` that have a delay, if this covers one of them."""
+        names = {self._name_of(timer, timing) for timer in timers if not is_wake(timer)}
+        return sorted(names - {self.name}) if self.name in names else []
+
+    def _name_of(self, timer: str, timing: Timing) -> str:
+        return name_among(timer, {self.name, *timing.timers})
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}".rstrip()
@@ -90,7 +102,7 @@ class TimingTerms:
         Both are z3 terms; the greatest is None if unbounded. A third value describes the range on
         the node's own clock.
         """
-        if self.parameter == Parameter("timer", name_of(timer)):
+        if self.parameter is not None and self.parameter.covers(timer, self.timing):
             lasting = self._open_timer(node)
             return lasting, lasting, "the seconds in question"
         low, high = delay_of(self.timing, timer, seconds)
@@ -115,7 +127,7 @@ class TimingTerms:
 
 def delay_of(timing: Timing, timer: str, seconds: Sequence[Any]) -> tuple[Fraction, Any]:
     """Return the range of `timer`, set to `seconds`. Floats are rounded as in a simulation."""
-    given: Sequence[Any] = timing.all_timers.get(name_of(timer), seconds)
+    given: Sequence[Any] = timing.all_timers.get(name_among(timer, timing.all_timers), seconds)
     low, high = (
         Fraction(round(each * NS_PER_S), NS_PER_S) if isinstance(each, float) else each
         for each in given

@@ -21,7 +21,6 @@ from typing import Any
 from happysim.errors import NoClock, ProtocolError
 from happysim.model.declared import Declared
 from happysim.model.latency import NS_PER_S
-from happysim.model.timer import name_of
 from happysim.model.timing import Timing, exact
 from happysim.search.zones.checks import Checks
 from happysim.search.zones.graph import Counts, ZoneGraph
@@ -101,7 +100,7 @@ class _ExactLimits(Limits):
 
     def delay(self, span: Delay) -> Range:
         low, high = delay_of(self.timing, span.timer, span[2:])
-        if self.parameter.name == name_of(span.timer):
+        if self.parameter.covers(span.timer, self.timing):
             low, high = self.rates[""]
         least, most = self.rates.get(span.node, (1, 1))
         return self._ticks(low, least), self._ticks(high, most)
@@ -227,8 +226,8 @@ class ZoneMargin:
         if value is not None and (self.best is None or sign * value < sign * self.best[0]):
             delays = [span for _, _, span in path.spans if isinstance(span, Delay)]
             for node in filter(self.timing.drift_of, self.nodes):
-                timers = {name_of(each.timer) for each in delays if each.node == node}
-                if self.parameter.name in timers and len(timers) > 1:
+                timers = [each.timer for each in delays if each.node == node]
+                if self.parameter.timers_beside(timers, self.timing):
                     raise NotTimedError(f"{node} has other timers on a clock that drifts")
             self.best = value, replace(broken, schedule=tuple(each for each, _ in path.steps))
 

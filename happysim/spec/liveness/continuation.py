@@ -20,7 +20,7 @@ from happysim.content.random_streams import floats
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.model.choice import Choice, Kind
 from happysim.model.latency import NS_PER_S
-from happysim.model.timer import DEFAULT_DELAY, DefaultDelay, name_of
+from happysim.model.timer import DEFAULT_DELAY, DefaultDelay, aliases_of, name_of
 from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.liveness.fairness import Duty
 from happysim.step.local_step import DOWN, FAILING, Event
@@ -143,12 +143,14 @@ class Steps:
 
     def _events(self, slot: int, state: int) -> dict[Event, Duty]:
         """Return the enabled timers, actions and requests that have to happen."""
-        duties = {event: self._duties(slot, event) for event in self.tables.events(slot, state)}
+        events = self.tables.events(slot, state)
+        duties = {event: self._duties(slot, event, aliases_of(event.what)) for event in events}
         return {event: duty for event, duty in duties.items() if duty.is_owed}
 
-    def _duty_of(self, slot: int, event: Event) -> Duty:
+    def _duty_of(self, slot: int, event: Event, aliases: tuple[str, ...]) -> Duty:
         name = self.tables.names[slot]
-        return self.duty(Choice(Kind(event.kind), name, "", str(event.what or "")))
+        what: Any = event.what if aliases else str(event.what or "")
+        return self.duty(Choice(Kind(event.kind), name, "", what))
 
     def is_possible(
         self,

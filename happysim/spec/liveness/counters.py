@@ -106,7 +106,7 @@ def moved_on(run: Continuation, counters: list[Counter], rounds: int) -> Start:
         if isinstance(state, NodeState):
             fields, *data = (moved(*each) for each in _holders(slot, state))
             timers = dict(zip(filter(_has_data, state.timers), data, strict=True))
-            renamed = {each: DataTimer(each.name, it) for each, it in timers.items()}  # type: ignore[attr-defined]
+            renamed = {each: DataTimer(each.name, it, each.aliases) for each, it in timers.items()}  # type: ignore[attr-defined]
             delays |= {(slot, renamed[e]): delays[slot, e] for e in renamed if (slot, e) in delays}
             pending = sorted({renamed.get(each, each) for each in state.timers})
             state = state._replace(fields=fields, timers=tuple(pending))

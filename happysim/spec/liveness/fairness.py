@@ -146,8 +146,10 @@ def weakly_fair(*steps: str | type) -> Fairness:
         steps: The steps that the rule applies to. Each is a timer, an action, a message class, a
             kind of choice (`"deliver"`, `"restart"`, `"heal"`, `"mend"`), one of these at a node
             (`"n1 retry"`), or a node. `"enter(0)"` is one value of a constant `over=`. A script's
-            timeout is the timer `"timeout"`. An unknown name is an error. The default is all steps
-            except faults and their ends.
+            timeout is the timer `"timeout"`. An `async def` method stands for its sleeps, timeouts
+            and resends, unless it is an action or a remote method; `"sleep-in 'ask'"` always does
+            for that kind of them. An unknown name is an error. The default is all steps except
+            faults and their ends.
     """
     return Fairness("weakly_fair", _names(steps))
 
@@ -177,7 +179,8 @@ def patient(*timers: str, awaits: Iterable[str | type] | type | None = None) -> 
     at once. Most protocols with timeouts need this assumption to make progress.
 
     Args:
-        timers: The names of the timers. The default is all timers.
+        timers: The names of the timers, or of the `async def` methods whose sleeps, timeouts and
+            resends are meant. The default is all timers.
         awaits: Message classes, as in `awaits=[Vote]`, for the weaker assumption of one round trip.
             The timer then waits only for the messages that its own node has sent, and for messages
             of these classes to that node.

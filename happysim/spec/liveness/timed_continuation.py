@@ -88,6 +88,7 @@ class TimedContinuation(Continuation):
         if isinstance(process, ScriptProcess):
             state = self.tables.states[slot].values[self.states[slot]]
             seconds = script_delays(process, state).get(timer, seconds)
+        timer = self.tables.declared.timer_name(event.what)  # type: ignore[arg-type]
         delay = self._drawn(*self._delay_ns(timer, *(min(e, 1e250) for e in seconds)))
         drift = self._times.clocks[slot].drift
         return -int(-delay // (1 + drift)) if drift else delay
@@ -137,7 +138,7 @@ def timed_start(world: World, observer: Callable[[], Observer]) -> Start:
         for event in tables.events(slot, world.state_number(slot)):
             timer: Any = event.what
             if event.kind == "fire" and timer in first_delays:
-                low, high = tables.declared.delay_ns(name_of(timer), *first_delays[timer])
+                low, high = tables.declared.delay_ns(timer, *first_delays[timer])
                 delays[slot, timer] = low / NS_PER_S, high / NS_PER_S
     flights = []
     for message in tables.in_flight(world.cells):

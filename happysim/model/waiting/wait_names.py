@@ -1,0 +1,52 @@
+"""The names of the timer of a sleep, a timeout or a resend. From most to least specific, they are:
+
+- for each method that waits there, innermost first: the timer with that method, as in
+  `sleep-in 'renew'`, and then the method alone, unless a declared timer has that name;
+- the timer alone, such as `sleep-in`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from happysim.model.timer_names import SCRIPT_TIMERS
+from happysim.model.waiting.interruptions import names_behind
+from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
+from happysim.sandbox.class_cache import cache_by_node_class
+
+# For each timer: the method or the keyword of the host that sets it.
+TIMERS = {SLEEP: "sleep", UNTIL_TIMEOUT: "timeout", CALL_TIMEOUT: "timeout", RESEND: "resend"}
+
+
+def qualified(timer: str, method: str) -> str:
+    """Return the name for the waits of `method` that set `timer`."""
+    return f"{timer} {method!r}"
+
+
+def aliases_for(
+    timer: str, methods: Sequence[str], receivers: Mapping[str, Any]
+) -> tuple[str, ...]:
+    """Return the `DataTimer.aliases` of `timer` for a wait in `methods`, outermost first.
+
+    `receivers` has the handlers of each process, which are None for a script.
+    """
+    aliases = []
+    for method in dict.fromkeys(reversed(methods)):
+        aliases.append(qualified(timer, method))
+        for handlers in receivers.values():
+            if method in (SCRIPT_TIMERS if handlers is None else handlers.timers):
+                break
+        else:
+            aliases.append(method)
+    return tuple(aliases)
+
+
+@cache_by_node_class
+def timed_waits_in(kind: Any) -> list[tuple[str, str]]:
+    """Return each timer that a wait of the node class `kind` may set, with each of its methods."""
+    waits = []
+    for method in kind.happysim_routines.functions:
+        names = names_behind(method, kind)
+        waits += [(timer, method.__name__) for timer in TIMERS if TIMERS[timer] in names]
+    return waits
