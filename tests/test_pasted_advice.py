@@ -1,7 +1,7 @@
 """The code that a verdict advises is accepted if it is pasted in, and ends that advice.
 
-Each case has a model with plain handlers, and one whose handlers wait. The advice is copied from the
-command's output into the model, in place of the comment `#ADVICE`.
+Each case has a model with plain handlers, and one whose handlers wait. The advice is copied from
+the output of the command into the model, in place of the comment `#ADVICE`.
 """
 
 import re
@@ -161,6 +161,31 @@ def alone():
 def ends(world):
     return world["a"].is_odd in (False, True)
 """
+GIVES_UP = """
+class Main(Node):
+    is_done: bool = False
+    def on_start(self, host):
+        host.set_timer("work", seconds=1)
+        host.set_timer("retry", seconds=5)
+    @on.timer("work")
+    def work(self, host):
+        self.is_done = True
+    @on.timer("retry")
+    def retry(self, host):
+        self.on_start(host)
+"""
+RETRIES = """
+class Main(Node):
+    is_done: bool = False
+    async def on_start(self, host):
+        while not self.is_done:
+            host.start(self.work(host))
+            await host.sleep(5)
+            host.cancel(self.work)
+    async def work(self, host):
+        await host.sleep(1)
+        self.is_done = True
+"""
 BROADCAST = """
 @message
 class Ping: ...
@@ -195,10 +220,10 @@ CASES = {
     "mend": Case(FAIR, PING, CALL, goal('Echo("b"), faults=Faults(cuts=1, mends=1)')),
     "reset": Case(FAIR, TIMER, HANDLER, goal()),
     "reset with data": Case(
-        FAIR, POSTPONED.format(arguments='"expire", 1', name="expire", data=", data"), ACTION, goal()
-    ),
-    "reset of any timer": Case(
-        FAIR, POSTPONED.format(arguments='"lease"', name="*", data=", name"), HANDLER, goal()
+        FAIR,
+        POSTPONED.format(arguments='"expire", 1', name="expire", data=", data"),
+        ACTION,
+        goal(),
     ),
     "endless action": Case(
         r"add (unfair\(.*?\)) to fair=",
@@ -229,8 +254,15 @@ def ends(world):
         COUNTS_IN_A_FIELD,
         COUNTS_IN_A_LOCAL,
         BOUNDED,
-        options=("--by", "bfs", "--max-worlds", "2000"),
     ),
+    "sample": Case(
+        r"add (unknown_passes=True) to",
+        COUNTS_IN_A_FIELD,
+        COUNTS_IN_A_LOCAL,
+        BOUNDED.replace("#ADVICE", "@bounded(max_worlds=100,\n#ADVICE\n)"),
+        options=("--by", "bfs"),
+    ),
+    "synchrony": Case(r"; fair=(eventual_synchrony\(\)) rules", GIVES_UP, RETRIES, goal()),
     "broadcast": Case(
         r"write host.broadcast\(message, (to=.*?)\)",
         BROADCAST.format(**PLAIN),
@@ -258,3 +290,13 @@ def test_the_advice_is_accepted(name, style, tmp_path, monkeypatch, capsys):
     advice = re.search(case.advice, before)
     assert advice, before
     assert advice[0] not in output_of("after.py", source.replace("#ADVICE", advice[1]))
+
+
+def test_a_timing_is_not_advised_for_a_network_that_takes_none(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    project = Project(tmp_path, capsys)
+    check = CASES["timing"].check.replace("#ADVICE", "network=causal()")
+    project.write("model.py", f"{IMPORTS}from happysim.networks import causal\n{TICKS}{check}")
+    said = " ".join(project.run("check", "model.py", "-v", "--workers=1").out.split())
+    assert "Broken" in said
+    assert "timing=" not in said

@@ -18,6 +18,7 @@ from happysim.spec.judging.quiescence import FINDS_CYCLES, FINDS_DEADLOCKS, hand
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
+from happysim.worlds.clients import open_operations
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.timed_world import TimedWorld
 from happysim.worlds.world import World
@@ -142,12 +143,10 @@ def _unanswered(world: World) -> Iterator[str]:
     for client, call in calls.items():
         if call is not None:
             yield f"{client} waits for {call.to} to answer {describe(freeze(call.message))}"
-    history = world.history
-    # A lane `name~1` holds a call that timed out or whose client crashed, so nothing waits.
-    for lane in history.open:
-        if lane not in calls and "~" not in lane:
-            operation = describe(freeze(history.of(lane)[-1].operation))
-            yield f"{lane} waits for its operation {operation} to complete"
+    for lane in open_operations(world):
+        if not (lane.is_given_up or lane.client in calls):
+            operation = describe(freeze(lane.operation))
+            yield f"{lane.client} waits for its operation {operation} to complete"
 
 
 def _waiting_handlers(world: World, is_done: bool) -> Iterator[str]:

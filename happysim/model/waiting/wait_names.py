@@ -31,6 +31,8 @@ def aliases_for(
 
     `receivers` has the handlers of each process, which are None for a script.
     """
+    if timer not in TIMERS:  # A client's pause before an operation is not the user's wait.
+        return ()
     aliases = []
     for method in dict.fromkeys(reversed(methods)):
         aliases.append(qualified(timer, method))

@@ -28,7 +28,7 @@ from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
 from happysim.model.message_class import declared_class
 from happysim.model.script import CHOOSE
-from happysim.model.timer import BEGIN, ANY_TIMER, WAKE, aliases_of, is_named, name_of
+from happysim.model.timer import ANY_TIMER, BEGIN, WAKE, aliases_of, is_named, name_of
 from happysim.model.timer_names import SCRIPT_TIMERS, timer_names_in
 from happysim.model.waiting.text import answer_names, is_answer, is_answer_name
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
@@ -369,8 +369,6 @@ def _check(rule: Fairness, tables: Tables, name: str) -> None:
         if isinstance(process, NodeProcess):
             versions = (process, *process.upgrades)
             timers = {name for version in versions for name in timer_names_in(version.kind)}
-        if ANY_TIMER in timers:  # Its timers are not known until they are set.
-            timers |= {step.removeprefix(f"{node} ") for step in rule.steps}
         words = timers if rule.how == "patient" else timers | actions | messages | _KINDS
         steps |= words | {f"{node} {word}" for word in words}
         classes |= messages

@@ -23,8 +23,8 @@ from happysim import (
     remote,
     shrink,
     simulated,
-    uniform,
     unfair,
+    uniform,
     weakly_fair,
 )
 from tests.support.waiting import Store
@@ -115,7 +115,7 @@ def test_margin_varies_the_waits_of_one_method(how, name, safe, value):
 
 
 def test_a_turn_is_not_a_timeout():
-    with pytest.raises(HappysimError, match="it has 'long', 'outer', 'short', 'wait'$"):
+    with pytest.raises(HappysimError, match=r"it has 'long', 'outer', 'short', 'wait'$"):
         race("sleep", {"wake-in": (1, 1)})
     with pytest.raises(HappysimError, match="no timer 'wake-in'"):
         margin(always(race, how="sleep", timers=())(short_is_first), "timer wake-in")
@@ -127,7 +127,9 @@ def test_a_turn_is_not_a_timeout():
 @pytest.mark.parametrize("how", WAITS)
 def test_a_fairness_rule_applies_to_the_waits_of_one_method(how, view):
     def holds(*rules):
-        prop = eventually(race, how=how, fair=rules, view=view)(lambda world: bool(world["r"].first))
+        prop = eventually(race, how=how, fair=rules, view=view)(
+            lambda world: bool(world["r"].first)
+        )
         return check(prop, by=bfs(), workers=1).holds
 
     assert holds(unfair("long"))
@@ -221,7 +223,9 @@ def test_a_timer_and_an_action_keep_their_names():
     assert holds(unfair("work"))
     assert not holds(unfair("sleep-in 'work'"))
     world = World.of(Namesakes("n"), timing=Timing(timers={"renew": (5, 5)}))
-    prop = always(lambda: world)(lambda world: world.now_seconds < 7 or "renewed" in world["n"].order)
+    prop = always(lambda: world)(
+        lambda world: world.now_seconds < 7 or "renewed" in world["n"].order
+    )
     assert not check(prop, by=simulated(runs=1, until=20)).broken
 
 
