@@ -20,6 +20,8 @@ WAKE = "wake-in"
 # The timer of a client that is about to begin an operation. It has no delay, but under a `Timing`
 # it has no deadline either. It is not a timeout. Saved traces have this name.
 BEGIN = "call-in"
+# The timers of a client script.
+SCRIPT_TIMERS = frozenset({"sleep", "timeout"})
 
 # The name, and the least and most seconds, of each timer that a handler has set.
 Delays = tuple[tuple[str, float, float], ...]

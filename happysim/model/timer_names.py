@@ -9,8 +9,6 @@ from typing import Any
 
 from happysim.model.timer import WAKE
 
-SCRIPT_TIMERS = frozenset({"sleep", "timeout"})
-
 
 def timer_names_in(kind: Any, is_brief: bool = False) -> set[str]:
     """Return the names of the timers that a node of the class `kind` may set.

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from happysim.model.timer_names import SCRIPT_TIMERS
+from happysim.model.timer import SCRIPT_TIMERS
 from happysim.model.waiting.interruptions import names_behind
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
 from happysim.sandbox.class_cache import cache_by_node_class

@@ -28,8 +28,16 @@ from happysim.model.actions import action_name
 from happysim.model.choice import OF_MESSAGES, REPAIRS, Choice, Kind
 from happysim.model.message_class import declared_class
 from happysim.model.script import CHOOSE
-from happysim.model.timer import ANY_TIMER, BEGIN, WAKE, aliases_of, is_named, name_of
-from happysim.model.timer_names import SCRIPT_TIMERS, timer_names_in
+from happysim.model.timer import (
+    ANY_TIMER,
+    BEGIN,
+    SCRIPT_TIMERS,
+    WAKE,
+    aliases_of,
+    is_named,
+    name_of,
+)
+from happysim.model.timer_names import timer_names_in
 from happysim.model.waiting.text import answer_names, is_answer, is_answer_name
 from happysim.search.liveness.graph import FAULT, OWED, PATIENT, STRONG, Graph
 from happysim.spec.liveness.fairness import Duty, Fairness
