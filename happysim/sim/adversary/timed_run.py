@@ -5,7 +5,7 @@ A subclass decides when things happen. Each of its requests is cut to fit the ru
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 from math import inf
 from typing import Any
@@ -118,11 +118,11 @@ class TimedRoute(Route):
 class _Host(LiveHost):
     run: TimedRun
 
-    def _plan(self, name: str, seconds: Any) -> tuple[int, int]:
-        if name not in self._last_plans:
+    def _plan(self, name: str, timer: str, key: Hashable, seconds: Any) -> tuple[int, int]:
+        if key not in self._last_plans:
             check_timer(self._site, name, self._use("set_timer"))
-        low, span = self.run.delay_of(name, *seconds_pair(seconds, self._where))
-        self._last_plans[name] = seconds, low, span
+        low, span = self.run.delay_of(timer, *seconds_pair(seconds, self._where))
+        self._last_plans[key] = seconds, low, span
         return low, span
 
 

@@ -114,6 +114,34 @@ def test_margin_varies_the_waits_of_one_method(how, name, safe, value):
     assert found.broken.broken
 
 
+class ReadsItsClock(Racer):
+    async def wait(self, host, seconds):
+        began = host.now_seconds
+        await super().wait(host, seconds)
+        assert host.now_seconds > began
+
+
+@pytest.mark.parametrize(("seconds", "is_broken"), [(8, False), (9.5, True)])
+def test_the_delay_also_applies_if_handlers_read_their_clocks(seconds, is_broken):
+    timing = Timing(latency=(0, 0.1), timers={"short": (seconds, seconds)})
+    prop = always(lambda: World.of(ReadsItsClock("r", how="call"), Mute("mute"), timing=timing))
+    assert check(prop(short_is_first), by=uniform(runs=50), workers=1).broken == is_broken
+
+
+@pytest.mark.parametrize(("seconds", "is_broken"), [(8, False), (9.5, True)])
+def test_and_in_a_check_of_liveness(seconds, is_broken):
+    prop = eventually(race, how="call", timers=(("short", (seconds, seconds)),))
+    goal = prop(lambda world: world["r"].first == "short")
+    assert check(goal, by=guided(runs=30), workers=1).broken == is_broken
+
+
+def test_margin_over_zones_knows_the_methods_too():
+    pytest.importorskip("z3")
+    timing = Timing(latency=(0, 0.1), loses=False)
+    prop = always(lambda: World.of(Racer("r", how="call"), Mute("mute"), timing=timing))
+    assert margin(prop(short_is_first), "timer short").value == 9
+
+
 def test_a_turn_is_not_a_timeout():
     with pytest.raises(HappysimError, match=r"it has 'long', 'outer', 'short', 'wait'$"):
         race("sleep", {"wake-in": (1, 1)})
