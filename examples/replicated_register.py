@@ -73,19 +73,19 @@ class Replica(Node):
             host.sync()
 
 
-class Writer(Node):
+class Writer(Node, client=True):
     values: tuple[str, ...]
 
     async def on_start(self, host: Host) -> None:
         for version, value in enumerate(self.values, start=1):
-            # `invoke` and `complete` record a call in the history that `linearizable` checks.
+            # `invoke` and `complete` make the calls between them one operation of the history.
             host.invoke(Write(value))
             entry = Entry(version, value)
             await host.call_all(REPLICAS, Replica.put(entry), quorum=MAJORITY)
             host.complete(None)
 
 
-class Reader(Node):
+class Reader(Node, client=True):
     seen: tuple[str | None, ...] = ()
 
     async def on_start(self, host: Host) -> None:

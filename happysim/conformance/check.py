@@ -26,7 +26,7 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.model.external_control import children_stopped
 from happysim.model.handlers import users_name
 from happysim.model.node import own_fields
-from happysim.model.timer import WAKE
+from happysim.model.timer import BEGIN, WAKE
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.intercept import patched
 from happysim.search.run_checker import checker_of
@@ -90,8 +90,8 @@ def check_log(
         raise LogError(f"{scenario} runs programs; a log needs a model that is made of nodes")
     known = Names(worlds)
     known.check_unlogged(mapping.unlogged)
-    if worlds[0].tables.has_waiting_handlers:  # No program logs that a task has its turn.
-        mapping = replace(mapping, unlogged=mapping.unlogged | {WAKE})
+    if worlds[0].tables.has_waiting_handlers:  # No program logs a task's turn or a client's pause.
+        mapping = replace(mapping, unlogged=mapping.unlogged | {WAKE, BEGIN})
     try:
         for log in files:
             log.read(mapping, worlds[0].tables.names, limits)

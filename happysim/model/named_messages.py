@@ -17,9 +17,13 @@ _COLLECTIONS = (tuple, list, set, frozenset)
 def named_messages(roots: Iterable[Any], kind: type | None = None) -> set[type]:
     """Return the classes of the messages in `roots`, which are functions and values.
 
-    A function names what it has in globals and closures, and the methods of the node class `kind`.
+    A function names what it has in globals and closures, and the members of the class `kind`.
     """
-    methods = [] if kind is None else list(functions_of(kind))
+    members: list[tuple[str, Any]] = []
+    if kind is not None:
+        members += functions_of(kind)
+        constants = (item for base in kind.__mro__ for item in vars(base).items())
+        members += [(name, value) for name, value in constants if isinstance(value, _COLLECTIONS)]
     found: set[type] = set()
     seen: dict[int, Any] = {}
     pending = list(roots)
@@ -29,7 +33,7 @@ def named_messages(roots: Iterable[Any], kind: type | None = None) -> set[type]:
             continue
         seen[id(value)] = value
         if type(value) is FunctionType:
-            pending += _named_by(value, methods)
+            pending += _named_by(value, members)
         elif isinstance(value, _COLLECTIONS):
             pending += value
         elif type(value) is dict:
@@ -39,7 +43,7 @@ def named_messages(roots: Iterable[Any], kind: type | None = None) -> set[type]:
     return found
 
 
-def _named_by(function: FunctionType, methods: list[tuple[str, FunctionType]]) -> list[Any]:
+def _named_by(function: FunctionType, members: list[tuple[str, Any]]) -> list[Any]:
     if function.__globals__.get("__name__", "").startswith("happysim."):
         return []
     names = names_in(function.__code__)
@@ -51,9 +55,9 @@ def _named_by(function: FunctionType, methods: list[tuple[str, FunctionType]]) -
             values += [vars(holder).get(name) for name in names]
     for holder in list(values):
         if isinstance(holder, type):
-            members = (vars(base).get(name) for base in holder.__mro__ for name in names)
-            values += [member.request for member in members if isinstance(member, RemoteMember)]
-    return values + [method for name, method in methods if name in names]
+            named = (vars(base).get(name) for base in holder.__mro__ for name in names)
+            values += [member.request for member in named if isinstance(member, RemoteMember)]
+    return values + [member for name, member in members if name in names]
 
 
 def methods_named(kind: type, names: Collection[str] | None = None) -> list[FunctionType]:

@@ -77,7 +77,7 @@ def open_operations(world: Any) -> list[OpenOperation]:
         if not is_given_up and lane != client:
             # After a crash, only the node's state shows that it no longer has this lane.
             node = world[client]
-            is_given_up = not has_lanes(node.__class__) or lane not in lanes_in(node)
+            is_given_up = not (node.is_up and has_lanes(node.__class__) and lane in lanes_in(node))
         calls = history.of(lane)
         found.append(OpenOperation(client, lane, len(calls) - 1, calls[-1].operation, is_given_up))
     return found

@@ -11,6 +11,7 @@ from happysim import (
     Timing,
     World,
     action,
+    always,
     bfs,
     call,
     check,
@@ -27,8 +28,11 @@ from happysim import (
     remote,
     swarm,
 )
+from happysim.content.prng import Random
 from happysim.invariants import fencing_monotonic
 from happysim.objects import KeyValue, Queue, Read, Register, Write
+from happysim.sim.liveness import draw_core
+from happysim.sim.simulation import Simulation
 from happysim.spec.property import PropertyError
 
 # -- the store of the guide ----------------------------------------------------------------------
@@ -225,6 +229,15 @@ def test_a_node_that_may_be_a_client_gets_a_warning_with_two_answers():
     assert not check(linearizable(with_reader, Register(), kind=No)).notes
 
 
+def test_the_keyword_does_not_silence_the_warning_of_a_node_that_only_sends():
+    class Sender(Node, client=True):
+        def on_start(self, host):
+            host.send("backup", Replica.write(2))
+
+    (warning,) = check(linearizable(with_reader, Register(), kind=Sender)).notes
+    assert "record each with host.invoke and host.complete" in warning
+
+
 def test_fencing_warns_of_a_node_that_takes_the_lock_unseen():
     class Thief(Node):
         async def on_start(self, host):
@@ -236,6 +249,21 @@ def test_fencing_warns_of_a_node_that_takes_the_lock_unseen():
 
     (warning,) = check(fencing_monotonic(locks, token=lambda token: token)).notes
     assert "the calls of thief are not in the history" in warning
+
+
+def test_the_users_own_property_of_the_history_warns_too():
+    class Scribbler(Node):
+        REQUESTS = (Replica.write(2),)
+
+        async def on_start(self, host):
+            await host.call("backup", self.REQUESTS[0])
+
+    @always(with_reader, kind=Scribbler)
+    def one_write(world):
+        return len(world.history.calls) <= 1
+
+    (warning,) = check(one_write).notes
+    assert "the calls of r are not in the history" in warning
 
 
 def test_a_proxy_is_not_taken_for_a_client():
@@ -423,6 +451,7 @@ def test_a_crash_gives_up_all_calls_of_a_client():
     faults = Faults(crashes=1, crashable=["c0"])
     answered = every_call_is_answered(pollers, may_give_up=True, kinds=(Both,), faults=faults)
     assert check(answered).holds
+    assert check(no_deadlock(pollers, kinds=(Both,), faults=faults)).holds
 
 
 class Resending(Node):
@@ -447,3 +476,17 @@ class RecordingResending(Node):
 def test_a_swarm_accuses_no_caller_that_it_leaves_cut_off(kind):
     answered = every_call_is_answered(pollers, may_give_up=True, kinds=(kind,) * 3)
     assert not check(answered, by=swarm(seed=1, runs=30)).broken
+
+
+def test_a_swarm_heals_all_clients_but_only_a_majority_of_replicas_that_record():
+    class Peer(Polled):
+        @action
+        def ask(self, host):
+            host.invoke(Poll())
+            host.broadcast(Poll())
+
+    peers = [Peer(name) for name in "pqs"]
+    clients = [RecordingResending(name) for name in "abc"]
+    core = set(draw_core(Simulation(World.of(*peers, *clients)), Random(1)))
+    assert core >= {*"abc"}
+    assert len(core & {*"pqs"}) == 2

@@ -13,7 +13,7 @@ from happysim.content.freeze import Frozen
 from happysim.model.actions import action_name
 from happysim.model.choice import Choice, Kind
 from happysim.model.message_class import message_class
-from happysim.model.timer import is_wake
+from happysim.model.timer import BEGIN, WAKE, is_named
 from happysim.search.guided.caps import Cap
 from happysim.search.guided.checker import GuidedChecker, State
 from happysim.search.guided.columns import Columns
@@ -235,7 +235,7 @@ class Model:
         """Describe the event with a `number` from `events`."""
         slot, (kind, what, *_) = self._events.by_number[number]
         text, names = str(what) if kind in ("act", "fire") else "", self._classes
-        is_timer = kind == "fire" and not is_wake(text)
+        is_timer = kind == "fire" and not is_named(text, (WAKE, BEGIN))
         return Event(slot, names[kind, action_name(text)], names[kind, text], is_timer)
 
     def is_patient(self, event: int) -> bool:

@@ -14,7 +14,7 @@ from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.program_node import is_program
 from happysim.model.waiting.requests import RemoteRequest
 from happysim.sandbox.cpython import nested_code
-from happysim.search.vacuity.sources import is_users
+from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS, READS_CALLS, ReadsCalls
 from happysim.spec.report import Report
@@ -33,7 +33,10 @@ def with_notes_on_clients(report: Report, properties: Sequence[Property], tables
     notes = []
     # A write that a history lacks can also break it.
     for prop in checked:
-        missed = [node for calls in _calls_read_by(prop) for node in _missed(calls, nodes, tables)]
+        read = _calls_read_by(prop)
+        if not read and _reads_history(prop, tables):
+            read = [ReadsCalls({})]
+        missed = [node for calls in read for node in _missed(calls, nodes, tables)]
         unanswered = prop.liveness.unanswered
         if prop in passing and unanswered is not None and not unanswered.may_give_up:
             missed += filter(_may_give_up_unseen, nodes)
@@ -50,6 +53,14 @@ def _calls_read_by(prop: Property) -> list[ReadsCalls]:
     return [mark for mark in marks if mark is not None]
 
 
+def _reads_history(prop: Property, tables: Tables) -> bool:
+    """Return whether `prop` is the user's own property of the clients' history."""
+    if not is_users(prop.function) or not tables.clients:
+        return False
+    is_field = any("history" in node.kind.happysim_fields for node in tables.nodes)
+    return not is_field and "history" in attributes_read_by(prop.function)
+
+
 def _by_class(nodes: Iterable[NodeProcess]) -> dict[type, str]:
     names: dict[type, list[str]] = {}
     for node in nodes:
@@ -64,10 +75,12 @@ def _declaration(kind: type, answer: bool) -> str:
 
 def _warning(prop: Property, kind: type, names: str) -> Note:
     brief = f"the calls of {names} are not in the history"
-    text = (
-        f"{prop.name} may have missed a client: {brief}; write {_declaration(kind, True)}, or "
-        "client=False if it is part of the service"
-    )
+    if calls_host(kind, "call", "call_all"):
+        remedy = f"write {_declaration(kind, True)}, or client=False"
+    else:
+        record = "record each with host.invoke and host.complete"
+        remedy = f"{record}, or write {_declaration(kind, False)}"
+    text = f"{prop.name} may have missed a client: {brief}; {remedy} if it is part of the service"
     return Note(NoteKind.WARNING, text, brief, prop.name)
 
 
@@ -81,18 +94,26 @@ def _haste(kind: type, names: str) -> Note:
 
 
 def _missed(calls: ReadsCalls, nodes: list[NodeProcess], tables: Tables) -> Iterator[NodeProcess]:
-    """Yield the undecided `nodes` that send the requests of a history unasked, and serve none."""
-    undecided = [node for node in nodes if role_of(node.kind) is Role.UNDECIDED]
-    if not undecided:
+    """Yield the `nodes` that send the requests of a history unasked and unseen, and serve none."""
+    unrecorded = [node for node in nodes if _is_unrecorded(node.kind)]
+    if not unrecorded:
         return
     handled = {kind for node in nodes for kind in node.kind.happysim_handlers.messages}
     requests = handled & (_sent_by_clients(tables) | _taken_by(calls, handled))
-    for node in undecided:
+    for node in unrecorded:
         if not requests.isdisjoint(node.kind.happysim_handlers.messages):
             continue  # It replicates or forwards.
         is_suspect = not tables.clients and _only_calls(node.kind)
         if is_suspect or requests & _sent_unasked(node):
             yield node
+
+
+def _is_unrecorded(kind: type) -> bool:
+    """Return whether nodes of `kind` add nothing to the history, and have no `client=False`."""
+    role = role_of(kind)
+    if role is Role.DECLARED:
+        return not calls_host(kind, "call", "call_all", "invoke")
+    return role is Role.UNDECIDED
 
 
 def _sent_by_clients(tables: Tables) -> set[type]:
@@ -155,7 +176,7 @@ def _calls_at_once(kind: Any, is_timed: bool) -> bool:
     if handlers.actions or not any(map(is_users, methods_named(kind, ["on_start"]))):
         return False
     if kind.happysim_routines is None:
-        return role.is_client and not handlers.timers
+        return role.is_client and not handlers.timers and calls_host(kind, "invoke")
     if calls_host(kind, "sleep") and not is_timed:
         return False
     return role is Role.RECORDING or (is_timed and role is Role.UNDECIDED and _only_calls(kind))
