@@ -9,25 +9,27 @@ passes, and the variant at the end of this file fails.
 The bug: a read returns a value that only one replica has so far. The next read asks the other two,
 and goes back to the old value.
 
-linearizability_with_bug: Broken (in 9 steps, shortest)
+linearizability_with_bug: Broken (in 12 steps, shortest)
 
-    writer     a        b        c      reader
-  0   │        │        │        │        │
-  1   ├───────►●        │        │        │   put(Entry(1, 'x'))
-      │        │        │        │        │     entry: Entry(0, None) → Entry(1, 'x')
-  2   │        ●◄───────┼────────┼────────┤   get(), sent at 0
-  3   │        │        ●◄───────┼────────┤   get()
-  4   │        ├────────┼────────┼───────►●   get → Entry(1, 'x')   has 1 of 2 answers
-  5   │        │        ├────────┼───────►●   get → Entry(0, None), sent at 3
-      │        │        │        │        │     completes reader[0] Read() -> 'x'
-      │        │        │        │        │     invokes reader[1] Read(), seen: () → ('x',)
-  6   │        │        ●◄───────┼────────┤   get()
-  7   │        │        │        ●◄───────┤   get()
-  8   │        │        ├────────┼───────►●   get → Entry(0, None)  has 1 of 2 answers
-× 9   │        │        │        ├───────►●   get → Entry(0, None), sent at 7
-      │        │        │        │        │     completes reader[1] Read() -> None
-      │        │        │        │        │     seen: ('x',) → ('x', None), on_start ends
-      ╵        ╵        ╵        ╵        ╵
+     writer    a       b       c     reader
+   0   │       │       │       │       │
+   1   ◆       │       │       │       │   on_start calls        invokes writer[0] Write(value='x')
+   2   ├──────►●       │       │       │   put(Entry(1, 'x'))
+       │       │       │       │       │     entry: Entry(0, None) → Entry(1, 'x')
+   3   │       │       │       │       ◆   on_start calls        invokes reader[0] Read()
+   4   │       ●◄──────┼───────┼───────┤   get()
+   5   │       │       ●◄──────┼───────┤   get()
+   6   │       ├───────┼───────┼──────►●   get → Entry(1, 'x')   has 1 of 2 answers
+   7   │       │       ├───────┼──────►●   get → Entry(0, None), sent at 5
+       │       │       │       │       │     completes reader[0] Read() -> 'x', seen: () → ('x',)
+   8   │       │       │       │       ◆   on_start calls        invokes reader[1] Read()
+   9   │       │       ●◄──────┼───────┤   get()
+  10   │       │       │       ●◄──────┤   get()
+  11   │       │       ├───────┼──────►●   get → Entry(0, None)  has 1 of 2 answers
+× 12   │       │       │       ├──────►●   get → Entry(0, None), sent at 10
+       │       │       │       │       │     completes reader[1] Read() -> None
+       │       │       │       │       │     seen: ('x',) → ('x', None), on_start ends
+       ╵       ╵       ╵       ╵       ╵
 × broken: not linearizable: no order of the 2 completed calls gives their results;
     the longest found has 1:
     writer[0] Write(value='x') (indeterminate)
@@ -35,8 +37,8 @@ linearizability_with_bug: Broken (in 9 steps, shortest)
   The state is then 'x'. Real-time order allows these calls next:
     reader[1] Read() -> None: expected 'x', got None; no concurrent call explains this
 this run needs:
-  put (sent by writer at 0) not to reach b before get from reader (6)
-  put (sent by writer at 0) not to reach c before get from reader (7)
+  put (sent by writer at 1) not to reach b before get from reader (9)
+  put (sent by writer at 1) not to reach c before get from reader (10)
 
 The fix, in `Reader.read`: store the value on a majority before returning it.
 

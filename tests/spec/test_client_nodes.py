@@ -29,7 +29,7 @@ from happysim import (
     swarm,
 )
 from happysim.content.prng import Random
-from happysim.invariants import fencing_monotonic
+from happysim.invariants import converges, fencing_monotonic
 from happysim.objects import KeyValue, Queue, Read, Register, Write
 from happysim.sim.liveness import draw_core
 from happysim.sim.simulation import Simulation
@@ -68,6 +68,7 @@ def test_the_store_of_the_guide_has_its_three_verdicts():
         return world["backup"].value == 1
 
     assert check(linearizable(store, Register())).broken
+    assert check(converges(store, value="value", updates="client")).holds
     assert check(backup_catches_up).holds
 
 

@@ -5,6 +5,7 @@ client. Each open operation has a lane of its own, because tasks may overlap.
 
 - A bracket belongs to the task that opened it. The parts of its `gather` and the methods that it
   starts are inside it. If a plain handler opened it, or its task has ended, it belongs to the node.
+  It is given up once its task can no longer reach a `host.complete`, as after a timeout.
 - A call ends with its answer. A declared exception is the answer `Rejected`, as for a script. After
   a timeout, a lost connection or a cancellation its outcome is unknown. Copies that `resend=` sends
   are the same operation.
@@ -19,7 +20,8 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from happysim.model.answers import AnswerOutcome, outcome_of, response_for
-from happysim.model.client_role import CallAll, completes_in_place, has_lanes, lane_name
+from happysim.model.client_role import CallAll, has_lanes, lane_name
+from happysim.model.host_uses import completes_in_place, may_complete
 from happysim.model.node import own_fields
 from happysim.model.timer import BEGIN
 from happysim.model.waiting.gathering import Gatherer
@@ -38,13 +40,11 @@ class _Held(NamedTuple):
 class Recorder(Gatherer):
     """The part of `Scheduler` for the history."""
 
-    __slots__ = ("_has_invoked", "_held", "is_unprompted")
+    __slots__ = ("_held", "is_unprompted")
 
     def __init__(self, node: Any, host: Any) -> None:
         super().__init__(node, host)
         self._held: _Held | None = None
-        # Whether the running task has opened its bracket since it last went on.
-        self._has_invoked = False
         # Whether an action or a timer begins this step, so that the user has chosen its time.
         self.is_unprompted = False
 
@@ -66,7 +66,6 @@ class Recorder(Gatherer):
             self._record_late(node.own_lane, operation)
             return
         self._lane = self._free_lane()
-        self._has_invoked = True
         if self._may_pause():
             self._held = _Held(operation, self._host._sends_so_far())
         else:
@@ -105,7 +104,6 @@ class Recorder(Gatherer):
     def _enter(self, task: Task) -> None:
         """Prepare for `task` to go on."""
         self._lane = task.lane
-        self._has_invoked = False
         if self._node.happysim_client and task.frames[0].label >= 0:
             self.before_other_code()
 
@@ -119,10 +117,20 @@ class Recorder(Gatherer):
         self._lane = 0
         return lane
 
+    def _drop_dead_bracket(self) -> None:
+        """Give up the running task's bracket if its code has gone past the `host.complete`."""
+        if not completes_in_place(self._node.__class__):
+            return
+        functions = self._routines.functions
+        for frame in self._frames:
+            if may_complete(functions[frame.routine], self._line_of(frame).line):
+                return
+        self.end_bracket("abandon", None)
+
     def _leave_bracket(self) -> None:
         """Deal with the bracket of the running task, which has ended without closing it."""
         node = self._node
-        if not self._has_invoked and completes_in_place(type(node)):
+        if completes_in_place(node.__class__):
             self._record("abandon", self._lane)
             return
         if node.own_lane:

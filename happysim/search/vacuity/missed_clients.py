@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from happysim.model.client_role import Role, calls_host, role_of
+from happysim.model.client_role import Role, role_of
+from happysim.model.host_uses import calls_host
 from happysim.model.named_messages import methods_named, named_messages
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.program_node import is_program

@@ -359,6 +359,37 @@ def test_a_bracket_that_is_not_completed_is_given_up():
     assert check(linearizable(lambda: world_of(Recording("c")), Register())).holds
 
 
+def test_a_call_after_a_bracket_that_timed_out_is_an_operation():
+    class Client(Node, client=True):
+        async def on_start(self, host):
+            for value in 1, 2:
+                await host.call("a", Store.write(value))
+                host.invoke(Read())
+                with suppress(TimeoutError):
+                    host.complete(await host.call("a", Store.read(), timeout=1))
+
+    histories = final_histories(world_of(Client("c")))
+    assert all("Store.write(value=2) -> None" in history for history in histories)
+
+
+def test_a_call_before_a_retry_stays_inside_its_bracket():
+    class Client(Node, client=True):
+        async def on_start(self, host):
+            host.invoke(Write(1))
+            timeout = 1
+            while True:
+                try:
+                    host.complete(
+                        await host.call("a", Store.write(1), timeout=timeout),
+                    )
+                    return
+                except TimeoutError:
+                    timeout = None
+                    await host.call("b", Store.read())
+
+    assert final_histories(world_of(Client("c"))) == {"c[0] Write(value=1) -> None"}
+
+
 def test_a_node_that_only_records_takes_no_step_before_its_call():
     assert len(world_of(Recording("c")).in_flight) == 1
 
