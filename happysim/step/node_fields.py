@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import combinations
 from typing import Any
 
 from happysim.content.error_lines import at_line
@@ -28,9 +29,23 @@ def freeze_fields(
         return frozen
     for field in kind.happysim_fields:
         freeze(values[field], f"{where}: {name}.{field}")
-    raise ProtocolError(
-        f"{where}: two fields of {name} hold the same list, dict or set; "
-        "each field must own its value, so store a copy"
+    raise ProtocolError(f"{where}: {_sharing(kind, values, name)}")
+
+
+def _sharing(kind: type[Node], values: dict[str, Any], name: str) -> str:
+    """Say which fields of the node `name` share a mutable object, and what to do."""
+    pairs = combinations(kind.happysim_fields, 2)
+    pair = next((pair for pair in pairs if not can_freeze(values, pair)), None)
+    if pair is not None and "awaiting" in pair and kind.happysim_routines is not None:
+        (field,) = set(pair) - {"awaiting"}
+        return (
+            f"a mutable local that is used after an await is also in a set, or a key, in "
+            f"{name}.{field}; keep such objects in a list, or as the values of a dict"
+        )
+    fields = "" if pair is None else f" ({pair[0]} and {pair[1]})"
+    return (
+        f"two fields of {name} hold the same list, dict or set{fields}, or another mutable "
+        "object; each field must own its value, so store a copy"
     )
 
 

@@ -100,6 +100,7 @@ class Waiter(NamedTuple):
         caller: For a part of a `gather`, the index of the waiter that waits for it.
         wake: If it can go on, the data of its timer `WAKE`.
         has_begun: False if none of its code has run yet.
+        is_cancelled: Whether it goes on with a `CancelledError`.
         owes: The call of a node that it can answer, by `return` or by `Host.respond`.
         returns_exceptions: Whether it waits in a `gather` with `return_exceptions=True`.
     """
@@ -115,6 +116,7 @@ class Waiter(NamedTuple):
     caller: int | None
     wake: str | None
     has_begun: bool
+    is_cancelled: bool
     owes: NodeCall | None
     returns_exceptions: bool
 
@@ -186,6 +188,7 @@ def _waiter(task: Task, tasks: list[Task], routines: Any) -> Waiter:
         caller=caller,
         wake=wait.wake if isinstance(wait, Ready | Until | Locking) else None,
         has_begun=task.frames[0].label != 0,
+        is_cancelled=isinstance(wait, Ready | Gathering) and wait.is_cancelled,
         owes=operation if isinstance(operation, NodeCall) and operation.is_open else None,
         returns_exceptions=isinstance(wait, Gathering) and wait.return_exceptions,
     )

@@ -57,6 +57,7 @@ class _Shown(NamedTuple):
     missing: tuple[str, ...]
     progress: str
     runs_a_method: bool
+    is_cancelled: bool
 
 
 def _waiters_in(world: World, name: str) -> list[Waiter]:
@@ -74,7 +75,7 @@ def timers_of_waits(world: World, name: str) -> dict[str, TimerWords]:
     found: dict[str, TimerWords] = {}
     for waiter in _waiters_in(world, name):
         if waiter.wake is not None:
-            event = f"{waiter.method} {'goes on' if waiter.has_begun else 'begins'}"
+            event = f"{waiter.method} {_way_on(waiter)}"
             found[DataTimer(WAKE, waiter.wake)] = TimerWords(f"turn of {waiter.method}", event)
         if waiter.call is not None:
             number, request = waiter.call.number, waiter.call.request
@@ -91,6 +92,12 @@ def timers_of_waits(world: World, name: str) -> dict[str, TimerWords]:
             found[DataTimer(SLEEP, waiter.timer)] = sleep
             found[DataTimer(UNTIL_TIMEOUT, waiter.timer)] = timeout
     return found
+
+
+def _way_on(waiter: Waiter) -> str:
+    if waiter.is_cancelled:
+        return "gets CancelledError"
+    return "goes on" if waiter.has_begun else "begins"
 
 
 def waiting_notes(before: World, choice: Choice, after: World) -> list[str]:
@@ -141,6 +148,9 @@ def _wait_note(waiter: _Shown, gone: Sequence[_Shown], come: Sequence[_Shown]) -
         if any(old.call == waiter.call and {*waiter.missing} < {*old.missing} for old in earlier):
             yield waiter.progress
         return
+    if waiter.is_cancelled:
+        yield f"cancels {waiter.method}"
+        return
     if waiter.waits_for in (WaitsFor.TURN, WaitsFor.BEGIN):
         return
     has_stayed = bool(earlier) and waiter.waits_for is not WaitsFor.SLEEP
@@ -163,6 +173,7 @@ def _shown(waiters: Sequence[Waiter]) -> Iterator[_Shown]:
             missing=() if call is None else call.missing,
             progress=f"has {count}{needed} {'answers' if needed or count != 1 else 'answer'}",
             runs_a_method=runs_a_method(waiter, waiters),
+            is_cancelled=waiter.is_cancelled,
         )
 
 

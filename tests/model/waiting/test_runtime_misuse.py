@@ -2,6 +2,7 @@
 
 import asyncio
 import inspect
+from dataclasses import dataclass
 
 import pytest
 
@@ -369,3 +370,21 @@ def test_separate_calls_to_symmetric_nodes_name_call_all():
 
     with pytest.raises(ScenarioError, match=r"with one host\.call_all"):
         World.of(Undeclared("a"), Undeclared("b"), Asking("c"), symmetric=("a", "b"))
+
+
+def test_a_mutable_local_in_a_set_is_rejected_by_the_name_of_that_field():
+    @dataclass(eq=False)
+    class Ticket:
+        is_done: bool = False
+
+    class Desk(Node):
+        tickets: set = set()
+
+        async def on_start(self, host):
+            ticket = Ticket()
+            self.tickets.add(ticket)
+            await host.sleep(1)
+            self.tickets.remove(ticket)
+
+    with pytest.raises(ProtocolError, match=r"in n\.tickets; keep such objects in a list"):
+        World.of(Desk("n"))

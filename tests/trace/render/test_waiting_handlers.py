@@ -1,6 +1,7 @@
 """Diagrams, pages and exports show calls and the handlers that wait in the user's own terms."""
 
 import inspect
+from asyncio import CancelledError
 from contextlib import suppress
 from dataclasses import replace
 
@@ -12,6 +13,7 @@ from happysim import (
     PropertyError,
     Timing,
     World,
+    action,
     always,
     bounded,
     check,
@@ -253,3 +255,22 @@ class Retrying(Node):
 def test_a_local_may_hold_exceptions():
     prop = always(World.of(Retrying("r"), Store("s")))(lambda world: not world["r"].has_failed)
     assert "errors = {'read': [TimeoutError()]}" in show(check(prop), width=200)
+
+
+def test_a_cancellation_is_drawn_where_it_is_sent_and_where_it_arrives():
+    class Stubborn(Node):
+        has_gone_on: bool = False
+
+        async def on_start(self, host):
+            with suppress(CancelledError):
+                await host.until(lambda: False)
+            self.has_gone_on = True
+
+        @action
+        def stop(self, host):
+            host.cancel(self.on_start)
+
+    stays = always(lambda: World.of(Stubborn("n")))(lambda world: not world["n"].has_gone_on)
+    text = str(show(check(stays, workers=1)))
+    assert "cancels on_start" in text
+    assert "on_start gets CancelledError" in text
