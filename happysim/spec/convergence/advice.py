@@ -59,14 +59,20 @@ class Advice:
         argument = ", ".join(f'"{name}"' for name in names)
         if len(names) != 1:
             argument = f"[{argument}]"
-        return (
+        text = (
             f"they stay different without {step}, which may be a write; "
             f"name the steps that write, as in updates={argument}"
         )
+        if replicas.updates is not None and omitted and self._may_be_relay(omitted[0]):
+            text += "; if that node only passes writes on, give its class client=False"
+        return text
+
+    def _may_be_relay(self, source: Source) -> bool:
+        return source.kind == "client" and source.what not in self._replicas.tables.clients
 
     def _description(self, source: Source) -> str:
         [name] = self._names([source])
-        if source.kind == "client" and name not in self._replicas.tables.clients:
+        if self._may_be_relay(source):
             return f"the next message of `{name}`"
         return f"the {source.kind} `{name}`"
 

@@ -23,7 +23,7 @@ class Answer(enum.Enum):
         "@leads_to(..., fair=eventual_synchrony()) can check such replicas"
     )
     KEEPS_CHANGING = (
-        "the values kept changing; name each action, timer or client that writes with updates="
+        "the values kept changing; name each step or client that writes with updates="
     )
     RAISES = "a handler raised an exception on the way"
     NEEDS_WRITE = "they stay different without a step that may be a write"

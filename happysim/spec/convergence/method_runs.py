@@ -71,9 +71,13 @@ class MethodRuns:
 
     def __init__(self, tables: Tables) -> None:
         self._tables = tables
-        self.at = cache(self._at)
         kinds = [kind for slot in range(len(tables.names)) for kind in classes_at(tables, slot)]
         self.are_used = any(kind.happysim_routines is not None for kind in kinds)
+        self._cached_runs = cache(self._runs)
+
+    def at(self, slot: int, state: int) -> list[MethodRun]:
+        """Return the runs in the local `state` of process `slot`."""
+        return self._cached_runs(slot, state) if self.are_used else []
 
     def continued_by(self, slot: int, state: int, cause: int | Event) -> list[MethodRun]:
         """Return the runs that `cause`, a message or an event, continues in the local `state`."""
@@ -116,7 +120,7 @@ class MethodRuns:
         """Return the name of each run that waits for a lock in the local `state`."""
         return [run.name for run in self.at(slot, state) if run.is_queued]
 
-    def _at(self, slot: int, state: int) -> list[MethodRun]:
+    def _runs(self, slot: int, state: int) -> list[MethodRun]:
         process = self._tables.processes[slot]
         if state < 0 or not isinstance(process, NodeProcess):
             return []

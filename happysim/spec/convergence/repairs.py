@@ -3,8 +3,8 @@
 A write is no repair: a second `add` of a lost item makes two carts equal, but the user need not add
 it. A step is on the list only if all of this is true of it:
 
-1. *A replica takes it, or it sends nothing.* With `updates=`, a node that is not a client may also
-   send, because it may be a relay.
+1. *A replica takes it, or it sends nothing.* With `updates=`, a relay may send too. That is any
+   other node, except a client, one whose start writes, and one that writes and only calls.
 2. *It is a delivery, a timer, or a step of a method that waits.* With `updates=`, it may also be an
    action.
 3. *It begins no change of its own replica's value.* That is asked of an action, and without
@@ -12,8 +12,8 @@ it. A step is on the list only if all of this is true of it:
 4. *It does not belong to a write*, that is to a source which `updates=` names or `writes.py` has
    seen to write. It does not continue such a method, and sends such a request only to pass one on.
 
-Why a pass is right: a step that is left out only waits, so the run is a real one. Each of its steps
-is a timer or an action that passes rule 3, or was set off by one, or by what the state already had
+Why a pass is right: its run is a real one, in which the writers have stopped. Each of its steps is
+a timer or an action that passes rule 3, or was set off by one, or by what the state already had
 under way: a message in flight, or a handler that can go on. So a `wake-in` step is treated like a
 delivery. It may change a value, and it never happens if the step that would wake it is left out.
 
@@ -21,8 +21,8 @@ What is under way may be a write, which then counts. That hides nothing, because
 is checked too, and rules 1 and 4 keep it from setting off the next write. For the same reason a
 named method may first finish the write that it has begun, but only if it does finish.
 
-This assumes one thing that no rule can see: a step that only sends is not a write, if it is neither
-named nor seen to write. A repair by any step that is not on the list leaves the state undecided.
+One thing is assumed, because no rule can see it: a step on the list that is neither named nor seen
+to write is not a write. A repair by any other step leaves the state undecided.
 """
 
 from __future__ import annotations
@@ -30,6 +30,8 @@ from __future__ import annotations
 from functools import cache
 
 from happysim.errors import NoClock
+from happysim.model.client_role import Role
+from happysim.model.handlers import users_name
 from happysim.spec.convergence.method_runs import MethodRun, is_wake_event
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.replicas import Point, Replicas
@@ -163,8 +165,20 @@ class RepairSteps(StepsWithoutUpdates):
     def _is_silent(self, slot: int) -> bool:
         if slot in self.replicas:
             return False
-        is_client = self.tables.names[slot] in self.tables.clients
-        return is_client or not self._has_names or self.client_at(slot) in self._writing
+        role = self.tables.clients.roles[self.tables.names[slot]]
+        if role.is_client or not self._has_names or slot in self._clients:
+            return True
+        if role is Role.SERVER:
+            return False
+        return self.client_at(slot) in self._writing or self._writes_and_only_calls(slot)
+
+    def _writes_and_only_calls(self, slot: int) -> bool:
+        handlers = classes_at(self.tables, slot)[0].happysim_handlers
+        if any(map(users_name, handlers.messages.values())):
+            return False
+        steps = [Source(slot, "action", name) for name in handlers.actions]
+        steps += [Source(slot, "timer", name) for name in handlers.timers]
+        return self.runs.are_used and not self._writing.isdisjoint(steps)
 
     def _write_of(self, slot: int, run: MethodRun) -> Source | None:
         """Return the write that `run` belongs to, if any. A request's handler is a delivery."""

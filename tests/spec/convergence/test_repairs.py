@@ -2,6 +2,7 @@
 
 import ast
 import re
+from pathlib import Path
 
 import pytest
 
@@ -23,6 +24,8 @@ from happysim import (
 )
 from happysim.invariants import converges
 from happysim.proofs import state_sets
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
 from tests.spec.convergence import carts
 from tests.spec.convergence.carts import Acting, Added, Cart, shop
 from tests.support.tables import combinations
@@ -291,3 +294,70 @@ class Namesake(Node):
 def test_the_advice_has_the_class_of_a_method_whose_name_another_class_uses():
     arguments = {"cart": Locked, "user": Namesake}
     assert advice_of(verdict_of(shop, None, **arguments)) == ["Namesake.on_start", "buy"]
+
+
+class Prompted(Node):
+    """Its action only begins a series of writes."""
+
+    has_begun: bool = False
+
+    @action(when=lambda self: not self.has_begun)
+    def begin(self, host):
+        self.has_begun = True
+        host.start(self.shop(host))
+
+    async def shop(self, host):
+        await host.call("a", Cart.add())
+        await host.call("b", Cart.add())
+
+
+class Spreading(Prompted, client=False):
+    """Its calls carry one write to both carts."""
+
+
+def test_a_node_that_writes_and_only_calls_is_a_client_unless_its_class_denies_that():
+    verdict = verdict_of(shop, "begin", user=Prompted)
+    assert "client=False" in warnings_of(verdict)
+    assert verdict_of(shop, advice_of(verdict), user=Prompted).broken
+    assert is_proved(verdict_of(shop, "begin", cart=Mute, user=Spreading, drops=0))
+
+
+class Flipping(Cart):
+    """Counts its writes, so that no state repeats."""
+
+    writes: int = 0
+
+    @remote
+    def flip(self, host):
+        self.writes += 1
+        self.has_item = not self.has_item
+        host.send("relay", Added())
+
+    def added(self, host, sender, added):
+        self.has_item = not self.has_item
+
+
+class Restless(Node):
+    async def on_start(self, host):
+        while True:
+            await host.call("a", Flipping.flip())
+
+
+def test_values_that_only_unnamed_writes_keep_changing_are_not_accused():
+    def flipped():
+        return World.of(Flipping("a"), Flipping("b"), Relay("relay"), Restless("user"))
+
+    prop = converges(flipped, value="has_item")
+    assert advice_of(check(prop, by=bfs(), max_depth=2)) == "user"
+
+
+def two_calls():
+    return shop(user=carts.Calling)
+
+
+carts_agree = converges(two_calls, value="has_item", updates="user")
+
+
+def test_a_replay_does_not_take_the_next_call_for_a_repair():
+    trace = trace_of(shrink(check(carts_agree, by=bfs())))
+    assert replay(trace, Path(__file__).parents[3]).broken
