@@ -11,9 +11,11 @@ from collections.abc import Hashable, Iterable, Iterator
 from typing import Any, NamedTuple
 
 from happysim.model.client_role import Role, role_of
+from happysim.model.host_uses import calls_host
 from happysim.model.waiting.open_calls import calls_in, missing_of
 from happysim.model.waiting.tasks import Calling
 from happysim.model.waiting.text import result_of
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.worlds.clients import open_operations
 from happysim.worlds.world import World
 
@@ -65,11 +67,15 @@ class Unanswered:
         return f"{lane} {len(world.history.of(lane))}"
 
 
+@cache_by_node_class
 def may_call_unrecorded(kind: Any) -> bool:
     """Return whether nodes of the class `kind` may make calls that count, outside the history."""
     if kind.happysim_routines is None:
         return False
-    return role_of(kind) is not Role.SERVER
+    role = role_of(kind)
+    if role is Role.DECLARED:
+        return calls_host(kind, "invoke")
+    return role is not Role.SERVER
 
 
 def _callers(world: World) -> Iterator[Any]:
