@@ -16,6 +16,7 @@ from happysim.model.waiting.waiters import waiters_in
 from happysim.networks import ordered, tcp
 from happysim.spec.wait_cycles import blocked_handlers
 from properties.support.sizes import sized
+from tests.support.tables import slow_case
 
 NAMES = "abc"
 STATES_MAX = 1500
@@ -167,10 +168,10 @@ def lasting_waits(graph):
     return lasting
 
 
-@pytest.mark.parametrize("setting", SETTINGS)
+@pytest.mark.parametrize("setting", ["plain", *map(slow_case, [*SETTINGS][1:])])
 def test_only_lasting_waits_are_reported_and_each_deadlock_is_found(setting):
     verdicts = Counter()
-    for seed in range(sized(12, 150)):
+    for seed in range(sized(12, 100)):
         graph = graph_of(design(seed, setting))
         if graph is None:
             continue

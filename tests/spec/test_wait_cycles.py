@@ -302,3 +302,12 @@ def test_a_simulated_copy_of_a_request_is_waited_for():
     assert any(verdict.broken for verdict in found)
     for verdict in filter(lambda verdict: verdict.broken, found):
         assert replay(trace_of(verdict), ROOT).run.wrong == CYCLE
+
+
+def test_the_race_behind_a_cycle_is_explained(tmp_path, capsys, monkeypatch):
+    monkeypatch.chdir(ROOT)
+    said = Project(tmp_path, capsys).run(
+        "check", f"{__file__}::untimed", "--workers=1", "--save", str(tmp_path)
+    )
+    assert said.code == 1
+    assert "this run needs" in said.out

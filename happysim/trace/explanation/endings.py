@@ -39,14 +39,17 @@ Evidence = Callable[[], Schedule]
 class SafetyEnding:
     """Continues the runs of `stepper`, for the safety property or the `converges` of `verdict`.
 
-    If it `is_brief`, it takes no timer or action unless the run has to come to rest.
+    If it `is_brief`, it takes no timer or action unless the run has to come to rest. `last` is the
+    state in which the run of `verdict` ends.
     """
 
-    def __init__(self, verdict: Broken, stepper: Stepper, is_brief: bool) -> None:
+    def __init__(self, verdict: Broken, last: World, stepper: Stepper, is_brief: bool) -> None:
         prop = verdict.of
         self._prop = prop
         self._checker = checker_of(prop)
         self._needs_rest = prop.sort is Sort.QUIESCENT or is_deadlock(verdict.reason)
+        # Beside a heartbeat no run comes to rest, so it is enough that the cycle does not form.
+        self._is_of_cycle = prop.judge_cycles(last) is not None
         self._turns_max = 0 if is_brief else None
         if self._needs_rest:
             self._turns_max = _RESTING_TURNS
@@ -91,7 +94,9 @@ class SafetyEnding:
         if self._convergence is not None:
             return bool(self._convergence.outcome(world).answer.passes)
         if self._prop.sort is Sort.QUIESCENT:
-            return self._prop.applies_to(world) and self._prop.judge(world) is None
+            if not self._prop.applies_to(world):
+                return self._is_of_cycle
+            return self._prop.judge(world) is None
         return (world.is_terminal or not self._needs_rest) and self._checker.last(world) is None
 
 

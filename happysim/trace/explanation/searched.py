@@ -65,7 +65,7 @@ class SearchedRuns:
             self._new_run = partial(UntimedRun, untimed, untimed_baseline(untimed, self.original))
         self.original.finish()
         self._stepper.work_max = limits.work
-        self._ending = liveness or SafetyEnding(verdict, self._stepper, limits.is_brief)
+        self._ending = liveness or SafetyEnding(verdict, run.world, self._stepper, limits.is_brief)
         # Any action may be a write, which `converges` does not have to survive.
         self._takes_new_offers = not verdict.of.divergence
 

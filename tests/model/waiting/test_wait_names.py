@@ -194,6 +194,8 @@ def test_patient_tells_the_timeouts_of_two_methods_apart(name, holds, by):
     prop = eventually(lambda: World.of(Asker("a"), Store("s")), fair=patient(name))
     verdict = check(prop(lambda world: world["a"].is_done), by=by, workers=1)
     assert (verdict.holds, verdict.broken) == (holds, not holds)
+    if verdict.broken:
+        assert shrink(verdict, quick=True).broken
 
 
 class Resender(Node):
