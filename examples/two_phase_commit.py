@@ -18,7 +18,7 @@ atomicity_with_bug: Broken (in 6 steps, shortest)
   4-5   ●◄────┼────►●   prepare() → True
         │     │     │       choosing True at `can_commit = host.choose([True, False])`, sent at 0
         │     │     │     state: 'working' → 'prepared', coord.decision: None → 'committed'
-×   6   ├─────┼────►●   finish('committed')  state: 'prepared' → 'committed', on_start ends
+×   6   ├─────┼────►●   finish('committed')  state: 'prepared' → 'committed'
         ╵     ╵     ╵
 × broken
 this run needs:
