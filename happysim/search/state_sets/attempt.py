@@ -166,7 +166,7 @@ class Attempt:
         if is_confirmed and self.starts == self._current_starts():
             self.is_finished = self._has_pass_ended
             converging = [prop for prop in self.open if prop.divergence]
-            if self.is_finished and converging and (why := why_messages_may_stay(self.region)):
+            if self.is_finished and (why := why_messages_may_stay(self.region, converging)):
                 self.undecidable |= dict.fromkeys(converging, why)
                 self.close(converging)
         else:

@@ -178,9 +178,12 @@ class _Proof(Rounds):
         return Answer.HELD if point in self._held else self.agreement.passed.get(point)
 
 
-def why_messages_may_stay(region: Region) -> str:
-    """Return why the deliveries of some state of `region` may not empty the network, or ""."""
-    if _may_echo_forever(region.graph):
+def why_messages_may_stay(region: Region, converging: Sequence[Property]) -> str:
+    """Return why the deliveries that `converging` need may not end in `region`, or ""."""
+    if not converging:
+        return ""
+    silent = [_runs_for(region.graph, prop)[0].steps.silent for prop in converging]
+    if _may_echo_forever(region.graph, set.intersection(*silent)):
         return _ECHOES
     if region.graph.tables.assumption is None:
         return ""
@@ -191,15 +194,17 @@ def why_messages_may_stay(region: Region) -> str:
     return ""
 
 
-def _may_echo_forever(graph: LocalGraph) -> bool:
+def _may_echo_forever(graph: LocalGraph, silent: set[int]) -> bool:
     """Return whether the known steps of `graph` may allow an endless run of deliveries alone.
 
     In such a run, a delivery that recurs has its message sent by one that recurs. It also lies on a
     cycle of its receiver's states. This removes the deliveries that cannot, until none is left.
+    The messages to the `silent` processes need not arrive.
     """
     left = [
         (slot, state, message, step)
         for slot, state, message, step in graph.deliveries()
+        if slot not in silent
         if step.after != NONE and not step.is_fault and (step.sends or step.after != state)
     ]
     while True:

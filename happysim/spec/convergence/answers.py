@@ -22,9 +22,7 @@ class Answer(enum.Enum):
         "a handler that updates= does not name reads its clock; "
         "@leads_to(..., fair=eventual_synchrony()) can check such replicas"
     )
-    KEEPS_CHANGING = (
-        "the values kept changing; name each step or client that writes with updates="
-    )
+    KEEPS_CHANGING = "the values kept changing; name each step or client that writes with updates="
     RAISES = "a handler raised an exception on the way"
     NEEDS_WRITE = "they stay different without a step that may be a write"
     RULED_OUT = "`assuming` rules out a delivery or the end of a fault on the way"

@@ -101,7 +101,11 @@ class Repairs:
 
 
 class RepairSteps(StepsWithoutUpdates):
-    """The steps of `replicas` that are on the list, given the observed `writers`."""
+    """The steps of `replicas` that are on the list, given the observed `writers`.
+
+    Attributes:
+        silent: The slots of the processes that rule 1 allows no message.
+    """
 
     def __init__(self, replicas: Replicas, writers: Writers) -> None:
         steps = replicas.steps
@@ -111,7 +115,7 @@ class RepairSteps(StepsWithoutUpdates):
         self._has_names = replicas.updates is not None
         self._writing = steps.sources | writers.all
         self._write_requests = {source.what for source in self._writing if source.kind == "request"}
-        self._silent = {slot for slot in range(len(self.tables.names)) if self._is_silent(slot)}
+        self.silent = {slot for slot in range(len(self.tables.names)) if self._is_silent(slot)}
 
     def over(self, tables: Tables) -> Steps:
         return RepairSteps(self._all.over(tables), self._writers)
@@ -121,7 +125,7 @@ class RepairSteps(StepsWithoutUpdates):
         if not self._has_names or self._write_requests:
             return False
         unnamed = {source.what for source in self._writing} - {it.what for it in self.sources}
-        if unnamed or not self._silent <= self._clients:
+        if unnamed or not self.silent <= self._clients:
             return False
         for slot in set(range(len(self.tables.names))) - self._clients:
             for kind in classes_at(self.tables, slot):
@@ -155,7 +159,7 @@ class RepairSteps(StepsWithoutUpdates):
         self, slot: int, state: int, cause: int | Event, sent: list[int]
     ) -> Source | None:
         """Return the source for which the step is not on the list if it sends `sent`."""
-        if sent and slot in self._silent:
+        if sent and slot in self.silent:
             return self.client_at(slot)
         for request in map(self.runs.class_of, sent):
             if request in self._write_requests and not self._serves_write(slot, state, cause):
@@ -251,8 +255,10 @@ class _FinishingSteps(RepairSteps):
         return [it for it in outcomes if self.count_begun_writes(slot, it[0].state) <= count]
 
     def _continues_write(self, slot: int, state: int, cause: int | Event) -> bool:
+        # The end of a connection may continue several runs, of which only some are writes.
         runs = self.runs.continued_by(slot, state, cause)
-        return bool(runs) and all(self._is_begun_write(slot, run) for run in runs)
+        writes = [run for run in runs if self._write_of(slot, run)]
+        return bool(writes) and all(self._is_begun_write(slot, run) for run in writes)
 
     def _is_begun_write(self, slot: int, run: MethodRun) -> bool:
         if slot in self._clients or self.is_between_writes(slot, run):

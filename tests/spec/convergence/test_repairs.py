@@ -2,11 +2,13 @@
 
 import ast
 import re
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from happysim import (
+    Faults,
     Node,
     Script,
     Timing,
@@ -23,6 +25,7 @@ from happysim import (
     uniform,
 )
 from happysim.invariants import converges
+from happysim.networks import tcp
 from happysim.proofs import state_sets
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
@@ -361,3 +364,46 @@ carts_agree = converges(two_calls, value="has_item", updates="user")
 def test_a_replay_does_not_take_the_next_call_for_a_repair():
     trace = trace_of(shrink(check(carts_agree, by=bfs())))
     assert replay(trace, Path(__file__).parents[3]).broken
+
+
+class Gossiping(Cart):
+    def on_start(self, host):
+        host.set_timer("gossip")
+
+    @on.timer("gossip")
+    def gossip(self, host):
+        if self.has_item:
+            self.tell(host)
+        host.set_timer("gossip")
+
+
+@pytest.mark.parametrize("updates", [None, "user"])
+def test_gossip_is_proved_although_a_client_calls_forever(updates):
+    assert is_proved(verdict_of(shop, updates, state_sets(), cart=Gossiping, user=carts.Calling))
+
+
+class Reconnecting(Cart):
+    """Its write and its gossip may both wait on a connection that ends."""
+
+    async def on_start(self, host):
+        if self.name == "a":
+            await host.gather(self.buy(host), self.gossip(host))
+
+    async def buy(self, host):
+        await host.sleep(1)
+        self.has_item = True
+        with suppress(ConnectionError):
+            await host.call("b", Cart.read())
+
+    async def gossip(self, host):
+        while True:
+            await host.sleep(1)
+            with suppress(ConnectionError):
+                await host.call("b", Cart.add() if self.has_item else Cart.read())
+
+
+def test_the_end_of_a_connection_lets_a_named_write_finish():
+    def connected():
+        return World.of(*map(Reconnecting, "ab"), network=tcp(), faults=Faults(resets=1))
+
+    assert is_proved(verdict_of(connected, "buy"))

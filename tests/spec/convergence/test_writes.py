@@ -6,7 +6,7 @@ from happysim import Node, World, action, message, on, remote
 from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.convergence.replicas import Replicas, Subject
 from happysim.spec.convergence.updates import Updates
-from happysim.spec.convergence.writes import observed_writers
+from happysim.spec.convergence.writes import changes_own_value, observed_writers
 
 
 @message
@@ -49,16 +49,19 @@ class Ticking(Cell):
         host.set_timer("tick")
 
 
-def writers_of(*nodes, updates=None):
-    """Return what `observed_writers` finds. A single class stands for the replicas a and b."""
-    if isinstance(nodes[0], type):
-        nodes = nodes[0]("a"), nodes[0]("b"), *nodes[1:]
+def replicas_of(world, updates=None):
     subject = Subject(
         lambda node: (node.value,) if issubclass(node.__class__, Cell) else (),
         lambda kind: issubclass(kind, Cell),
     )
-    rule = ContinuationRule.of(World.of(*nodes).tables)
-    return observed_writers(Replicas(rule, subject, updates))
+    return Replicas(ContinuationRule.of(world.tables), subject, updates)
+
+
+def writers_of(*nodes, updates=None):
+    """Return what `observed_writers` finds. A single class stands for the replicas a and b."""
+    if isinstance(nodes[0], type):
+        nodes = nodes[0]("a"), nodes[0]("b"), *nodes[1:]
+    return observed_writers(replicas_of(World.of(*nodes), updates))
 
 
 def seen(*nodes, has_names=True):
@@ -382,3 +385,33 @@ def test_but_not_an_answer_or_the_message_of_another_node():
             host.send("a", Set(1))
 
     assert not writers_of(Reading, User("user")).requests
+
+
+# -- a change of the own value ---------------------------------------------------------------------
+
+
+class Delaying(Cell):
+    holds_lock: bool = False
+
+    async def on_start(self, host):
+        if self.holds_lock:
+            async with host.lock():
+                await host.until(lambda: False)
+
+    @action
+    def add(self, host):
+        host.start(self.write(host))
+
+    async def write(self, host):
+        async with host.lock():
+            self.value = 1
+
+
+@pytest.mark.parametrize("holds_lock", [False, True])
+def test_a_step_changes_its_own_value_through_a_method_that_it_starts(holds_lock):
+    world = World.of(Delaying("a", holds_lock=holds_lock), Cell("b"))
+    replicas = replicas_of(world)
+    state = world.state_number(0)
+    [add] = replicas.events(0, state)
+    assert changes_own_value(replicas, 0, state, add, counts_locks=True)
+    assert changes_own_value(replicas, 0, state, add) != holds_lock
