@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.project import Project
 
-IMPORTS = "from happysim import *\n"
+IMPORTS = "from happysim import *\nfrom happysim.invariants import converges\n"
 
 
 class Case(NamedTuple):
@@ -208,6 +208,48 @@ HEARS = """
 def ends(world):
     return world["b"].has_heard in (False, True)
 """
+GOSSIP = """
+@message
+class Items:
+    items: frozenset
+
+class Main(Node):
+    items: frozenset = frozenset()
+    def on_start(self, host):
+        host.set_timer("write", seconds=1)
+    @on.timer("write")
+    def write(self, host):
+        self.items |= {self.name}
+    @action
+    def gossip(self, host):
+        host.broadcast(Items(self.items))
+    @on(Items)
+    def merge(self, host, sender, news):
+        self.items |= news.items
+"""
+GOSSIP_BY_CALLS = """
+class Main(Node):
+    items: frozenset = frozenset()
+    def on_start(self, host):
+        host.start(self.write(host))
+    async def write(self, host):
+        await host.sleep(1)
+        self.items |= {self.name}
+    @action
+    async def gossip(self, host):
+        await host.call(host.peers[0], Main.merge(self.items))
+    @remote
+    def merge(self, host, items):
+        self.items |= items
+"""
+AGREES = """
+def pair():
+    return World.of(Main("a"), Main("b"))
+
+ends = converges(pair, value="items",
+    #ADVICE
+)
+"""
 PLAIN = {"prefix": "", "wait": "pass"}
 WAITING = {"prefix": "async ", "wait": "await host.sleep(1)"}
 TIMER = POSTPONED.format(arguments='"expire"', name="expire", data="")
@@ -263,6 +305,7 @@ def ends(world):
         options=("--by", "bfs"),
     ),
     "synchrony": Case(r"; fair=(eventual_synchrony\(\)) rules", GIVES_UP, RETRIES, goal()),
+    "updates": Case(r"""(updates=("[^"]*"|\[.*?\]))""", GOSSIP, GOSSIP_BY_CALLS, AGREES),
     "broadcast": Case(
         r"write host.broadcast\(message, (to=.*?)\)",
         BROADCAST.format(**PLAIN),
