@@ -11,7 +11,6 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from happysim.model.client_role import Role, has_lanes, role_of
-from happysim.model.waiting.open_calls import calls_in, lanes_in
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.client_history.impossible import ImpossibleHistory
 
@@ -77,7 +76,8 @@ def open_operations(world: Any) -> list[OpenOperation]:
         if not is_given_up and lane != client:
             # After a crash, only the node's state shows that it no longer has this lane.
             node = world[client]
-            is_given_up = not (node.is_up and has_lanes(node.__class__) and lane in lanes_in(node))
+            has_own_lanes = node.is_up and has_lanes(node.__class__)
+            is_given_up = not (has_own_lanes and lane in _open_calls().lanes_in(node))
         calls = history.of(lane)
         found.append(OpenOperation(client, lane, len(calls) - 1, calls[-1].operation, is_given_up))
     return found
@@ -92,10 +92,16 @@ def has_waiting_node(world: Any, reads_history: bool = True) -> bool:
         if not role_of(kinds[0]).is_client or not (node := world[name]).is_up:
             continue
         if has_lanes(node.__class__):
-            if lanes_in(node) or calls_in(node):
+            if _open_calls().lanes_in(node) or _open_calls().calls_in(node):
                 return True
         elif reads_history:
             with suppress(ImpossibleHistory):  # Only a property that reads the history says so.
                 if name in world.history.open:
                     return True
     return False
+
+
+def _open_calls() -> Any:
+    from happysim.model.waiting import open_calls  # noqa: PLC0415 - few models need it
+
+    return open_calls
