@@ -14,7 +14,8 @@ election forever. The timer must still fire only if a `strongly_fair` rule names
 
 A handler that can go on is as urgent as a message: no `patient` rule holds it back, and each lets
 it go first. It is strongly fair, because its condition may be true only now and then, and only a
-message that arrives in that very instant could overtake it.
+message that arrives in that very instant could overtake it. It is not a timeout, so `unfair`
+covers it only if that names its node.
 """
 
 from __future__ import annotations
@@ -81,6 +82,8 @@ class Label(NamedTuple):
         """Return whether `rule` applies. The names in `taken` mean other steps than waits."""
         if rule.how == "eventual_synchrony":
             return self.kind in REPAIRS
+        if self.is_wake and rule.how == "unfair":
+            return self.node in rule.steps
         if not self.kind.is_fault and (not rule.steps or self.node in rule.steps):
             return True
         words = [self.kind.value] if self.kind.is_fault else [self.kind.value, self.name]
