@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from happysim import Node, World, always, bfs, check
+from happysim.search.checkpoint import Checkpoint
 from tests.support.kernels import needs_native
 from tests.support.project import Project
 
@@ -60,3 +62,27 @@ def test_a_search_starts_over_from_a_checkpoint(project):
     )
     assert said.code == 1, said.err
     assert "so the search started over" in said.out
+
+
+@needs_native
+def test_it_starts_over_even_if_the_steps_look_the_same(tmp_path, monkeypatch):
+    # The digests of a checkpoint leave out the locals, which a property may have read.
+    class Sleeper(Node):
+        async def on_start(self, host):
+            for _ in (number for number in range(4)):
+                await host.sleep(1)
+
+    def resumed_notes():
+        prop = always(lambda: World.of(Sleeper("a")))(lambda world: True)
+        check(prop, by=bfs(checkpoint=path, every=1e-9), workers=1)
+        return check(prop, by=bfs(resume=path), workers=1).notes
+
+    def restore_as_old(checkpoint, to):
+        del checkpoint.head["wakes"]
+        restore(checkpoint, to)
+
+    path = tmp_path / "sleeper.checkpoint"
+    restore = Checkpoint.restore
+    assert not any("started over" in note for note in resumed_notes())
+    monkeypatch.setattr(Checkpoint, "restore", restore_as_old)
+    assert any("started over" in note for note in resumed_notes())

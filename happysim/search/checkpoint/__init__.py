@@ -208,14 +208,15 @@ class Checkpoint:
             self._compare(given)
             redo(given.tables, entries, self.head["digests"])
 
+        if "wakes" not in self.head and to.tables.has_waiting_handlers:
+            # Up to 0.10.0, a handler went on in the step that woke it. It also saved other locals,
+            # which the digests do not show.
+            old = replace(to.search.scenario, has_old_wakes=True)
+            self._compare(replace(to, search=replace(to.search, scenario=old)))
+            raise LacksSteps("the exact steps of handlers that wait")
         try:
             attempt(to)
         except CheckpointError:
-            if "wakes" not in self.head and to.tables.has_waiting_handlers:
-                # Up to 0.10.0, a handler went on in the step that woke it.
-                old = replace(to.search.scenario, has_old_wakes=True)
-                self._compare(replace(to, search=replace(to.search, scenario=old)))
-                raise LacksSteps("the states between a handler and one that it wakes") from None
             if "all_crashes" in self.head:
                 raise
             # Up to 0.4.0, an adopted object's monotonic clock showed the wall clock's time.
