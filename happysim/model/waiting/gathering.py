@@ -88,6 +88,9 @@ class Gatherer(TaskList):
         index = self._caller_of(part)
         frames, wait, origin, locks, _, lane = self._tasks[index]
         if error is not None and not wait.return_exceptions:
+            # Only this step has the frames that show a misuse. The caller may catch it in the next.
+            if not isinstance(error, AssertionError | OSError):
+                self._host._log_error(error, is_returned=True)
             self._detach(index, error)
             self._wake(index, error=error)
             return
@@ -170,8 +173,10 @@ class Gatherer(TaskList):
         if type(wait) is not Gathering:
             if wait is not None:
                 self._wake(index)
-            wake = self._ready[index].wake
-            self._ready[index] = Woken(None, CancelledError(), True, True, wake)
+            woken = self._ready[index]
+            if isinstance(woken.error, AssertionError):  # The cancellation takes its place.
+                self._host._log_error(woken.error, is_returned=True)
+            self._ready[index] = Woken(None, CancelledError(), True, True, woken.wake)
             return
         self._set_wait(index, wait._replace(is_cancelled=True))
         for part in self._parts_of(wait):

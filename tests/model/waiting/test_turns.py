@@ -14,12 +14,15 @@ from happysim import (
     bfs,
     check,
     durable,
+    eventually,
     leads_to,
     quiescent,
     remote,
     replay,
     step_always,
     swarm,
+    unfair,
+    weakly_fair,
 )
 from tests.support.waiting import LockServer, LockUser, Store, after, endings, verdict
 
@@ -276,3 +279,48 @@ def test_a_schedule_may_leave_out_the_steps_of_woken_handlers():
     assert relayed().after(*schedule)["s"].timers == ("wake-in 'note'",)
     prop = always(relayed)(lambda world: not world["s"].is_hit)
     assert check(prop, by=replay(schedule)).broken
+
+
+def test_the_caller_of_a_gather_may_expect_a_failed_assertion_of_its_part():
+    class Expecting(Node):
+        has_failed: bool = False
+
+        async def part(self, host):
+            assert self.has_failed
+
+        async def on_start(self, host):
+            try:
+                await host.gather(self.part(host))
+            except AssertionError:
+                self.has_failed = True
+
+    prop = quiescent(lambda: World.of(Expecting("a")))(lambda world: world["a"].has_failed)
+    found = check(prop, by=bfs(), workers=1)
+    assert found.holds
+    assert not any(note.fails_strict for note in found.notes)
+
+
+@pytest.mark.parametrize(
+    ("fair", "holds"),
+    [
+        ([unfair("fire")], True),
+        ([unfair(), weakly_fair("deliver")], True),
+        ([unfair("a"), weakly_fair("deliver")], False),
+    ],
+)
+def test_a_handler_must_go_on_unless_its_node_is_unfair(fair, holds):
+    class Asker(Node):
+        is_done: bool = False
+
+        async def on_start(self, host):
+            await host.call("s", Store.echo(1))
+            host.start(self.finish(host))
+
+        async def finish(self, host):
+            self.is_done = True
+
+    def pair():
+        return World.of(Asker("a"), Store("s"))
+
+    prop = eventually(pair, fair=fair)(lambda world: world["a"].is_done)
+    assert check(prop, by=bfs(), workers=1).holds is holds
