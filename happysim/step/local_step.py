@@ -217,7 +217,8 @@ def described(where: str, error: BaseException, handler: Any = None, advice: str
         # Saved traces name the class `LookupError`.
         kind = LookupError if isinstance(error, NoReceiver) else type(error)
         where = getattr(error, "happysim_where", where)
-        return RaisedByArgument(where, f"{kind.__name__}: {error}{advice}", place)
+        problem = str(error).removeprefix(f"{where}, ")
+        return RaisedByArgument(where, f"{kind.__name__}: {problem}{advice}", place)
     text = "".join(traceback.format_exception_only(error)).strip()
     message = getattr(error, "happysim_waits", text + advice)
     return Raised(getattr(error, "happysim_where", where), message, place, is_deadlock)

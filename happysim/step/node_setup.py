@@ -20,6 +20,7 @@ from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.call_limit import limited
 from happysim.step.node_disk import NodeDisk
 from happysim.step.node_fields import freeze_fields
+from happysim.step.usage.caught_calls import watch_wrong_calls
 from happysim.step.usage.declarations import check_class
 
 _T = TypeVar("_T")
@@ -55,6 +56,7 @@ class NodeSetup:
         # Intercept clocks, randomness and I/O, even if the class has imported such a function.
         watch()
         watch_assertions()
+        watch_wrong_calls(self.kind)
         rebind_from(self.kind)
         # How often each handler or guard has run, and the actions that have been taken.
         self._calls: dict[Hashable, int] = {}

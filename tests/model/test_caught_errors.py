@@ -1,6 +1,7 @@
 """No handler or script can hide an error of happysim, or a violation by an argument."""
 
 import asyncio
+import functools
 import sys
 from contextlib import suppress
 
@@ -166,6 +167,45 @@ def test_a_plain_handler_cannot_hide_an_error(hide, by):
     assert sys.gettrace() in (None, TRACER)
 
 
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize("hide", [by_exception, by_bare_except, by_suppress, by_other_exception])
+@pytest.mark.parametrize(
+    "attempt", [lambda host: host.sned("s", Ping()), lambda host: host.send(Ping())]
+)
+def test_a_plain_handler_cannot_hide_a_call_of_the_wrong_form(attempt, hide, by):
+    with pytest.raises(ProtocolError, match=r"host\.send\(to, message"):
+        verdict_on(plain_node(hide, attempt), by=by)
+
+
+def test_a_decorator_cannot_hide_that_a_node_is_taken_for_its_host():
+    def quiet(handler):
+        @functools.wraps(handler)
+        def wrapper(self, host):
+            with suppress(Exception):
+                handler(self, host)
+
+        return wrapper
+
+    class Confused(Node):
+        @action
+        @quiet
+        def go(self, host):
+            self.send("s", Ping())
+
+    with pytest.raises(ProtocolError, match=r"write host\.send"):
+        verdict_on(Confused("n"))
+
+
+def test_a_plain_handler_may_probe_its_host_and_catch_its_own_errors():
+    def probe(host):
+        try:
+            return host.logger
+        except AttributeError:
+            by_exception(len, host)
+
+    assert verdict_on(plain_node(plainly, probe)).holds
+
+
 def test_a_handler_cannot_hide_that_it_has_no_clock():
     with pytest.raises(NoClock):
         verdict_on(plain_node(by_exception, lambda host: host.now))
@@ -262,6 +302,49 @@ def test_a_gather_cannot_return_an_error(attempt):
         verdict_on(gathering_node(attempt))
 
 
+def node_around_gather(attempt):
+    """Its caller catches the exception of a part in a later step."""
+
+    class Gathering(Node):
+        async def part(self, host):
+            await host.sleep(1)
+            attempt(host)
+
+        async def on_start(self, host):
+            try:
+                await host.gather(self.part(host))
+            except Exception:
+                return
+
+    return Gathering("n")
+
+
+def cancelled_node(attempt):
+    """Its caller is cancelled before it gets the exception of a part."""
+
+    class Cancelled(Node):
+        async def on_start(self, host):
+            await host.gather(self.part(host))
+
+        async def part(self, host):
+            await host.sleep(1)
+            host.start(self.stop(host))
+            attempt(host)
+
+        async def stop(self, host):
+            host.cancel(self.on_start)
+
+    return Cancelled("n")
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize("make", [node_around_gather, cancelled_node])
+@pytest.mark.parametrize("attempt", [lambda host: host.slep(1), lambda host: host.send(Ping())])
+def test_the_caller_of_a_gather_cannot_hide_an_error(attempt, make, by):
+    with pytest.raises(ProtocolError, match=r"host\.(sleep|send)\("):
+        verdict_on(make(attempt), by=by)
+
+
 def test_a_spawned_node_cannot_hide_an_error():
     async def main():
         world = World.of(Server("s"), plain_node(by_exception, send_list))
@@ -293,6 +376,7 @@ def test_a_bad_argument_is_a_violation_even_if_it_is_caught(text, by):
     verdict = verdict_on(plain_node(by_exception, BAD_ARGUMENTS[text]), by=by)
     assert isinstance(verdict, Broken)
     assert verdict.reason.startswith("Plain.go on n raised")
+    assert verdict.reason.count("Plain.go") == 1
     assert text in verdict.reason
     assert "test_caught_errors.py" in verdict.reason
 
@@ -436,6 +520,8 @@ def has_warning(verdict):
         lambda: plain_node(by_suppress, fail),
         lambda: waiting_node(fail),
         lambda: gathering_node(fail),
+        lambda: node_around_gather(fail),
+        lambda: cancelled_node(fail),
         lambda: script_with(lambda: fail(Server("s"))),
     ],
 )

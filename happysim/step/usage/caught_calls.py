@@ -1,0 +1,70 @@
+"""Logs the exceptions that Python raises for `host.sned()` or `host.send()` in plain functions.
+
+No code of happysim runs for such a call, so `except Exception` could hide it. As for assertions,
+the `__init__` of the exception reports it. That slows these exceptions in the whole process, so it
+is set up only for a class with a call that looks wrong. The source thus chooses what is watched,
+and `exceptions.py` judges what is raised.
+"""
+
+from __future__ import annotations
+
+import ast
+import sys
+from builtins import id  # A check for determinism replaces the builtin.
+from functools import cache, lru_cache
+from types import CodeType
+
+from happysim.model.caught_errors import log_error
+from happysim.model.host import Host
+from happysim.model.node import Node
+from happysim.sandbox.cpython import nested_code, set_special_method
+from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.reachable_code import ReachableCode
+from happysim.step.usage.declarations import users_methods
+from happysim.step.usage.exceptions import HOST
+from happysim.step.usage.interfaces import unfit_arguments
+from happysim.step.usage.source import nodes_of
+
+# By `id`: all code of the classes that are watched. Python 3.11 creates an exception only in the
+# function that catches it.
+_WATCHED: dict[int, CodeType] = {}
+
+
+@lru_cache(maxsize=256)
+def watch_wrong_calls(kind: type[Node]) -> None:
+    """Log the `AttributeError` and `TypeError` of the code of `kind`, if it may hide a misuse."""
+    reached = sandboxed(None, ReachableCode, users_methods(kind), [kind])
+    outermost = [function.__code__ for function in reached.functions]
+    codes = [code for outer in outermost for code in nested_code(outer)]
+    if not any(code.co_exceptiontable for code in codes):
+        return
+    if any(_looks_wrong(node, kind) for code in outermost for node in nodes_of(code)):
+        _WATCHED.update({id(code): code for code in codes})
+        _report_creation(AttributeError)
+        _report_creation(TypeError)
+
+
+def _looks_wrong(node: ast.AST, kind: type[Node]) -> bool:
+    """Return whether the expression `node`, in the code of `kind`, seems to misuse the host."""
+    match node:
+        case ast.Attribute(ast.Name("host"), name):
+            return not hasattr(Host, name)
+        case ast.Attribute(ast.Name("self"), name):
+            is_own = hasattr(kind, name) or name in ("name", *kind.happysim_fields)
+            return hasattr(Host, name) and not is_own
+        case ast.Call(ast.Attribute(ast.Name("host"), name)) if HOST.has_method(name):
+            return bool(unfit_arguments(node, getattr(Host, name)))
+    return False
+
+
+@cache
+def _report_creation(kind: type[Exception]) -> None:
+    initialize = kind.__init__
+
+    def record(error: Exception, /, *arguments: object, **keywords: object) -> None:
+        initialize(error, *arguments, **keywords)
+        creator = sys._getframe().f_back
+        if creator is not None and id(creator.f_code) in _WATCHED:
+            log_error(error)
+
+    set_special_method(kind, "__init__", record)
