@@ -134,6 +134,8 @@ SET_ASIDE = "exception set aside"
 LIKELY_BUG = "likely bug set aside"
 # The `detail` of the warning that a program has caught a failed assertion.
 CAUGHT_ASSERTION = "caught assertion"
+# The `detail` of the warning that `is` may meet a copy of a constant.
+COPIED_CONSTANT = "copied constant"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"
 # The `detail` of a note that names the simulated run of a counterexample, before any shrinking.

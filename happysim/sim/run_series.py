@@ -18,7 +18,16 @@ from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
 from happysim.model.external_control import children_stopped
-from happysim.model.note import CAUGHT_ASSERTION, FOUND_IN, Note, NoteKind, as_notes, info, vacuous
+from happysim.model.note import (
+    CAUGHT_ASSERTION,
+    COPIED_CONSTANT,
+    FOUND_IN,
+    Note,
+    NoteKind,
+    as_notes,
+    info,
+    vacuous,
+)
 from happysim.model.program_control import SimulatedCost
 from happysim.model.raised import is_deadlock
 from happysim.model.uncaught import UNCAUGHT, Uncaught
@@ -723,5 +732,6 @@ def _unevaluated(prop: Property) -> Note:
 def _assumed_by_classes(world: World) -> tuple[str, ...]:
     kinds = [version.kind for node in world.tables.nodes for version in (node, *node.upgrades)]
     notes = {note for process in world.tables.processes for note in process.site.assumed}
-    caught = [note for note in notes if getattr(note, "detail", None) == CAUGHT_ASSERTION]
-    return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(caught))
+    details = (CAUGHT_ASSERTION, COPIED_CONSTANT)
+    warnings = [note for note in notes if getattr(note, "detail", None) in details]
+    return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(warnings))
