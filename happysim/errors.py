@@ -40,6 +40,10 @@ class BadArgument(ProtocolError):
     other values, so a check reports this as a violation, even if the handler catches it.
     """
 
+    def text_within(self, handler: str) -> str:
+        """Return the message for a sentence that has named the `handler` already."""
+        return str(self).removeprefix(f"{handler}, ")
+
 
 class NoReceiver(BadArgument, LookupError):
     """The receiver of a message is None, or an unknown name that may have rotted on a disk."""

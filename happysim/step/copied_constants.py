@@ -7,16 +7,17 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import lru_cache
+from dataclasses import is_dataclass
+from enum import Enum
 from typing import NamedTuple
 
+from happysim.content.codec import cache_by_class
 from happysim.content.freeze import Frozen, freeze
 from happysim.content.snapshots.identity_use import compared_globals, is_trusted
 from happysim.errors import FreezeError
 from happysim.model.node import Node
 from happysim.model.note import COPIED_CONSTANT, Note, NoteKind
 from happysim.model.program_node import is_program
-from happysim.model.waiting.compiler.values import has_identity
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.step.usage.declarations import users_methods
@@ -29,18 +30,25 @@ class Compared(NamedTuple):
     warning: Note
 
 
-@lru_cache(maxsize=256)
+@cache_by_class
 def compared_by(kind: type[Node]) -> tuple[Compared, ...]:
-    """Return the immutable constants with which the code of `kind` compares by `is`."""
+    """Return the constants with which the code of `kind` compares by `is`."""
     if is_program(kind) or kind.happysim_adopts:  # A snapshot keeps such constants.
         return ()
     found = []
     for function in sandboxed(None, ReachableCode, users_methods(kind), [kind]).functions:
         for value, name in () if is_trusted(function) else compared_globals(function):
-            if has_identity(value):
+            if _is_copied(value):
                 with suppress(FreezeError):  # Then no state can have it.
                     found.append(Compared(freeze(value), _warning(function.__qualname__, name)))
     return tuple(found)
+
+
+def _is_copied(value: object) -> bool:
+    """Return whether a state gives back another object for `value`."""
+    if isinstance(value, Enum | type):
+        return False
+    return is_dataclass(value) or (isinstance(value, tuple | frozenset) and len(value) > 0)
 
 
 def _warning(function: str, name: str) -> Note:

@@ -217,7 +217,7 @@ def described(where: str, error: BaseException, handler: Any = None, advice: str
         # Saved traces name the class `LookupError`.
         kind = LookupError if isinstance(error, NoReceiver) else type(error)
         where = getattr(error, "happysim_where", where)
-        problem = str(error).removeprefix(f"{where}, ")
+        problem = error.text_within(where)
         return RaisedByArgument(where, f"{kind.__name__}: {problem}{advice}", place)
     text = "".join(traceback.format_exception_only(error)).strip()
     message = getattr(error, "happysim_waits", text + advice)

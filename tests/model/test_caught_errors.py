@@ -196,6 +196,21 @@ def test_a_decorator_cannot_hide_that_a_node_is_taken_for_its_host():
         verdict_on(Confused("n"))
 
 
+@pytest.mark.parametrize("by", ENGINES)
+def test_nor_can_a_function_inside_a_handler_that_waits(by):
+    class Nesting(Node):
+        async def on_start(self, host):
+            def notify():
+                with suppress(Exception):
+                    host.sned("s", Ping())
+
+            await host.sleep(1)
+            notify()
+
+    with pytest.raises(ProtocolError, match=r"^Nesting.* there is no host\.sned"):
+        verdict_on(Nesting("n"), by=by)
+
+
 def test_a_plain_handler_may_probe_its_host_and_catch_its_own_errors():
     def probe(host):
         try:

@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import ast
 import sys
-from builtins import id  # A check for determinism replaces the builtin.
-from functools import cache, lru_cache
+from functools import cache
 from types import CodeType
 
+from happysim.content.codec import cache_by_class
 from happysim.model.caught_errors import log_error
 from happysim.model.host import Host
 from happysim.model.node import Node
@@ -25,12 +25,12 @@ from happysim.step.usage.exceptions import HOST
 from happysim.step.usage.interfaces import unfit_arguments
 from happysim.step.usage.source import nodes_of
 
-# By `id`: all code of the classes that are watched. Python 3.11 creates an exception only in the
-# function that catches it.
-_WATCHED: dict[int, CodeType] = {}
+# The file and the name of each function of the watched classes, which a compiled method keeps.
+# Python 3.11 creates an exception only in the function that catches it.
+_WATCHED: set[tuple[str, str]] = set()
 
 
-@lru_cache(maxsize=256)
+@cache_by_class
 def watch_wrong_calls(kind: type[Node]) -> None:
     """Log the `AttributeError` and `TypeError` of the code of `kind`, if it may hide a misuse."""
     reached = sandboxed(None, ReachableCode, users_methods(kind), [kind])
@@ -39,9 +39,13 @@ def watch_wrong_calls(kind: type[Node]) -> None:
     if not any(code.co_exceptiontable for code in codes):
         return
     if any(_looks_wrong(node, kind) for code in outermost for node in nodes_of(code)):
-        _WATCHED.update({id(code): code for code in codes})
+        _WATCHED.update(map(_place_of, codes))
         _report_creation(AttributeError)
         _report_creation(TypeError)
+
+
+def _place_of(code: CodeType) -> tuple[str, str]:
+    return code.co_filename, code.co_name
 
 
 def _looks_wrong(node: ast.AST, kind: type[Node]) -> bool:
@@ -64,7 +68,7 @@ def _report_creation(kind: type[Exception]) -> None:
     def record(error: Exception, /, *arguments: object, **keywords: object) -> None:
         initialize(error, *arguments, **keywords)
         creator = sys._getframe().f_back
-        if creator is not None and id(creator.f_code) in _WATCHED:
+        if creator is not None and _place_of(creator.f_code) in _WATCHED:
             log_error(error)
 
     set_special_method(kind, "__init__", record)
