@@ -62,10 +62,9 @@ def _warning(function: str, name: str) -> Note:
 def copy_warnings(kind: type[Node], fields: tuple[Frozen, ...], message: Frozen) -> Iterator[Note]:
     """Yield the warnings for a step of `kind` that begins with these `fields` and `message`."""
     # While a handler waits, the fields keep their identities.
-    if kind.happysim_routines is not None:
-        _, *tasks = fields[kind.happysim_fields.index("awaiting")]  # type: ignore[misc]
-        if tasks:
-            fields = ()
+    by_name = dict(zip(kind.happysim_fields, fields, strict=True))
+    if kind.happysim_routines is not None and by_name["awaiting"] != freeze(()):
+        fields = ()
     for constant in compared_by(kind):
         if _holds((*fields, message), constant.frozen):
             yield constant.warning
