@@ -158,6 +158,21 @@ class _Trials:
         agreements += self._try(run.point, None)  # The nodes may have written as they started.
         for agreed in agreements[:_STARTS_MAX]:
             self._try_steps(agreed, are_alike=False)
+            self._try_other_nodes(run.point, agreed)
+
+    def _try_other_nodes(self, first: Point, agreed: Point) -> None:
+        """Let each node that is not a replica start at `agreed`, as it does at `first`."""
+        for message in first.flight:
+            slot = self._replicas.tables.envelopes.values[message].source
+            if slot in self._steps.replicas:
+                continue
+            states = list(agreed.states)
+            states[slot] = first.states[slot]
+            with until_given_up():
+                run = _Trial(self._replicas, Point(tuple(states), (message,)))
+                run.drain()
+                if run.changes:
+                    self._note(self._steps.client_at(slot), run, may_be_gossip=False)
 
     def _try_messages(self, first: Point, are_alike: bool) -> Point:
         """Try each message of `first` alone. Return the state after those that do not write."""
@@ -217,11 +232,11 @@ class _Trials:
                     changes = run.changes
                     are_equal = replicas.are_equal(run.values)
                     is_own = changes_own_value(replicas, slot, run.states[slot], event)
-                    if is_own and not are_equal and number < _ROUNDS // 2:
+                    is_outside = slot not in self._steps.replicas
+                    if (is_own or is_outside) and not are_equal and number < _ROUNDS // 2:
                         continue  # It may undo the write, so gossip goes first.
                     run.take_turn(slot, event)
                     if run.changes > changes and are_equal and (is_at_rest or changes):
-                        is_outside = slot not in self._steps.replicas
                         self._note(source, run, not (is_own or are_alike or is_outside))
                         return True
         return False

@@ -285,6 +285,36 @@ def test_an_action_is_also_tried_after_one_write():
     assert seen(Clearing) == {"add", "clear"}
 
 
+def test_so_is_the_start_of_a_node_that_is_not_a_replica():
+    class Clearing(Node):
+        async def on_start(self, host):
+            await host.call("a", Cell.get())
+            host.send("a", Set(0))
+
+    assert seen(Adding, Clearing("user")) == {"add", "user"}
+
+
+def test_and_its_timer_waits_until_that_write_has_spread():
+    class Gossiping(Ticking):
+        @action
+        def add(self, host):
+            self.value = 1
+
+        def tick(self, host):
+            host.broadcast(Share(self.value))
+
+    class Clearing(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            Cell.set_all(self, host, 0)
+
+        @on(Share)
+        def ignore(self, host, sender, share):
+            pass
+
+    assert seen(Clearing("user"), Gossiping("a"), Gossiping("b")) == {"add", "on_start"}
+
+
 def test_also_if_the_nodes_write_as_they_start():
     class Clearing(Ticking):
         def tick(self, host):
