@@ -163,7 +163,8 @@ def note_on_cycles(name: str, tables: Tables) -> Note:
     if not doubts:
         return info(text, "", name)
     text += f", and assumes that one ends if this can end it: {', '.join(doubts)}"
-    return assumption(f"{text}; every_call_is_answered checks that", "no lasting cycle", name)
+    brief = "a cycle of waits ends if it can"
+    return assumption(f"{text}; every_call_is_answered checks that", brief, name)
 
 
 def _doubts(tables: Tables) -> Iterator[str]:

@@ -58,15 +58,11 @@ def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Chang
         # Within one run most cells have the same number, so their fields need no comparison.
         if before.tables is after.tables and before.cells[slot] == after.cells[slot]:
             continue
-        # By position and not by name: a node may declare a field called `status` of its own. Only
-        # `unsynced` may be missing, and it comes last.
-        pairs = zip_longest(
-            _texts(before, slot, after), _texts(after, slot, before), fillvalue=("unsynced", "[]")
-        )
+        pairs = _paired(_texts(before, slot, after), _texts(after, slot, before))
         old, new = fields_of(before, slot), fields_of(after, slot)
         is_script = isinstance(before.tables.processes[slot], ScriptProcess)
         skipped = () if repeats else _repeated(after, slot, old, new)
-        for (field, was), (_, now) in pairs:
+        for field, was, now in pairs:
             if field in skipped:
                 continue
             if was != now and is_adopted(old.get(field)) and is_adopted(new.get(field)):
@@ -75,6 +71,16 @@ def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Chang
             elif was != now and not (field == "waiting" and is_script):
                 found.append(Change(name, field, was, now))
     return tuple(found)
+
+
+def _paired(old: list[tuple[str, str]], new: list[tuple[str, str]]) -> list[tuple[str, str, str]]:
+    """Return the name and both texts of each field. After an upgrade, only the `new` ones count."""
+    # Only `unsynced` may be missing in one class, and it comes last.
+    pairs = list(zip_longest(old, new, fillvalue=("unsynced", "[]")))
+    if all(one[0] == other[0] for one, other in pairs):
+        return [(field, was, now) for (field, was), (_, now) in pairs]
+    earlier = dict(old)
+    return [(field, earlier.get(field, "(absent)"), now) for field, now in new]
 
 
 def _repeated(world: World, slot: int, old: dict[str, Frozen], new: dict[str, Frozen]) -> list[str]:

@@ -5,6 +5,7 @@ from contextlib import suppress
 import pytest
 
 from happysim import (
+    Choice,
     Faults,
     Node,
     Script,
@@ -32,6 +33,7 @@ from happysim.content.prng import Random
 from happysim.invariants import converges, fencing_monotonic
 from happysim.objects import KeyValue, Queue, Read, Register, Write
 from happysim.sim.liveness import draw_core
+from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
 from happysim.spec.property import PropertyError
 
@@ -491,3 +493,33 @@ def test_a_swarm_heals_all_clients_but_only_a_majority_of_replicas_that_record()
     core = set(draw_core(Simulation(World.of(*peers, *clients)), Random(1)))
     assert core >= {*"abc"}
     assert len(core & {*"pqs"}) == 2
+
+
+class Hasty(Node, client=True):
+    phase: str = "new"
+
+    async def on_start(self, host):
+        try:
+            await host.call("s", Pinged.ping(), timeout=1)
+            self.phase = "ok"
+        except TimeoutError:
+            self.phase = "late"
+
+
+class Pinged(Node):
+    @remote
+    def ping(self, host): ...
+
+
+def test_a_client_that_calls_late_breaks_no_deadline():
+    def impatient():
+        return World.of(Pinged("s"), Hasty("a"), Hasty("b"))
+
+    def is_in_order(world):
+        return (world["a"].phase, world["b"].phase) != ("late", "ok")
+
+    verdict = check(always(impatient)(is_in_order), workers=1)
+    assert verdict.broken
+    assert not any("call-in" in note for note in verdict.notes)
+    late = [Choice.parse("fire a call-in 'on_start'", at=5 * 10**9)]
+    assert replay_in_time(impatient(), late, complete=False).now == 5 * 10**9

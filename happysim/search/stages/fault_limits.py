@@ -30,6 +30,7 @@ _SIMULATED_AS = {
     "rots": "Rot",
     "misdirects": "Misdirect",
     "resets": "Reset",
+    "upgrades": "Upgrade",
 }
 
 

@@ -19,7 +19,7 @@ from happysim.errors import HappysimError, ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import Note, hint
-from happysim.model.timer import DefaultDelay
+from happysim.model.timer import BEGIN, DefaultDelay, name_of
 from happysim.model.timing import seconds_text
 from happysim.search.schedule import follow_under
 from happysim.search.timing.differences import Differences
@@ -133,7 +133,8 @@ class _Finder:
         """Yield each timer of `steps` that has a declared delay."""
         start, declared = schedule_start(self.world), self.world.tables.declared
         for node, timer, seconds, set_by, ended_by, fires in timer_spans(start, steps):
-            is_known = seconds and (start.is_fresh or set_by)
+            # A client may pause for any time.
+            is_known = seconds and (start.is_fresh or set_by) and name_of(timer) != BEGIN
             if is_known and not isinstance(seconds[0], DefaultDelay):
                 low, high = declared.delay_ns(timer, *seconds)
                 yield TimerLife(node, timer, low, int(high), set_by, ended_by, fires)

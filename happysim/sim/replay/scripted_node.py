@@ -15,7 +15,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.draws import Draw, draws_in
 from happysim.model.picks import distinct_options
 from happysim.model.readings import COPIED, FULL, OF_OBJECT
-from happysim.model.timer import name_among
+from happysim.model.timer import BEGIN, name_among, name_of
 from happysim.sim.given_times import Span
 from happysim.sim.runtime.event_queue import EventQueue, seconds_text
 from happysim.sim.runtime.host import LiveHost
@@ -79,7 +79,8 @@ class ScriptedTimers(Timers):
         _, most = self.spans.get(name_among(name, self.spans), (low, low + span))
         self.deadlines[name] = local = self._local_time(self._event_queue.now)
         # Allow one more nanosecond, because clock readings are rounded down.
-        self._dues[name] = None if most is None else local + most + 1
+        has_deadline = most is not None and name_of(name) != BEGIN
+        self._dues[name] = local + (most or 0) + 1 if has_deadline else None
         self._note_latest(name)
 
     def _note_latest(self, name: str) -> None:
