@@ -157,7 +157,7 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     assumed = assumption(
         tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
     )
-    notes = (*verdict.notes, *report.held_fixed, *filter(None, [assumed]))
+    notes = (*verdict.notes, *report.held_fixed, *tables.assumptions, *filter(None, [assumed]))
     verdict = replace(verdict, notes=as_notes(notes, NoteKind.ASSUMPTION))
     return verdict if declared.assuming is None else assumed_in(verdict, declared.assuming)
 

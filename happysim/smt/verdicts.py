@@ -30,6 +30,8 @@ _COVERED = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.REACHABLE, Sort.NO_RAISE)
 class Prover(Protocol):
     """Checks the properties of one scenario."""
 
+    # Its own copy, whose tables have the steps that it computes.
+    scenario: Scenario
     # The number of calls of property functions.
     evaluations: int
 
@@ -96,7 +98,7 @@ def report_of(
         if verdicts[last].broken:  # The goal may lie beyond the step that raises.
             verdicts |= {prop: Unknown(prop, reason=HANDLER_RAISED) for prop in unreachable}
     check_hidden_state(scenario, tables)
-    tables.confirm_steps()
+    prover.scenario.tables.confirm_steps()
     if tables.gap:
         for prop, verdict in verdicts.items():
             if getattr(verdict, "schedule", None) is None:
@@ -119,6 +121,7 @@ def report_of(
         stopped="interrupt" if interrupted else None,
         handler_calls=tables.misses - known,
         evaluations=prover.evaluations,
+        warnings=prover.scenario.tables.assumptions,
         allows=tables.allows,
         held_fixed=tables.held_fixed,
         links=ignored_of_links(tables, properties),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -25,6 +26,7 @@ from happysim import (
     duplicating,
     durable,
     explore,
+    induction,
     message,
     on,
     ordered,
@@ -813,3 +815,21 @@ def test_a_goal_is_not_called_unreachable_if_an_exception_may_hide_it() -> None:
     report = explore(goal.scenario, goal, by=smt(search=False))
     assert report[goal].unknown
     assert any(prop.sort is Sort.NO_RAISE and got.broken for prop, got in report.verdicts.items())
+
+
+@pytest.mark.parametrize(
+    "run", [prove, lambda prop: check(prop, by=smt()), lambda prop: check(prop, by=induction())]
+)
+def test_a_proof_has_the_warnings_of_its_steps(run):
+    class Careless(Node):
+        is_done: bool = False
+
+        @action
+        def finish(self, host):
+            with suppress(Exception):
+                assert not self.is_done
+            self.is_done = True
+
+    verdict = run(always(lambda: World.of(Careless("n")))(lambda world: True))
+    assert verdict.holds
+    assert any(note.fails_strict and "but was caught" in note for note in verdict.notes)
