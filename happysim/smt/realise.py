@@ -18,9 +18,10 @@ from happysim.errors import ScheduleError
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import clock_of, is_clock_start
 from happysim.model.network import reject_causal, reject_tcp
+from happysim.model.timer import is_wake
 from happysim.model.timing import Timing
 from happysim.sandbox.signals import ctrl_c_passed_on
-from happysim.search.schedule import initial_world
+from happysim.search.schedule import follow, initial_world
 from happysim.search.timing.precedence import precedence
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.smt.solver import Effort, SolverMissingError, fresh_z3, z3_error
@@ -34,7 +35,9 @@ from happysim.smt.timed.ruled_formula import (
 from happysim.smt.timed.schedule_formula import ScheduleFormula
 from happysim.smt.timed.timed_run import ModelReader, Realised, fraction_of
 from happysim.smt.timed.timing_terms import TimingTerms
+from happysim.spec.property import Property
 from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.worlds.omitted_wakes import with_all_wakes
 from happysim.worlds.schedule_steps import (
     ScheduleStep,
     hidden_timer_resets,
@@ -74,9 +77,11 @@ class Undecided:
 
     Attributes:
         reason: Why, such as a timeout or a missing z3.
+        omits_wake: Whether the schedule lets time pass before a woken handler has gone on.
     """
 
     reason: str
+    omits_wake: bool = False
 
     def __str__(self) -> str:
         return f"undecided: {self.reason}"
@@ -91,7 +96,8 @@ def realise(
     """Decide whether a counterexample or a witness can happen within given timing bounds.
 
     A search is untimed, so its counterexample may need an unrealistic latency or clock drift.
-    Ruling out one schedule does not prove the property; `margin` considers all schedules.
+    Ruling out one schedule does not prove the property; `margin` considers all schedules. If the
+    schedule omits the step of a woken handler, which no timing delays, that step is added.
 
     If the world has a `Timing`, all of its rules apply, also with other bounds. The question is
     then whether the steps can happen in their order, with their pauses and clock readings.
@@ -115,7 +121,34 @@ def realise(
     if not isinstance(found, Broken | Holds) or found.schedule is None:
         raise ValueError(f"{found.of.name} has no schedule: {found}")
     world = initial_world(found.of.scenario, found.start)
-    return realise_schedule(world, found.schedule, timing, seconds=seconds, reorder=reorder)
+    return realise_run(found.of, world, found.schedule, timing, seconds=seconds, reorder=reorder)
+
+
+def realise_run(
+    prop: Property,
+    world: World,
+    schedule: Sequence[Choice],
+    timing: Timing | None,
+    *,
+    seconds: float,
+    reorder: bool,
+) -> Realisation:
+    """Realise `schedule`, which violates or reaches `prop`, with the woken handlers that it omits.
+
+    A shortest run has no step that the property does not need, but a woken handler goes on before
+    any time passes. So its steps are added, provided that the run still shows `prop`.
+    """
+    found = realise_schedule(world, schedule, timing, seconds=seconds, reorder=reorder)
+    if not isinstance(found, Undecided) or not found.omits_wake:
+        return found
+    try:
+        completed = with_all_wakes(world, [*map(str, schedule)])
+        run = follow(world, completed, prop, within=prop.scenario.bounds.assumption)
+    except ScheduleError:
+        return found
+    if run.wrong is None:
+        return found
+    return realise_schedule(world, run.schedule, timing, seconds=seconds, reorder=reorder)
 
 
 @ctrl_c_passed_on()
@@ -230,9 +263,15 @@ class _Realiser:
     ) -> Realisation:
         """Return `Unrealisable` for the conflicting constraints `clash`, or `Undecided`.
 
-        It is undecided if a delivery that the schedule omits could reset a timer in `clash`.
+        It is undecided if a delivery that the schedule omits could reset a timer in `clash`, or if
+        one of those timers is that of a woken handler whose step it omits.
         """
         choices = [step.choice for step in self.steps]
+        for run in formula.timer_runs:
+            is_omitted = is_wake(run.timer) and not run.fires
+            if is_omitted and (run.node, run.timer) in map(formula.deadlines.get, clash):
+                reason = f"the schedule omits `fire {run.node} {run.timer}`, which happens at once"
+                return Undecided(reason, omits_wake=True)
         resets = hidden_timer_resets(self.world, choices, in_any_order=in_any_order)
         for node, timer in sorted(resets):
             if (node, timer) in map(formula.deadlines.get, clash):

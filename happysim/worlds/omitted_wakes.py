@@ -37,11 +37,14 @@ def wakes_before(world: World, text: str) -> list[Choice]:
 
 
 def with_all_wakes(world: World, schedule: Sequence[str]) -> list[str]:
-    """Return `schedule` with each handler going on at once, as far as it can be followed."""
+    """Return `schedule` with each handler going on at once, as far as it can be followed.
+
+    A handler whose step comes later in `schedule` waits for that.
+    """
     result: list[str] = []
     here: World | None = world
-    for text in (*schedule, None):
-        for wake, after in () if here is None else _wakes(here):
+    for at, text in enumerate((*schedule, None)):
+        for wake, after in () if here is None else _wakes(here, schedule[at:]):
             result.append(str(wake))
             here = after
         if text is not None:
@@ -50,10 +53,13 @@ def with_all_wakes(world: World, schedule: Sequence[str]) -> list[str]:
     return result
 
 
-def _wakes(world: World) -> Iterator[tuple[Choice, World | None]]:
-    """Yield a run of woken handlers from `world`, with each next state, or None if it raises."""
+def _wakes(world: World, later: Sequence[str] = ()) -> Iterator[tuple[Choice, World | None]]:
+    """Yield a run of woken handlers from `world`, with each next state, or None if it raises.
+
+    The steps in `later` are left out.
+    """
     for _ in range(_WAKES_MAX):
-        wake = _first_wake(world)
+        wake = _first_wake(world, later)
         if wake is None:
             return
         after = _after(world, wake)
@@ -63,11 +69,13 @@ def _wakes(world: World) -> Iterator[tuple[Choice, World | None]]:
         world = after
 
 
-def _first_wake(world: World) -> Choice | None:
+def _first_wake(world: World, later: Sequence[str]) -> Choice | None:
     for slot, name in enumerate(world.tables.names):
         state = world.tables.states[slot].values[world.state_number(slot)]
         for timer in named(WAKE, getattr(state, "timers", ())):
             wake = Choice(Kind.FIRE, name, what=str(timer))
+            if str(wake) in later:
+                continue
             if find(world, wake):  # Otherwise its handler chooses, or reads a clock.
                 return wake
     return None

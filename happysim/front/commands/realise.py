@@ -26,7 +26,7 @@ from happysim.front.reporting.trace_commands import Origin, saved_trace
 from happysim.model.timing import Timing
 from happysim.sim.scripted import replay_in_time
 from happysim.sim.simulation import Simulation
-from happysim.smt.realise import Realisation, Realised, Undecided, Unrealisable, realise_schedule
+from happysim.smt.realise import Realisation, Realised, Undecided, Unrealisable, realise_run
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.run_rules import rules_of_scenario, timed_kind
 from happysim.spec.verdict import Broken, Holds
@@ -88,7 +88,8 @@ def realise_trace(
         )
     trace = replace(trace, start=replayed.start)
     world = start_of(trace, replayed.prop)
-    found = realise_schedule(world, replayed.run.schedule, timing, seconds=seconds, reorder=reorder)
+    schedule = replayed.run.schedule
+    found = realise_run(replayed.prop, world, schedule, timing, seconds=seconds, reorder=reorder)
     if not isinstance(found, Realised):
         return RealisedTrace(trace, replayed.prop, found, reordered=reorder)
     prop, timers = replayed.prop, {name: timing.timer(name, (0, 0)) for name in timing.timers}
