@@ -26,6 +26,7 @@ from happysim.sandbox.annotations import signature
 from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.property import Property
 from happysim.spec.property_marks import READS_CALLS, ReadsCalls
+from happysim.spec.remote_operations import unbracketed
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import CONTEST, Contest, Witness
 from happysim.worlds.client_history.history import Span
@@ -136,6 +137,7 @@ def fencing_monotonic(
 
     def fencing_monotonic(world: World) -> bool | str:
         """A later grant of a lock has a higher fencing token."""
+        _reject_hidden_grants(world, grants(world))
         return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
 
     def holders(world: World) -> list[tuple[str, str]]:
@@ -149,6 +151,17 @@ def fencing_monotonic(
     lack += field_hint(token) + "; to read nodes instead of calls, pass order= or of="
     witness = Witness(lambda world: any(pairs(world)), lack, name="second grants")
     return make_property(fencing_monotonic, scenario, arguments, witness)
+
+
+def _reject_hidden_grants(world: World, grants: Iterator[Grant]) -> None:
+    """Raise if a client makes the request of one of the `grants` in an unbracketed `call_all`."""
+    hidden = [call.operation for call in world.history.calls if type(call.operation) is CallAll]
+    if not hidden:
+        return
+    requests = {type(grant.span.call.operation).__name__ for grant in grants}
+    for operation in hidden:
+        if operation.request in requests:
+            raise ScenarioError(str(unbracketed(operation)))
 
 
 def _of_nodes(

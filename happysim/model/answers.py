@@ -11,7 +11,7 @@ from happysim.model.script import PassedOn, Response
 from happysim.model.waiting.text import result_of
 
 # After these exceptions a request may still take effect.
-_INDETERMINATE = (TimeoutError, ConnectionError)
+INDETERMINATE = (TimeoutError, ConnectionError)
 
 
 class AnswerOutcome(enum.StrEnum):
@@ -52,7 +52,7 @@ def reply_in(message: Frozen) -> Reply | None:
 
 def outcome_of(value: Any) -> AnswerOutcome:
     """Return the outcome of a call that is answered with `value`, which may be an exception."""
-    if isinstance(value, (*_INDETERMINATE, PassedOn, NoResult)):
+    if isinstance(value, (*INDETERMINATE, PassedOn, NoResult)):
         return AnswerOutcome.UNKNOWN
     if isinstance(value, BaseException | Rejected):
         return AnswerOutcome.REFUSAL

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import dis
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import pairwise
 from types import CodeType, FunctionType
 
 from happysim.model.waiting.methods import functions_of
-from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import instructions, names_in, nested_code
 
 _JUMPS = frozenset(dis.hasjrel + dis.hasjabs)
+_LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 # After these, the next instruction does not run.
 _ENDS = (
     "JUMP_FORWARD",
@@ -26,14 +26,80 @@ _ENDS = (
 
 def calls_host(kind: type, *wanted: str) -> bool:
     """Return whether the code of the class `kind` uses one of the `wanted` methods of its host."""
-    return any(_uses(function, name) for name in wanted for function in _naming(kind, name))
+    return any(uses_host(function, name) for name in wanted for function in _naming(kind, name))
 
 
-@cache_by_node_class
-def completes_in_place(kind: type) -> bool:
-    """Return whether each `host.complete` of `kind` follows a `host.invoke` in its own function."""
-    functions = [function for function in _naming(kind, "complete") if _uses(function, "complete")]
-    return bool(functions) and not any(may_complete(function, None) for function in functions)
+def uses_other_than_host(function: FunctionType, method: str) -> bool:
+    """Return whether `function` loads `method` from what may be a host under another name."""
+    known = (*_hosts_of(function), "self")
+    for code in nested_code(function.__code__):
+        loads = [step for step in instructions(code) if step.opname in _LOADS]
+        unknown = {step.offset for step in loads if step.argval == method}
+        if unknown - {step.offset for step in _on_host(code, known)}:
+            return True
+    return False
+
+
+def uses_host(function: FunctionType, method: str) -> bool:
+    """Return whether `function` itself uses that `method` of its host."""
+    hosts = _hosts_of(function)
+    codes = nested_code(function.__code__)
+    return any(step.argval == method for code in codes for step in _on_host(code, hosts))
+
+
+def lines_outside_brackets(function: FunctionType) -> list[set[str]]:
+    """Return the names on each line of `function` that can run before or after its brackets.
+
+    A method of the host is listed as `host.send`, for example.
+    """
+    code = function.__code__
+    uses = {step.offset: step for step in _on_host(code, _hosts_of(function))}
+    steps = {step.offset: step for step in instructions(code)}
+    invoking = {at for at, step in uses.items() if step.argval == "invoke"}
+    inside = _reached(code, invoking, _ends_of_completes(code, uses.values()))
+    lines: dict[int | None, set[str]] = {}
+    for offset, step in steps.items():
+        if isinstance(step.argval, str):
+            name = f"host.{step.argval}" if offset in uses else step.argval
+            lines.setdefault(_line_of(step), set()).add(name)
+    bracketed = {_line_of(steps[offset]) for offset in inside}
+    return [names for line, names in lines.items() if line not in bracketed]
+
+
+def may_invoke_twice(function: FunctionType) -> bool:
+    """Return whether one run of `function` can get from a `host.complete` to a `host.invoke`."""
+    code = function.__code__
+    uses = list(_on_host(code, _hosts_of(function)))
+    later = _reached(code, {step.offset for step in uses if step.argval == "complete"}, set())
+    return any(step.argval == "invoke" and step.offset in later for step in uses)
+
+
+def _ends_of_completes(code: CodeType, uses: Iterable[dis.Instruction]) -> set[int]:
+    """Return the offset of the call of each `host.complete` in `uses`, after its arguments."""
+    calls = [step for step in instructions(code) if step.opname in ("CALL", "CALL_KW")]
+    ends = set()
+    for use in uses:
+        if use.argval == "complete":
+            own = (call.offset for call in calls if _start_of(call) == _start_of(use))
+            ends.update(own)
+    return ends
+
+
+def _start_of(step: dis.Instruction) -> tuple[int | None, int | None]:
+    return _line_of(step), None if step.positions is None else step.positions.col_offset
+
+
+def _reached(code: CodeType, starts: Iterable[int], stops: set[int]) -> set[int]:
+    """Return the offsets in `code` that can run from the offsets `starts` on, before `stops`."""
+    following = _successors(code)
+    seen: set[int] = set()
+    pending = list(starts)
+    while pending:
+        offset = pending.pop()
+        if offset not in seen and offset not in stops:
+            seen.add(offset)
+            pending += following[offset]
+    return seen
 
 
 @lru_cache(maxsize=1024)
@@ -52,19 +118,11 @@ def may_complete(function: FunctionType, line: int | None) -> bool:
     if not lines:
         return False
     steps = {step.offset: step for step in instructions(code)}
-    following = _successors(code)
-    seen = {step.offset for step in uses if step.argval == "invoke"}
-    pending = [0] if line is None else [at for at, step in steps.items() if _line_of(step) == line]
-    if not pending:
+    starts = [0] if line is None else [at for at, step in steps.items() if _line_of(step) == line]
+    if not starts:
         return True
-    while pending:
-        offset = pending.pop()
-        if offset not in seen:
-            seen.add(offset)
-            if _line_of(steps[offset]) in lines:
-                return True
-            pending += following[offset]
-    return False
+    invoking = {step.offset for step in uses if step.argval == "invoke"}
+    return any(_line_of(steps[offset]) in lines for offset in _reached(code, starts, invoking))
 
 
 def _line_of(step: dis.Instruction) -> int | None:
@@ -101,12 +159,6 @@ def _naming(kind: type, name: str) -> Iterator[FunctionType]:
                 functions.append(value)
 
 
-def _uses(function: FunctionType, method: str) -> bool:
-    hosts = _hosts_of(function)
-    codes = nested_code(function.__code__)
-    return any(step.argval == method for code in codes for step in _on_host(code, hosts))
-
-
 def _hosts_of(function: FunctionType) -> tuple[str, ...]:
     """Return the parameters of `function` that hold a host. A handler takes it after `self`."""
     code = function.__code__
@@ -122,5 +174,5 @@ def _on_host(code: CodeType, hosts: tuple[str, ...]) -> Iterator[dis.Instruction
         # From Python 3.13 on, one instruction may load two variables.
         is_pair = type(previous.argval) is tuple and "LOAD_FAST" in previous.opname
         loaded = previous.argval[-1] if is_pair else previous.argval
-        if step.opname in ("LOAD_ATTR", "LOAD_METHOD") and loaded in hosts:
+        if step.opname in _LOADS and loaded in hosts:
             yield step

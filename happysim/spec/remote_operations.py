@@ -1,16 +1,19 @@
 """Reads the calls of remote methods as the operations of a built-in specification.
 
 A method stands for the operation of its name, with the same arguments in order: `write(value)` is
-`Write(value)`. A call that has raised a declared exception had no effect.
+`Write(value)`. A call that has raised a declared exception had no effect. It shows nothing
+either, unless that exception is how Python says that a key is missing or a queue is empty.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import MISSING, fields
 from typing import Any
 
 from happysim.content.codec import cache_by_class
+from happysim.model.answers import INDETERMINATE
 from happysim.model.client_role import CallAll
 from happysim.model.commands import NoResult, Rejected
 from happysim.model.waiting.requests import RemoteRequest
@@ -45,6 +48,8 @@ _OPERATIONS: dict[Any, dict[str, type]] = {
     Lock.apply: {"acquire": Acquire, "lock": Acquire, "release": Release, "unlock": Release},
 }
 _WITHOUT_RESULT = (Write, Put, Append, Delete, Enqueue)
+# The exceptions of an empty list, `queue.Queue` and `asyncio.Queue`.
+_OF_EMPTY_QUEUES = ("IndexError", "Empty", "QueueEmpty")
 _BRACKET = "record the operation with host.invoke and host.complete"
 
 
@@ -135,7 +140,7 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     if isinstance(result, NoResult):
         return Call(call.client, operation, call.after, call.done, result)
     if isinstance(result, Rejected):
-        if not (isinstance(operation, Get) and result == Rejected("KeyError", repr(operation.key))):
+        if not _means_no_value(result, operation):
             return None
         result = getattr(model, "default", None)
     elif isinstance(operation, _WITHOUT_RESULT):
@@ -147,3 +152,27 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
             )
         result = None
     return Call(call.client, operation, call.after, call.done, result)
+
+
+def _means_no_value(refusal: Rejected, operation: Any) -> bool:
+    """Return whether `refusal` is how Python says that `operation` has found nothing."""
+    if isinstance(operation, Dequeue):
+        return refusal.error in _OF_EMPTY_QUEUES
+    if not (isinstance(operation, Get) and refusal.error == "KeyError"):
+        return False
+    texts = repr(operation.key), str(operation.key)
+    return any(re.search(rf"(?<!\w){re.escape(text)}(?!\w)", refusal.message) for text in texts)
+
+
+def is_read(kind: type) -> bool:
+    """Return whether `kind` is a built-in operation whose result shows the state."""
+    return kind in (Read, Get, Dequeue)
+
+
+def unchecked_errors(request: type, operation: type) -> list[str]:
+    """Return the declared exceptions of `request` that may mean that `operation` found nothing."""
+    if not is_read(operation):
+        return []
+    declared = getattr(request, "happysim_raises", ())
+    names = [kind.__name__ for kind in declared if not issubclass(kind, INDETERMINATE)]
+    return [name for name in names if not (operation is Dequeue and name in _OF_EMPTY_QUEUES)]

@@ -1,5 +1,6 @@
 """The properties about clients give nodes the verdicts that they give scripts."""
 
+import asyncio
 from contextlib import suppress
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 from happysim import (
     Choice,
     Faults,
+    HappysimError,
     Node,
     Script,
     Timing,
@@ -138,6 +140,46 @@ def test_a_method_that_fits_no_operation_is_an_error(request_, text):
         verdict_on_map(("leader", request_))
 
 
+def verdict_on_losing_store(error):
+    class Forgetful(Node):
+        @remote
+        def put(self, host, key, value):
+            pass
+
+        @remote(raises=type(error))
+        def get(self, host, key):
+            raise type(error)(*error.args)
+
+    class User(Node, client=True):
+        async def on_start(self, host):
+            await host.call("a", Forgetful.put("k", 1))
+            with suppress(type(error)):
+                await host.call("a", Forgetful.get("k"))
+
+    return lambda model: check(linearizable(lambda: World.of(Forgetful("a"), User("c")), model))
+
+
+@pytest.mark.parametrize(
+    ("error", "model"),
+    [
+        (KeyError("no such key: k"), KeyValue()),
+        (IndexError("pop from empty list"), Queue()),
+        (asyncio.QueueEmpty(), Queue()),
+    ],
+)
+def test_an_exception_that_means_no_value_is_a_result(error, model):
+    assert verdict_on_losing_store(error)(model).broken
+
+
+@pytest.mark.parametrize("error", [KeyError("unknown session"), FileNotFoundError("k")])
+def test_a_pass_says_that_any_other_exception_of_a_read_is_not_checked(error):
+    verdict = verdict_on_losing_store(error)(KeyValue())
+    assert verdict.holds
+    (note,) = verdict.notes
+    assert f"`get` that raises {type(error).__name__}" in note
+    assert not note.fails_strict
+
+
 def test_a_queue_takes_the_methods_of_its_operations():
     class Broker(Node):
         at: int
@@ -198,6 +240,25 @@ def test_fencing_sees_the_grants_of_nodes():
 
     assert check(fencing_monotonic(locks, token=lambda token: token, second="a")).holds
     assert check(fencing_monotonic(locks, token=lambda token: token, second="b")).broken
+
+
+def test_fencing_rejects_a_grant_that_it_cannot_see_in_a_call_all():
+    class Broadcaster(Node, client=True):
+        request: object
+
+        async def on_start(self, host):
+            await host.call_all(["b"], self.request)
+
+    def locks(second, request):
+        twice = Caller("c", calls=(("a", Locks.acquire()),) * 2)
+        return World.of(Locks("a"), second("b"), twice, Broadcaster("d", request=request))
+
+    def verdict(**arguments):
+        return check(fencing_monotonic(locks, token=lambda token: token, **arguments))
+
+    assert verdict(second=Replica, request=Replica.write(1)).holds
+    with pytest.raises(HappysimError, match="calls acquire with call_all"):
+        verdict(second=Locks, request=Locks.acquire())
 
 
 # -- missed clients --------------------------------------------------------------------------------
@@ -267,6 +328,117 @@ def test_the_users_own_property_of_the_history_warns_too():
 
     (warning,) = check(one_write).notes
     assert "the calls of r are not in the history" in warning
+
+
+class Workload:
+    @staticmethod
+    def next_request():
+        return Replica.read()
+
+
+@message
+class Go:
+    pass
+
+
+class FromWorkload(Node):
+    async def on_start(self, host):
+        await host.call("backup", Workload.next_request())
+
+
+class FromProperty(Node):
+    async def on_start(self, host):
+        await host.call("backup", self.request)
+
+    @property
+    def request(self):
+        return Replica.read()
+
+
+class ByName(Node):
+    async def on_start(self, host):
+        for method in ["read"]:
+            await host.call("backup", getattr(Replica, method)())
+
+
+class OnMessage(Node):
+    def on_start(self, host):
+        host.send(self.name, Go())
+
+    @on(Go)
+    async def go(self, host, sender, go):
+        await host.call("backup", Replica.read())
+
+
+class ForgetsBracket(Node):
+    async def on_start(self, host):
+        host.invoke(Read())
+        host.complete(await host.call("primary", Replica.read()))
+        await self.read_again(host)
+
+    async def read_again(self, host):
+        await host.call("backup", Replica.read())
+
+
+class AlsoSends(Node, client=True):
+    async def on_start(self, host):
+        await host.call("primary", Replica.read())
+        host.send("backup", Replica.read())
+
+
+@pytest.mark.parametrize(
+    "kind", [FromWorkload, FromProperty, ByName, OnMessage, ForgetsBracket, AlsoSends]
+)
+def test_a_read_outside_the_history_gets_a_warning(kind):
+    notes = check(linearizable(with_reader, Register(), kind=kind)).notes
+    (warning,) = [note for note in notes if note.fails_strict]
+    assert "calls of r are not in the history" in warning
+
+
+def test_the_reads_of_a_bracket_and_a_write_back_after_it_get_no_warning():
+    class Repairing(Node):
+        async def on_start(self, host):
+            request = Replica.read()
+            host.invoke(Read())
+            await host.call("backup", request)
+            value = await self.ask(host)
+            host.complete(value)
+            await host.call("backup", Replica.write(value))
+
+        async def ask(self, host):
+            return await host.call("primary", Replica.read())
+
+    notes = check(linearizable(with_reader, Register(), kind=Repairing)).notes
+    assert not any(note.fails_strict for note in notes)
+
+
+class TwoInOneAction(Node):
+    has_begun: bool = False
+
+    @action(when=lambda self: not self.has_begun)
+    async def go(self, host):
+        self.has_begun = True
+        for _ in range(2):
+            host.invoke(Read())
+            host.complete(await host.call("backup", Replica.read()))
+
+
+class OnTimer(Node, client=True):
+    def on_start(self, host):
+        host.set_timer("read", seconds=1)
+
+    @on.timer("read")
+    def read(self, host):
+        host.invoke(Read())
+        host.complete(None)
+
+
+@pytest.mark.parametrize("kind", [TwoInOneAction, OnTimer])
+def test_under_a_timing_a_pass_names_a_client_whose_operations_have_fixed_times(kind):
+    def timed():
+        return World.of(Replica("backup"), kind("r"), timing=Timing(latency=(0, 1)))
+
+    assert any("r begin at once" in note for note in check(linearizable(timed, Register())).notes)
 
 
 def test_a_proxy_is_not_taken_for_a_client():

@@ -71,16 +71,23 @@ def names_behind(method: FunctionType, kind: type) -> set[str]:
     return _Code(kind, method).names
 
 
+def functions_behind(kind: type) -> list[FunctionType]:
+    """Return all the functions that the code of the node class `kind` can lead to."""
+    return _Code(kind, kind).functions
+
+
 class _Code:
     """The code that `start` can lead to, which is the node class `kind` or one of its methods.
 
     Attributes:
+        functions: Its functions.
         names: Its globals, attributes, keywords and strings.
         uncalled: The attributes that it reads without calling them at once.
         values: The functions that it finds in a variable or a collection.
     """
 
     def __init__(self, kind: type, start: Any) -> None:
+        self.functions: list[FunctionType] = []
         self.names: set[str] = set()
         self.uncalled: set[str] = set()
         self.values: set[FunctionType] = set()
@@ -166,6 +173,7 @@ class _Code:
         takes_host = "host" in code.co_varnames and owner_of_file(code.co_filename) is Owner.LIBRARY
         if not (takes_host or self._is_model_code(code.co_filename, str(function.__module__))):
             return wrapped
+        self.functions.append(function)
         self.names |= names_in(code)
         for inner in nested_code(code):
             for constant in inner.co_consts:

@@ -21,9 +21,11 @@ from typing import Any, NamedTuple
 
 from happysim.model.answers import AnswerOutcome, outcome_of, response_for
 from happysim.model.client_role import CallAll, has_lanes, lane_name
-from happysim.model.host_uses import completes_in_place, may_complete
+from happysim.model.host_uses import may_complete
 from happysim.model.node import own_fields
+from happysim.model.note import assumption
 from happysim.model.timer import BEGIN
+from happysim.model.waiting.brackets import completes_in_place, leads_to_complete
 from happysim.model.waiting.gathering import Gatherer
 from happysim.model.waiting.host import Misuse
 from happysim.model.waiting.tasks import Beginning, Calling, Origin, Task
@@ -45,7 +47,7 @@ class Recorder(Gatherer):
     def __init__(self, node: Any, host: Any) -> None:
         super().__init__(node, host)
         self._held: _Held | None = None
-        # Whether an action or a timer begins this step, so that the user has chosen its time.
+        # Whether this step may come at any moment: it begins an action, or an untimed timer.
         self.is_unprompted = False
 
     # -- brackets --------------------------------------------------------------------------------
@@ -146,10 +148,26 @@ class Recorder(Gatherer):
     def _record_call(self, request: Any, is_of_all: bool) -> int:
         """Record the call of `request` if it is an operation. Return its lane, or 0."""
         if not self._is_operation():
+            self._note_hidden_call()
             return 0
         lane = self._free_lane()
         self._record("invoke", lane, CallAll(type(request).__name__) if is_of_all else request)
         return lane
+
+    def _note_hidden_call(self) -> None:
+        """Note a call that counts as part of a bracket, although its owner has left that."""
+        if self._lane > 0 or any(task and task.lane == -self._lane > 0 for task in self._tasks):
+            return
+        kind = self._node.__class__
+        routine = self._frames[0].routine
+        if leads_to_complete(self._routines.functions[routine], kind):
+            return
+        brief = f"the calls of {kind.__name__}.{self._routines.names[routine]}"
+        text = (
+            f"{brief} are not in the history, because they count as part of an earlier "
+            "host.invoke; if they do not belong to it, give each a host.invoke of its own"
+        )
+        self._host._site.assumed.add(assumption(text, f"{brief} are not in the history"))
 
     def _record_answer(self, wait: Calling, result: Any, error: BaseException | None) -> None:
         """Record that the call of `wait` has ended with the `result` or the `error`."""

@@ -6,11 +6,13 @@ It reads the source, so the notes do not depend on the strategy or on its worker
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from types import FunctionType
 from typing import Any
 
 from happysim.model.client_role import Role, role_of
-from happysim.model.host_uses import calls_host
-from happysim.model.named_messages import methods_named, named_messages
+from happysim.model.handlers import users_name
+from happysim.model.host_uses import calls_host, lines_outside_brackets, may_invoke_twice
+from happysim.model.named_messages import methods_named, named_messages, named_on_line
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.model.program_node import is_program
 from happysim.model.waiting.requests import RemoteRequest
@@ -18,6 +20,7 @@ from happysim.sandbox.cpython import nested_code
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS, READS_CALLS, ReadsCalls
+from happysim.spec.remote_operations import is_read, unchecked_errors
 from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
 from happysim.step.process import NodeProcess
@@ -38,6 +41,11 @@ def with_notes_on_clients(report: Report, properties: Sequence[Property], tables
         if not read and _reads_history(prop, tables):
             read = [ReadsCalls({})]
         missed = [node for calls in read for node in _missed(calls, nodes, tables)]
+        if prop in passing:
+            notes += [note for calls in read for note in _unchecked_reads(prop, calls, nodes)]
+            partly = (node for calls in read for node in nodes if _reads_unseen(node, calls))
+            others = _by_class(node for node in partly if node not in missed)
+            notes += [_warning_of_reads(prop, kind, names) for kind, names in others.items()]
         unanswered = prop.liveness.unanswered
         if prop in passing and unanswered is not None and not unanswered.may_give_up:
             missed += filter(_may_give_up_unseen, nodes)
@@ -85,6 +93,28 @@ def _warning(prop: Property, kind: type, names: str) -> Note:
     return Note(NoteKind.WARNING, text, brief, prop.name)
 
 
+def _warning_of_reads(prop: Property, kind: type, names: str) -> Note:
+    brief = f"some calls of {names} are not in the history"
+    text = (
+        f"{prop.name} may have missed a read: {brief}; put each between host.invoke and "
+        f"host.complete, or write {_declaration(kind, False)} if the rest are part of the service"
+    )
+    return Note(NoteKind.WARNING, text, brief, prop.name)
+
+
+def _unchecked_reads(prop: Property, calls: ReadsCalls, nodes: list[NodeProcess]) -> Iterator[Note]:
+    """Yield a note for each remote method that reads, and may say "no value" by an exception."""
+    handled = (kind for node in nodes for kind in node.kind.happysim_handlers.messages)
+    for request in dict.fromkeys(handled):
+        operation = calls.operations.get(request.__name__)
+        if operation is None or not (errors := unchecked_errors(request, operation)):
+            continue
+        brief = f"a `{request.__name__}` that raises {' or '.join(errors)} is not checked"
+        exception = ", unless a KeyError names its key" if "KeyError" in errors else ""
+        text = f"{brief}{exception}; if that means that there is no value, return None instead"
+        yield assumption(text, brief, prop.name)
+
+
 def _haste(kind: type, names: str) -> Note:
     if kind.happysim_routines is None:  # type: ignore[attr-defined]
         remedy = "begin each in an @action"
@@ -105,8 +135,64 @@ def _missed(calls: ReadsCalls, nodes: list[NodeProcess], tables: Tables) -> Iter
         if not requests.isdisjoint(node.kind.happysim_handlers.messages):
             continue  # It replicates or forwards.
         is_suspect = not tables.clients and _only_calls(node.kind)
-        if is_suspect or requests & _sent_unasked(node):
+        if is_suspect or requests & _sent_unasked(node, _caused_by(requests, nodes)):
             yield node
+
+
+def _caused_by(requests: set[type], nodes: list[NodeProcess]) -> set[type]:
+    """Return `requests`, and all the messages that the `nodes` may send because of one."""
+    kinds = dict.fromkeys(node.kind for node in nodes)
+    caused = set(requests)
+    pending = list(requests)
+    while pending:
+        message = pending.pop()
+        for kind in kinds:
+            sent = named_messages(_handlers_of(kind, [message]), kind)
+            pending += sent - caused
+            caused |= sent
+    return caused
+
+
+def _handlers_of(kind: Any, messages: Iterable[type]) -> list[FunctionType]:
+    handlers = kind.happysim_handlers.messages
+    return methods_named(kind, {users_name(handlers[it]) for it in messages if it in handlers})
+
+
+def _reads_unseen(node: NodeProcess, calls: ReadsCalls) -> bool:
+    """Return whether the client `node` sends a read of `calls` unasked, outside its brackets."""
+    kind = node.kind
+    role = role_of(kind)
+    if not role.is_client or kind.happysim_routines is None:
+        return False
+    from happysim.model.waiting.brackets import brackets_in_place  # noqa: PLC0415 - few need it
+
+    if not brackets_in_place(kind):
+        return False
+    methods = {"host.send", "host.broadcast"}
+    if role is Role.RECORDING:
+        methods |= {"host.call", "host.call_all"}
+    sent = _sent_outside_brackets(kind, methods).difference(kind.happysim_handlers.messages)
+    remote = {it.__name__ for it in sent if issubclass(it, RemoteRequest)}
+    reads = ((name, it) for name, it in calls.operations.items() if is_read(it))
+    return any(name in remote or operation in sent for name, operation in reads)
+
+
+def _sent_outside_brackets(kind: Any, methods: set[str]) -> set[type]:
+    """Return the messages that `kind` names on the lines that use one of the host's `methods`."""
+    sent: set[type] = set()
+    functions = _unasked_handlers(kind)
+    for function in functions:
+        for names in lines_outside_brackets(function):
+            values = named_on_line(function, names, kind)
+            if not methods.isdisjoint(names):
+                sent |= named_messages(it for it in values if type(it) is not FunctionType)
+            functions += [it for it in values if type(it) is FunctionType and it not in functions]
+    return sent
+
+
+def _unasked_handlers(kind: Any) -> list[FunctionType]:
+    handlers = kind.happysim_handlers
+    return methods_named(kind, {"on_start", *handlers.actions, *handlers.timers.values()})
 
 
 def _is_unrecorded(kind: type) -> bool:
@@ -139,13 +225,17 @@ def _taken_by(calls: ReadsCalls, handled: set[type]) -> set[type]:
     return taken
 
 
-def _sent_unasked(node: NodeProcess) -> set[type]:
-    """Return the messages that `node` may send from its start, its actions and its timers."""
-    handlers = node.kind.happysim_handlers
-    names = {"on_start", *handlers.actions, *handlers.timers.values()}
-    functions = methods_named(node.kind, names)
+def _sent_unasked(node: NodeProcess, caused: set[type]) -> set[type]:
+    """Return the messages that `node` may send, except if it gets one that clients have `caused`.
+
+    It sends them from its start, its actions and its timers, or on a message that one of those
+    has led to.
+    """
+    functions = _unasked_handlers(node.kind)
     if not any(map(is_users, functions)):
         return set()
+    others = set(node.kind.happysim_handlers.messages) - caused
+    functions += _handlers_of(node.kind, others)
     return named_messages([*functions, node.made_with], node.kind)
 
 
@@ -174,10 +264,15 @@ def _calls_at_once(kind: Any, is_timed: bool) -> bool:
     """
     role = role_of(kind)
     handlers = kind.happysim_handlers
-    if handlers.actions or not any(map(is_users, methods_named(kind, ["on_start"]))):
+    if handlers.actions:
+        return (
+            is_timed and role is Role.RECORDING and any(map(may_invoke_twice, methods_named(kind)))
+        )
+    if not any(map(is_users, methods_named(kind, ["on_start"]))):
         return False
     if kind.happysim_routines is None:
-        return role.is_client and not handlers.timers and calls_host(kind, "invoke")
+        is_punctual = (is_timed and role is Role.DECLARED) or not handlers.timers
+        return role.is_client and is_punctual and calls_host(kind, "invoke")
     if calls_host(kind, "sleep") and not is_timed:
         return False
     return role is Role.RECORDING or (is_timed and role is Role.UNDECIDED and _only_calls(kind))

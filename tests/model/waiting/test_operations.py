@@ -457,3 +457,100 @@ def test_a_plain_node_gives_up_by_its_next_invoke_or_by_abandon():
     given_up = "c~1[0] Write(value=1) (open)\nc~2[0] Write(value=1) (open)"
     assert final_histories(World.of(Client("c"))) == {given_up}
     assert str(simulate(World.of(Client("c")), until=5).world.history) == given_up
+
+
+def finish(context, result):
+    context.complete(result)
+
+
+class Session:
+    def finish(self, host, result):
+        host.complete(result)
+
+
+SESSION = Session()
+
+
+class CompletesTwoWays(Node):
+    async def on_start(self, host):
+        host.invoke(Write(1))
+        host.complete(await host.call("a", Store.write(1)))
+        await self.read(host)
+
+
+class WithFunction(CompletesTwoWays):
+    async def read(self, host):
+        host.invoke(Read())
+        finish(host, await host.call("a", Store.read()))
+
+
+class WithObject(CompletesTwoWays):
+    async def read(self, host):
+        host.invoke(Read())
+        SESSION.finish(host, await host.call("a", Store.read()))
+
+
+class WithAlias(CompletesTwoWays):
+    async def read(self, host):
+        host.invoke(Read())
+        value = await host.call("a", Store.read())
+        history = host
+        history.complete(value)
+
+
+@pytest.mark.parametrize("kind", [WithFunction, WithObject, WithAlias])
+def test_any_helper_may_complete_a_bracket(kind):
+    assert final_histories(world_of(kind("c"))) == {"c[0] Write(value=1) -> None\nc[1] Read() -> 1"}
+
+
+class StartsInBracket(Node, client=True):
+    async def on_start(self, host):
+        host.invoke(Write(1))
+        host.start(self.poll(host))
+        host.complete(await host.call("a", Store.write(1)))
+
+    async def poll(self, host):
+        await host.sleep(5)
+        await host.call("b", Store.read())
+
+
+class LeavesBracket(Node, client=True):
+    async def on_start(self, host):
+        await host.call("a", Store.write(1))
+        host.invoke(Read())
+        try:
+            finish(host, await host.call("a", Store.read(), timeout=1))
+        except TimeoutError:
+            host.set_timer("poll")
+
+    @on.timer("poll")
+    async def poll(self, host):
+        await host.call("b", Store.read())
+
+
+@pytest.mark.parametrize("kind", [StartsInBracket, LeavesBracket])
+def test_a_pass_names_the_calls_that_an_old_bracket_hides(kind):
+    verdict = check(linearizable(lambda: world_of(kind("c")), Register()))
+    (note,) = [note for note in verdict.notes if f"{kind.__name__}.poll" in note]
+    assert "not in the history" in note
+    assert not note.fails_strict
+
+
+def test_under_a_timing_a_timer_does_not_count_as_a_pause():
+    class Client(Node, client=True):
+        def on_start(self, host):
+            host.set_timer("read", seconds=1)
+
+        @on.timer("read")
+        def begin(self, host):
+            host.invoke(Read())
+            host.start(self.read(host))
+
+        async def read(self, host):
+            host.complete(await host.call("a", Store.read()))
+
+    def notes(**options):
+        return check(linearizable(lambda: world_of(Client("c"), **options), Register())).notes
+
+    assert not notes()
+    assert any("does not pause" in note for note in notes(timing=Timing(latency=(0, 1))))
