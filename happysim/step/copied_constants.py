@@ -1,21 +1,25 @@
-"""Warns if a node compares with a constant by `is`, and its state or a message has a copy of that.
+"""Warns if a node uses `is` on a record of which its state or a message has only a copy.
 
-A state keeps only values, so `self.lease is NOBODY` is false for a record from an earlier step.
+A state keeps only values, so `self.lease is NOBODY` is false for a record from an earlier step, and
+so is `self.current is self.pending`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import dataclasses
+from builtins import id  # A check for determinism replaces the builtin.
+from collections import deque
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import is_dataclass
 from enum import Enum
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.content.codec import cache_by_class
 from happysim.content.freeze import Frozen, freeze
-from happysim.content.snapshots.identity_use import compared_globals, is_trusted
+from happysim.content.snapshots.identity_use import compared_globals, compares_variables, is_trusted
 from happysim.errors import FreezeError
-from happysim.model.node import Node
+from happysim.model.node import Node, own_fields
 from happysim.model.note import COPIED_CONSTANT, Note, NoteKind
 from happysim.model.program_node import is_program
 from happysim.sandbox.intercept import sandboxed
@@ -74,3 +78,54 @@ def _holds(whole: Frozen, part: Frozen) -> bool:
     if whole == part:
         return True
     return type(whole) is tuple and any(_holds(inner, part) for inner in whole)
+
+
+@cache_by_class
+def comparer_in(kind: type[Node]) -> str:
+    """Return the name of a function of `kind` that applies `is` to two variables, or else ""."""
+    if is_program(kind) or kind.happysim_adopts:
+        return ""
+    for function in sandboxed(None, ReachableCode, users_methods(kind), [kind]).functions:
+        if not is_trusted(function) and compares_variables(function):
+            return str(function.__qualname__)
+    return ""
+
+
+def sharing_warnings(node: Any) -> Iterator[Note]:
+    """Yield a warning if a step leaves one record in two places in the fields of `node`."""
+    kind = type(node)
+    if kind.happysim_routines is not None and node.awaiting:
+        return
+    seen: dict[int, str] = {}
+    for field in own_fields(kind):
+        for record in _records_in(getattr(node, field)):
+            if id(record) in seen:
+                places = " and ".join(dict.fromkeys((seen[id(record)], field)))
+                yield _shared(comparer_in(kind), type(record).__name__, places)
+                return
+            seen[id(record)] = field
+
+
+def _shared(function: str, record: str, places: str) -> Note:
+    text = (
+        f"{function} uses `is`, but a {record} that is twice in {places} becomes two copies after "
+        "a step, for which that is false; write `==`"
+    )
+    return Note(NoteKind.WARNING, text, "`is` is false for a copy", detail=COPIED_CONSTANT)
+
+
+def _records_in(value: Any) -> Iterator[Any]:
+    """Yield the frozen dataclasses and the named tuples in `value`."""
+    parts: Iterable[Any] = ()
+    if is_dataclass(value) and not isinstance(value, type | Enum):
+        parts = [getattr(value, field.name, None) for field in dataclasses.fields(value)]
+        if value.__dataclass_params__.frozen:  # type: ignore[attr-defined]
+            yield value
+    elif isinstance(value, dict):
+        parts = [*value, *value.values()]
+    elif isinstance(value, tuple | list | set | frozenset | deque):
+        parts = value
+        if hasattr(value, "_fields"):
+            yield value
+    for part in parts:
+        yield from _records_in(part)

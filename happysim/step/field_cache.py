@@ -47,7 +47,8 @@ def can_track_steps(process: Process) -> bool:
         return False
     if process.after_raise is not AfterRaise.END or process.call_seconds is not None:
         return False
-    if process._compares_constants:  # Only an ordinary step looks for copies of those.
+    # Only an ordinary step looks for the copies that these would meet.
+    if process._compares_constants or process._compares_variables:
         return False
     kind = process.kind
     is_traced = "run" in vars(process)  # Coverage traces the calls of this method.

@@ -18,7 +18,7 @@ from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.call_limit import limited
-from happysim.step.copied_constants import compared_by, copy_warnings
+from happysim.step.copied_constants import compared_by, comparer_in, copy_warnings
 from happysim.step.node_disk import NodeDisk
 from happysim.step.node_fields import freeze_fields
 from happysim.step.usage.caught_calls import watch_wrong_calls
@@ -60,6 +60,7 @@ class NodeSetup:
         watch_wrong_calls(self.kind)
         rebind_from(self.kind)
         self._compares_constants = bool(compared_by(self.kind))
+        self._compares_variables = bool(comparer_in(self.kind))
         if self._compares_constants:
             self.site.assumed.update(copy_warnings(self.kind, self.made_with, None))
         # How often each handler or guard has run, and the actions that have been taken.

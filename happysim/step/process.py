@@ -28,6 +28,7 @@ from happysim.model.program_node import is_searched_program
 from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
 from happysim.model.waiting.text import is_answer
+from happysim.step.copied_constants import sharing_warnings
 from happysim.step.guards import enabled_steps
 from happysim.step.handler_call import call_handler, data_timer, ignore_unknown, new_host
 from happysim.step.handler_result import HandlerResult, Picks, other_picks
@@ -184,6 +185,8 @@ class NodeProcess(NodeFaults):
         if failure is not None:  # The handler has raised an exception.
             return result_of_failure(self, failure, node, host, state, event, name)
         fields = self._freeze(node, self.name, host._where, state.fields)
+        if self._compares_variables:
+            self.site.assumed.update(sharing_warnings(node))
         return result_of(self, fields, host, state, event, name)
 
 

@@ -99,3 +99,27 @@ def test_a_simulation_begins_with_copies_too(kind):
 @pytest.mark.parametrize("kind", [AsSentinel, WhileWaiting])
 def test_a_constant_that_keeps_its_identity_gets_none(kind):
     assert not warnings_on(kind, bfs())
+
+
+class Twice(Node):
+    shares: bool = True
+    current: Lease | None = None
+    pending: Lease | None = None
+    is_same: bool = False
+
+    def on_start(self, host):
+        self.current = Lease("a")
+        self.pending = self.current if self.shares else Lease("b")
+
+    @action
+    async def compare(self, host):
+        mine = self.pending
+        await host.sleep(1)
+        self.is_same = self.current is mine
+
+
+@pytest.mark.parametrize("shares", [True, False])
+def test_a_record_in_two_fields_gets_a_warning_if_the_node_uses_is(shares):
+    never_same = always(lambda: World.of(Twice("n", shares)))(lambda world: not world["n"].is_same)
+    notes = check(never_same, by=bfs(), workers=1).notes
+    assert any("twice in current and pending" in note for note in notes) == shares

@@ -101,6 +101,12 @@ def _depends_on_identity(function: FunctionType) -> bool:
     return False
 
 
+def compares_variables(function: FunctionType) -> bool:
+    """Return whether `function`, unless it is a comparison, has a variable after an `is`."""
+    operands = map(_identity_operands, nested_code(function.__code__))
+    return function.__name__ not in _COMPARISONS and any(None in found for found in operands)
+
+
 def _compares_only_identities(code: CodeType) -> bool:
     """Return whether the comparison `code` uses identity for more than a shortcut."""
     for step, following in pairwise(instructions(code)):

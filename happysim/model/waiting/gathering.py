@@ -35,7 +35,7 @@ class Gatherer(TaskList):
         routine, label, _ = self._frames[-1]
         label = -abs(label)
         for position, part in enumerate(parts):
-            origin = new(Part, (number, position))
+            origin = new(Part, (number, position, ()))
             if isinstance(part, Wait):
                 frame = Frame(routine, label, self._saved_function(part, routine))
                 self._add(new(Task, ((frame,), None, origin, (), False, -abs(self._lane))), part)
@@ -118,8 +118,9 @@ class Gatherer(TaskList):
             origin = origin._replace(operation=origin.operation.kept(self._node.name))
             self._tasks[root] = self._tasks[root]._replace(origin=origin)
         expects = self._expected_by(index, error)
-        detached = origin._replace(action=None, is_detached=True, expects=expects)
         for part in parts:
+            own = self._tasks[part].origin.expects
+            detached = origin._replace(action=None, is_detached=True, expects=expects + own)
             self._tasks[part] = self._tasks[part]._replace(origin=detached)
 
     def _expected_by(self, index: int, error: BaseException) -> tuple[ErrorClass, ...]:
@@ -132,6 +133,14 @@ class Gatherer(TaskList):
                     function = self._routines.functions[frame.routine]
                     kinds += caught_at(self._line_of(frame).line, clauses, function)
         return tuple(map(ErrorClass, dict.fromkeys(kinds)))
+
+    def _expecting(self, origin: Any, error: BaseException) -> Any:
+        """Return the `origin` of a task that has got `error` from a callee, and may pass it on."""
+        is_part = type(origin) is Part or (origin is not None and origin.is_detached)
+        kind = ErrorClass(type(error))
+        if not is_part or type(error).__module__ != "builtins" or kind in origin.expects:
+            return origin
+        return origin._replace(expects=(*origin.expects, kind))
 
     def _is_expected(self, error: BaseException, origin: Origin) -> bool:
         """Return whether `error`, of a detached part with this `origin`, is dropped as in asyncio.
@@ -146,7 +155,7 @@ class Gatherer(TaskList):
         kinds += [expected.kind for expected in origin.expects]
         kinds += self._node.happysim_raises.get(origin.remote, ())
         # A part may have waited between getting a callee's exception and passing it on. A built-in
-        # class does not count then, because it is as likely to come from a bug.
+        # class counts only if it did get one, because that is as likely to come from a bug.
         for handlers in filter(None, self._host._site.receivers.values()):
             for request in handlers.messages:
                 declared = getattr(request, "happysim_raises", ())

@@ -72,8 +72,9 @@ class Turns(Caller):
         if label == 0 and woken.error is None:
             return is_next and self._routines[routine].begins_with_sleep
         if type(woken.result) is Wait:
-            # The requests of a `gather` leave in its caller's step, unless a method comes first.
-            return is_next and woken.is_new
+            # The requests of a `gather` leave in its caller's step, unless a method or a condition
+            # comes first.
+            return is_next and woken.is_new and woken.result.method != "until"
         return bool(label <= 0)
 
     def _has_turn(self, index: int) -> bool:

@@ -140,6 +140,8 @@ def _excess_budgets(run: _Pass) -> list[str]:
             texts.append(
                 f"only {possible} of {name}={wanted} can happen, because {base}={possible}"
             )
+    if run.faults.upgrades and not run.faults.restarts and not run.is_simulated:
+        texts.append("no upgrade can happen, because it needs a crash and a restart")
     return texts
 
 

@@ -109,15 +109,17 @@ class Late(Node):
             await host.until(lambda: False, timeout=1)
         if self.way == "built-in":
             await host.call("p", Picky.ask("built-in"))
-        if self.way == "own":
+        if self.way.endswith(", later"):
             try:
-                await host.call("p", Picky.ask("own"))
+                await host.call("p", Picky.ask(self.way.removesuffix(", later")))
             finally:
                 await host.sleep(1)
         raise {"same": OSError, "named": OverflowError, "bug": KeyError, "new": Unheard}[self.way]
 
 
-@pytest.mark.parametrize("way", ["timeout", "built-in", "own", "same", "named"])
+@pytest.mark.parametrize(
+    "way", ["timeout", "built-in", "built-in, later", "own, later", "same", "named"]
+)
 def test_a_later_exception_that_the_caller_expects_is_dropped(way):
     assert never_raises(Late("n", way), Picky("p"))
 

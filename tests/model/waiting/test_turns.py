@@ -324,3 +324,19 @@ def test_a_handler_must_go_on_unless_its_node_is_unfair(fair, holds):
 
     prop = eventually(pair, fair=fair)(lambda world: world["a"].is_done)
     assert check(prop, by=bfs(), workers=1).holds is holds
+
+
+@pytest.mark.parametrize("is_open", [True, False])
+def test_the_condition_of_a_part_may_be_false_again_when_its_caller_goes_on(is_open):
+    class Door(Node):
+        is_open: bool
+
+        @action
+        def toggle(self, host):
+            self.is_open = not self.is_open
+
+        async def on_start(self, host):
+            await host.gather(host.until(lambda: self.is_open))
+            assert self.is_open
+
+    assert verdict(lambda world: True, Door("n", is_open)).broken

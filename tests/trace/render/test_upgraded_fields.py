@@ -31,3 +31,8 @@ def test_its_changes_name_the_fields_of_the_new_class():
 def test_a_simulation_says_that_it_has_no_upgrades():
     verdict = check(always(upgraded)(lambda world: True), by=swarm(runs=2), workers=1)
     assert any("the simulation has no upgrades" in note for note in verdict.notes)
+
+
+def test_a_search_says_that_an_upgrade_needs_a_crash():
+    prop = always(lambda: World.of(Old("n"), faults=Faults(upgrades=[("n", New)])))(lambda _: True)
+    assert any("no upgrade can happen" in note for note in check(prop, workers=1).notes)
