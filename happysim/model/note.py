@@ -136,6 +136,8 @@ LIKELY_BUG = "likely bug set aside"
 CAUGHT_ASSERTION = "caught assertion"
 # The `detail` of the warning that `is` may meet a copy of a constant.
 COPIED_CONSTANT = "copied constant"
+# The `detail` of the assumption that some calls of a client belong to an earlier operation.
+HIDDEN_CALLS = "hidden calls"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"
 # The `detail` of a note that names the simulated run of a counterexample, before any shrinking.

@@ -22,6 +22,7 @@ from happysim.model.note import (
     CAUGHT_ASSERTION,
     COPIED_CONSTANT,
     FOUND_IN,
+    HIDDEN_CALLS,
     Note,
     NoteKind,
     as_notes,
@@ -732,6 +733,6 @@ def _unevaluated(prop: Property) -> Note:
 def _assumed_by_classes(world: World) -> tuple[str, ...]:
     kinds = [version.kind for node in world.tables.nodes for version in (node, *node.upgrades)]
     notes = {note for process in world.tables.processes for note in process.site.assumed}
-    details = (CAUGHT_ASSERTION, COPIED_CONSTANT)
+    details = (CAUGHT_ASSERTION, COPIED_CONSTANT, HIDDEN_CALLS)
     warnings = [note for note in notes if getattr(note, "detail", None) in details]
     return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(warnings))

@@ -395,6 +395,15 @@ def test_a_read_outside_the_history_gets_a_warning(kind):
     assert "calls of r are not in the history" in warning
 
 
+def test_so_does_a_read_of_a_node_after_its_upgrade():
+    class Idle(Node):
+        pass
+
+    faults = Faults(crashes=1, crashable=("r",), upgrades=(("r", Silent),))
+    notes = check(linearizable(with_reader, Register(), kind=Idle, faults=faults)).notes
+    assert any("`class Silent(Node, client=True):`" in note for note in notes)
+
+
 def test_the_reads_of_a_bracket_and_a_write_back_after_it_get_no_warning():
     class Repairing(Node):
         async def on_start(self, host):

@@ -31,7 +31,8 @@ def with_notes_on_clients(report: Report, properties: Sequence[Property], tables
     """Return `report` with the notes on the nodes of `tables` that qualify its `properties`."""
     if is_of_suite(report.scenario):
         return report
-    nodes = [node for node in tables.nodes if not is_program(node.kind)]
+    versions = (version for node in tables.nodes for version in (node, *node.upgrades))
+    nodes = [node for node in versions if not is_program(node.kind)]
     checked = [prop for prop in properties if not prop.must_break]
     passing = [prop for prop in checked if not report[prop].broken]
     notes = []

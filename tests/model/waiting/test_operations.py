@@ -20,6 +20,7 @@ from happysim import (
     reachable,
     remote,
     simulate,
+    simulated,
     spawn,
     swarm,
     tcp,
@@ -528,9 +529,11 @@ class LeavesBracket(Node, client=True):
         await host.call("b", Store.read())
 
 
-@pytest.mark.parametrize("kind", [StartsInBracket, LeavesBracket])
-def test_a_pass_names_the_calls_that_an_old_bracket_hides(kind):
-    verdict = check(linearizable(lambda: world_of(kind("c")), Register()))
+@pytest.mark.parametrize(
+    ("kind", "by"), [(StartsInBracket, None), (LeavesBracket, None), (StartsInBracket, simulated())]
+)
+def test_a_pass_names_the_calls_that_an_old_bracket_hides(kind, by):
+    verdict = check(linearizable(lambda: world_of(kind("c")), Register()), by=by)
     (note,) = [note for note in verdict.notes if f"{kind.__name__}.poll" in note]
     assert "not in the history" in note
     assert not note.fails_strict
