@@ -12,7 +12,9 @@ from happysim import (
     Rejected,
     Script,
     TimedOut,
+    Timing,
     World,
+    always,
     bfs,
     byzantine,
     call,
@@ -23,8 +25,9 @@ from happysim import (
     remote,
     tcp,
 )
+from happysim.logs import Event, check_log, log_mapping
 from happysim.objects import Register
-from tests.styles.designs import bank, election, store, tickets
+from tests.styles.designs import bank, election, lease, store, tickets
 from tests.styles.rows import STYLES, covers, warnings_of
 
 
@@ -161,3 +164,58 @@ def test_a_failure_is_a_value_in_a_script_and_an_exception_in_a_node():
     assert can_get(Script("client", script), TimedOut)
     assert can_get(Client("client"), KeyError)
     assert can_get(Client("client"), TimeoutError)
+
+
+def test_only_a_script_has_a_step_that_a_log_must_account_for():
+    """A node's pause before a call is a timer of the checker's own, which no log could name."""
+
+    def verdict_on(style, answer, *unlogged):
+        @log_mapping(tickets.tickets, unlogged, properties=(), style=style)
+        def tokens(line):
+            return Event("client", answer, arguments={"result": line["token"]})
+
+        return check_log(tokens, [{"token": 1}])
+
+    assert verdict_on("calls", "take.returns", "take").holds
+    assert not verdict_on("plain", "answer", "Take").holds
+    assert verdict_on("plain", "answer", "Take", "invoke").holds
+
+
+def test_a_method_that_is_started_takes_a_step_of_its_own():
+    """Other steps may come first, as in asyncio. A plain handler sets its timer at once."""
+
+    @reachable(lease.lease)
+    def asks_without_a_deadline(world):
+        holder = world["a"]
+        return holder.phase == "asking" and not {"let_go", "sleep-in 'let_go'"} & {*holder.timers}
+
+    plain, calls = verdicts_on(asks_without_a_deadline, timing=None)
+    assert plain.broken
+    assert calls.holds
+
+
+def test_a_node_pauses_before_its_calls_only_if_it_is_a_client():
+    """No timeout would be long enough if replicas could pause too. So a pass names the node."""
+
+    class Eager(Node):
+        is_stale: bool = False
+
+        async def on_start(self, host):
+            await host.call("primary", store.CallingReplica.write(1))
+            self.is_stale = await host.call("backup", store.CallingReplica.read()) != 1
+
+    class Declared(Eager, client=True):
+        pass
+
+    def expiring(client):
+        replicas = [store.CallingReplica(name, "expires") for name in ("primary", "backup")]
+        return World.of(*replicas, client("client"), timing=Timing(latency=(0, 1)))
+
+    @always(expiring, client=Eager)
+    def is_fresh(world):
+        return not world["client"].is_stale
+
+    verdict = check(is_fresh)
+    assert verdict.holds
+    assert any("begin at once" in note for note in verdict.notes)
+    assert check(is_fresh.over(expiring, client=Declared)).broken
