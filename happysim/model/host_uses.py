@@ -30,9 +30,11 @@ def calls_host(kind: type, *wanted: str) -> bool:
 
 
 def uses_other_than_host(function: FunctionType, method: str) -> bool:
-    """Return whether `function` loads `method` from what may be a host under another name."""
+    """Return whether `function` may get `method` by `getattr`, or from a renamed host."""
     known = (*_hosts_of(function), "self")
     for code in nested_code(function.__code__):
+        if method in code.co_consts and "getattr" in code.co_names:
+            return True
         loads = [step for step in instructions(code) if step.opname in _LOADS]
         unknown = {step.offset for step in loads if step.argval == method}
         if unknown - {step.offset for step in _on_host(code, known)}:

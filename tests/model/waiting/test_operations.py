@@ -499,7 +499,14 @@ class WithAlias(CompletesTwoWays):
         history.complete(value)
 
 
-@pytest.mark.parametrize("kind", [WithFunction, WithObject, WithAlias])
+class WithGetattr(CompletesTwoWays):
+    async def read(self, host):
+        host.invoke(Read())
+        value = await host.call("a", Store.read())
+        getattr(host, "complete" if value else "abandon")(value)
+
+
+@pytest.mark.parametrize("kind", [WithFunction, WithObject, WithAlias, WithGetattr])
 def test_any_helper_may_complete_a_bracket(kind):
     assert final_histories(world_of(kind("c"))) == {"c[0] Write(value=1) -> None\nc[1] Read() -> 1"}
 
