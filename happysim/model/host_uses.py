@@ -79,7 +79,7 @@ def may_invoke_twice(function: FunctionType) -> bool:
 def _ends_of_completes(code: CodeType, uses: Iterable[dis.Instruction]) -> set[int]:
     """Return the offset of the call of each `host.complete` in `uses`, after its arguments."""
     calls = [step for step in instructions(code) if step.opname in ("CALL", "CALL_KW")]
-    ends = set()
+    ends: set[int] = set()
     for use in uses:
         if use.argval == "complete":
             own = (call.offset for call in calls if _start_of(call) == _start_of(use))
