@@ -160,11 +160,19 @@ def note_on_cycles(name: str, tables: Tables) -> Note:
     """Return the note for a pass of the `no_deadlock` called `name`: what it has not checked."""
     doubts = dict.fromkeys(_doubts(tables)) if may_have_cycles(tables) else {}
     text = f"while other steps go on, {name} finds only cycles of locks and calls"
-    if not doubts:
+    if has_conditions(tables):
+        text += ", and no handler that stays in host.until"
+    elif not doubts:
         return info(text, "", name)
-    text += f", and assumes that one ends if this can end it: {', '.join(doubts)}"
-    brief = "a cycle of waits ends if it can"
+    if doubts:
+        text += f", and assumes that a cycle ends if this can end it: {', '.join(doubts)}"
+    brief = "some waits are checked only where all steps have stopped"
     return assumption(f"{text}; every_call_is_answered checks that", brief, name)
+
+
+def has_conditions(tables: Tables) -> bool:
+    """Return whether a node may wait in `Host.until`."""
+    return any(interruptions_in(kind).has_conditions for kind in _classes_in(tables))
 
 
 def _doubts(tables: Tables) -> Iterator[str]:

@@ -33,6 +33,7 @@ class Interruptions(NamedTuple):
         resends: Whether it may call with `resend=`.
         disconnects: Whether it may use `Host.disconnect`, which fails the calls on a connection.
         keeps_calls: Whether it may read `Host.operation`, so that another handler can answer.
+        has_conditions: Whether it may use `Host.until`.
     """
 
     takes_locks: bool = False
@@ -41,6 +42,7 @@ class Interruptions(NamedTuple):
     resends: bool = False
     disconnects: bool = False
     keeps_calls: bool = False
+    has_conditions: bool = False
 
 
 @cache_by_node_class
@@ -63,6 +65,7 @@ def interruptions_in(kind: Any) -> Interruptions:
         resends="resend" in code.names,
         disconnects="disconnect" in code.names,
         keeps_calls="operation" in code.names,
+        has_conditions="until" in code.names,
     )
 
 

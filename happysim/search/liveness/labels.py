@@ -304,7 +304,7 @@ class Labels:
                 owed, is_named_by_rule = _FLAGS[rule.how], bool(rule.steps)
             elif label.kind is Kind.FIRE and label.name not in (WAKE, BEGIN):
                 self._patience[number] = rule
-        if label.is_wake and owed:
+        if label.is_wake and owed and not any(WAKE in rule.steps for rule in self.rules):
             owed |= STRONG
         if is_named_by_rule and owed & STRONG:
             self._insistent.add(number)
@@ -382,6 +382,8 @@ def _check(rule: Fairness, tables: Tables, name: str) -> None:
             timers = {name for version in versions for name in timer_names_in(version.kind)}
         words = timers if rule.how == "patient" else timers | actions | messages | _KINDS
         steps |= words | {f"{node} {word}" for word in words}
+        if rule.how in ("weakly_fair", "strongly_fair") and tables.has_waiting_handlers:
+            steps.add(WAKE)
         classes |= messages
     what = "timer" if rule.how == "patient" else "timer, action, message, node or kind of choice"
     for named, known, sort in ((rule.steps, steps, what), (rule.awaits, classes, "message")):

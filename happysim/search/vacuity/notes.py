@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.model.node import Node
-from happysim.model.note import Note, NoteKind, unexplored, vacuous
+from happysim.model.note import Note, NoteKind, assumption, unexplored, vacuous
+from happysim.model.timer import WAKE, is_wake
 from happysim.search.convergence.notes import limits_of_convergence
 from happysim.search.vacuity.absent_classes import absent_classes, classes_in
 from happysim.search.vacuity.idle_handlers import Idle, idle_handlers
@@ -37,6 +38,7 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.witness import in_runs
 from happysim.step.script_process import ScriptProcess
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
@@ -91,9 +93,7 @@ def with_vacuity_notes(
         tables = starts[0].tables
         notes += limits_of_convergence(report, passing, tables, has_checkpoint(bounds.by))
         if tables.has_waiting_handlers:
-            from happysim.spec.wait_cycles import note_on_cycles  # noqa: PLC0415 - few need it
-
-            notes += [note_on_cycles(prop.name, tables) for prop in passing if prop.is_of_deadlock]
+            notes += _limits_of_waits(passing, tables, report.is_simulated)
     if not is_of_suite(scenario):
         notes += _ignored_arguments(scenario)
         notes += _dropped_in_scripts(starts[:1])
@@ -215,3 +215,22 @@ def _reads_nothing(prop: Property, start: World) -> bool:
         return False  # It reads something that this world lacks, such as a simulation's clock.
     # A property may be meant to say only which nodes there are.
     return is_constant and not attributes_read_by(function) <= {"name", "nodes"}
+
+
+def _limits_of_waits(passing: Sequence[Property], tables: Tables, is_simulated: bool) -> list[Note]:
+    """Return what the `passing` properties assume of handlers that wait."""
+    from happysim.spec import wait_cycles  # noqa: PLC0415 - few models need it
+
+    notes = []
+    for prop in passing:
+        if prop.is_of_deadlock:
+            notes.append(wait_cycles.note_on_cycles(prop.name, tables))
+        elif prop.is_of_liveness and not is_simulated and wait_cycles.has_conditions(tables):
+            is_named = any(is_wake(step) for rule in prop.liveness.rules for step in rule.steps)
+            if not is_named:
+                text = (
+                    "a handler in host.until goes on if its condition is true again and again; to "
+                    f'let other handlers starve it, pass fair=weakly_fair("{WAKE}")'
+                )
+                notes.append(assumption(text, "no waiter starves in until", prop.name))
+    return notes

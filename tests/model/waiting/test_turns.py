@@ -16,6 +16,7 @@ from happysim import (
     durable,
     eventually,
     leads_to,
+    no_deadlock,
     quiescent,
     remote,
     replay,
@@ -24,6 +25,7 @@ from happysim import (
     unfair,
     weakly_fair,
 )
+from happysim.model.note import NoteKind
 from tests.support.waiting import LockServer, LockUser, Store, after, endings, verdict
 
 
@@ -217,7 +219,17 @@ def test_a_waiter_does_not_starve_because_its_condition_is_true_only_now_and_the
         return bool(world["lock"].waiting_in("acquire")) and world["a"].is_inside
 
     prop = leads_to(two, waits)(lambda world: world["b"].is_inside)
-    assert check(prop, by=bfs(), workers=1).holds
+    found = check(prop, by=bfs(), workers=1)
+    assert found.holds
+    assert any('weakly_fair("wake-in")' in note for note in found.notes)
+    weaker = leads_to(two, waits, fair=weakly_fair("wake-in"))(lambda world: world["b"].is_inside)
+    assert check(weaker, by=bfs(), workers=1).broken
+
+
+def test_a_pass_of_no_deadlock_says_that_a_condition_may_block_beside_other_steps():
+    found = check(no_deadlock(lambda: World.of(LockServer("lock"), LockUser("a"))), workers=1)
+    (note,) = [note for note in found.notes if "stays in host.until" in note]
+    assert note.kind is NoteKind.ASSUMPTION
 
 
 def test_a_method_with_an_argument_that_cannot_be_stored_begins_at_once_and_the_verdict_says_so():
