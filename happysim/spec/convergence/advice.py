@@ -64,7 +64,7 @@ class Advice:
             f"name the steps that write, as in updates={argument}"
         )
         if replicas.updates is not None and omitted and self._may_be_relay(omitted[0]):
-            text += "; if that node only passes writes on, give its class client=False"
+            text += "; if that node is part of the service, give its class client=False"
         return text
 
     def _may_be_relay(self, source: Source) -> bool:

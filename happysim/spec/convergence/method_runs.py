@@ -44,7 +44,12 @@ class MethodRun(NamedTuple):
     @property
     def is_calling(self) -> bool:
         """True if it waits for an answer, or to begin an operation."""
-        return self.waiter.call is not None or self.waiter.waits_for == "begin"
+        return self.waiter.call is not None or self.is_beginning
+
+    @property
+    def is_beginning(self) -> bool:
+        """True if it is of a declared client, and waits to begin an operation."""
+        return self.waiter.waits_for == "begin"
 
     @property
     def is_gathering(self) -> bool:

@@ -4,13 +4,14 @@ A write is no repair: a second `add` of a lost item makes two carts equal, but t
 it. A step is on the list only if all of this is true of it:
 
 1. *A replica takes it, or it sends nothing.* With `updates=`, a relay may send too. That is any
-   other node, except a client, one whose start writes, and one that writes and only calls.
+   other node, except a client, one whose start writes, and one that only calls.
 2. *It is a delivery, a timer, or a step of a method that waits.* With `updates=`, it may also be an
-   action.
+   action. It does not begin an operation of a declared client, which need never come.
 3. *It begins no change of its own replica's value.* That is asked of an action, and without
    `updates=` of a timer or the end of a sleep, together with the handlers that it starts or wakes.
 4. *It does not belong to a write*, that is to a source which `updates=` names or `writes.py` has
    seen to write. It does not continue such a method, and sends such a request only to pass one on.
+   Nor does it choose what to write, if it passes a message on.
 
 Why a pass is right: its run is a real one, in which the writers have stopped. Each of its steps is
 a timer or an action that passes rule 3, or was set off by one, or by what the state already had
@@ -32,6 +33,8 @@ from functools import cache
 from happysim.errors import NoClock
 from happysim.model.client_role import Role
 from happysim.model.handlers import users_name
+from happysim.model.host_uses import uses_host
+from happysim.model.named_messages import methods_named
 from happysim.spec.convergence.method_runs import MethodRun, is_wake_event
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.replicas import Point, Replicas
@@ -132,6 +135,10 @@ class RepairSteps(StepsWithoutUpdates):
                 actions = {(slot, "action", name) for name in kind.happysim_handlers.actions}
                 if kind.happysim_routines is not None or not actions <= self.sources:
                     return False
+                # Only a step shows whether such a handler chooses what to write.
+                handlers = methods_named(kind, {*kind.happysim_handlers.messages.values()})
+                if any(uses_host(handler, "choose") for handler in handlers):
+                    return False
         return all(isinstance(self.tables.processes[slot], ScriptProcess) for slot in self._clients)
 
     def objection(self, slot: int, state: int, cause: int | Event) -> Source | None:
@@ -139,8 +146,8 @@ class RepairSteps(StepsWithoutUpdates):
         if isinstance(self.tables.processes[slot], ScriptProcess):
             return self.client_at(slot) if isinstance(cause, Event) else None
         for run in self.runs.continued_by(slot, state, cause):
-            if write := self._write_of(slot, run):
-                return write
+            if source := self._write_of(slot, run) or self._operation_of(slot, run):
+                return source
         if isinstance(cause, int) or is_wake_event(cause):
             return None
         source = self.source_of(slot, state, cause)
@@ -162,9 +169,9 @@ class RepairSteps(StepsWithoutUpdates):
         if sent and slot in self.silent:
             return self.client_at(slot)
         for request in map(self.runs.class_of, sent):
-            if request in self._write_requests and not self._serves_write(slot, state, cause):
+            if request in self._write_requests and not self._served_write(slot, state, cause):
                 return Source(slot, "request", request)
-        return None
+        return self._chosen_write(slot, state, cause) if sent else None
 
     def _is_silent(self, slot: int) -> bool:
         if slot in self.replicas:
@@ -174,15 +181,13 @@ class RepairSteps(StepsWithoutUpdates):
             return True
         if role is Role.SERVER:
             return False
-        return self.client_at(slot) in self._writing or self._writes_and_only_calls(slot)
+        return self.client_at(slot) in self._writing or self._only_calls(slot)
 
-    def _writes_and_only_calls(self, slot: int) -> bool:
-        handlers = classes_at(self.tables, slot)[0].happysim_handlers
-        if any(map(users_name, handlers.messages.values())):
+    def _only_calls(self, slot: int) -> bool:
+        kind = classes_at(self.tables, slot)[0]
+        if any(map(users_name, kind.happysim_handlers.messages.values())):
             return False
-        steps = [Source(slot, "action", name) for name in handlers.actions]
-        steps += [Source(slot, "timer", name) for name in handlers.timers]
-        return self.runs.are_used and not self._writing.isdisjoint(steps)
+        return kind.happysim_routines is not None
 
     def _write_of(self, slot: int, run: MethodRun) -> Source | None:
         """Return the write that `run` belongs to, if any. A request's handler is a delivery."""
@@ -194,11 +199,42 @@ class RepairSteps(StepsWithoutUpdates):
         methods = (Source(slot, "method", method) for method in run.methods)
         return next((method for method in methods if method in self._writing), None)
 
-    def _serves_write(self, slot: int, state: int, cause: int | Event) -> bool:
-        if isinstance(cause, int) and self.runs.class_of(cause) in self._write_requests:
-            return True
+    def _operation_of(self, slot: int, run: MethodRun) -> Source | None:
+        """Return the source of `run` if a replica would begin an operation. Rule 1 stops others."""
+        is_new = run.is_beginning and slot in self.replicas
+        return self.source_of_run(slot, run) if is_new else None
+
+    def _served_write(self, slot: int, state: int, cause: int | Event) -> type | None:
+        """Return the class of the request of a write that the step handles, if any."""
         runs = self.runs.continued_by(slot, state, cause)
-        return any(self.source_of_run(slot, run).what in self._write_requests for run in runs)
+        requests = [self.source_of_run(slot, run).what for run in runs]
+        if isinstance(cause, int):
+            requests.insert(0, self.runs.class_of(cause))
+        return next((request for request in requests if request in self._write_requests), None)
+
+    def _chosen_write(self, slot: int, state: int, cause: int | Event) -> Source | None:
+        """Return the request that the step handles, if it chooses what to write and then sends.
+
+        That request may go round forever, as a token does, and bring a new write each time. To
+        choose a receiver, or to drop the request, is not such a choice.
+        """
+        served = self._served_write(slot, state, cause)
+        if served is None and not isinstance(cause, int):
+            return None
+        try:
+            outcomes = self._all.steps.outcomes(slot, state, cause)
+        except NoClock:  # Only a run in virtual time can take it.
+            return None
+        request = served or self.runs.class_of(cause)  # type: ignore[arg-type]
+        results = set()
+        for effect, sent in outcomes:
+            value = self._all.value(slot, effect.state)
+            if served and sent:
+                messages = (self.tables.envelopes.values[message].message for message in sent)
+                results.add((value, frozenset(messages)))
+            elif request in map(self.runs.class_of, sent):
+                results.add((value, frozenset()))
+        return Source(slot, "request", request) if len(results) > 1 else None
 
     def _may_change_own_value(self, slot: int, state: int, event: Event) -> bool:
         """Return whether `event` changes the value, or may do so as soon as it gets a lock."""

@@ -93,7 +93,7 @@ class StepsWithoutUpdates(Steps):
         waiter = run.waiter
         if waiter.sender is not None or run.holds_lock:
             return False
-        if run.is_calling and slot not in self.replicas:  # It stops as a script does.
+        if run.is_beginning or (run.is_calling and slot not in self.replicas):  # As a script does.
             return any((slot, "method", method) in self.sources for method in run.methods)
         return run.is_pausing and (slot, "method", waiter.place.method) in self.sources
 

@@ -18,6 +18,7 @@ from happysim import (
     call,
     check,
     guided,
+    message,
     on,
     remote,
     shrink,
@@ -407,3 +408,126 @@ def test_the_end_of_a_connection_lets_a_named_write_finish():
         return World.of(*map(Reconnecting, "ab"), network=tcp(), faults=Faults(resets=1))
 
     assert is_proved(verdict_of(connected, "buy"))
+
+
+# -- writes that no trial sees, and steps of clients that change nothing themselves ---------------
+
+
+class ReadRepairing(Acting):
+    @remote
+    def read(self, host):
+        if self.has_item:
+            self.tell(host)
+
+
+class Reader(Node):
+    async def on_start(self, host):
+        while True:
+            await host.call("a", Cart.read())
+            await host.call("b", Cart.read())
+
+
+class LateWriter(Node):
+    async def on_start(self, host):
+        for _ in range(10):
+            await host.sleep(1)
+        while True:
+            await host.call(host.choose("ab"), Cart.add())
+
+
+class Scrubber(Reader, client=False):
+    """Its reads are part of the service."""
+
+
+@pytest.mark.parametrize("user", [Reader, LateWriter])
+def test_a_node_that_only_calls_is_a_client_although_it_is_not_seen_to_write(user):
+    verdict = verdict_of(shop, "buy", cart=ReadRepairing, user=user)
+    assert "client=False" in warnings_of(verdict)
+    assert verdict_of(shop, advice_of(verdict), cart=ReadRepairing, user=user).broken
+
+
+def test_a_node_that_only_calls_repairs_if_its_class_says_that_it_is_not_a_client():
+    assert not warnings_of(verdict_of(shop, "buy", cart=ReadRepairing, user=Scrubber))
+
+
+class ReadingCart(ReadRepairing, client=True):
+    async def on_start(self, host):
+        while True:
+            await host.call(self.other, Cart.read())
+
+
+def test_a_replica_that_is_a_client_need_not_begin_another_operation():
+    verdict = verdict_of(shop, "buy", cart=ReadingCart)
+    assert verdict_of(shop, advice_of(verdict), cart=ReadingCart).broken
+
+
+@message
+class Token:
+    adds_item: bool = False
+
+
+class TakingTurns(Cart):
+    """The cart that has the token may write."""
+
+    def on_start(self, host):
+        if self.name == "a":
+            host.send("b", Token())
+
+    @on(Token)
+    def take_turn(self, host, sender, token):
+        if host.choose([False, True]):
+            self.put(host)
+        host.send(sender, Token())
+
+
+class GivingOrders(TakingTurns):
+    @on(Token)
+    def take_turn(self, host, sender, token):
+        if token.adds_item:
+            self.put(host)
+        host.send(sender, Token(adds_item=host.choose([False, True])))
+
+
+class CallingFirst(TakingTurns):
+    @on(Token)
+    async def take_turn(self, host, sender, token):
+        if host.choose([False, True]):
+            self.put(host)
+        await host.call(sender, Cart.read())
+        host.send(sender, Token())
+
+
+class StartedByTimer(TakingTurns):
+    def on_start(self, host):
+        if self.name == "a":
+            host.set_timer("begin")
+
+    @on.timer("begin")
+    def begin(self, host):
+        host.send("b", Token())
+
+
+@pytest.mark.parametrize(
+    ("cart", "updates"),
+    [
+        (TakingTurns, None),
+        (TakingTurns, "Token"),
+        (GivingOrders, None),
+        (CallingFirst, None),
+        (StartedByTimer, "begin"),
+    ],
+)
+def test_a_message_that_goes_round_and_chooses_its_writes_is_no_repair(cart, updates):
+    assert "`Token`" in warnings_of(verdict_of(shop, updates, cart=cart))
+    assert not verdict_of(shop, updates, cart=cart, drops=0).broken
+
+
+class Ignoring(Gossiping):
+    @on(Added)
+    def added(self, host, sender, added):
+        if host.choose([False, True]):
+            self.has_item = True
+
+
+def test_gossip_that_may_be_ignored_still_repairs():
+    assert not warnings_of(verdict_of(shop, "add", cart=Ignoring, user=carts.CallingTwice))
