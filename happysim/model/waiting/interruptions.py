@@ -74,9 +74,9 @@ def names_behind(method: FunctionType, kind: type) -> set[str]:
     return _Code(kind, method).names
 
 
-def functions_behind(kind: type) -> list[FunctionType]:
-    """Return all the functions that the code of the node class `kind` can lead to."""
-    return _Code(kind, kind).functions
+def functions_behind(kind: type, start: FunctionType | None = None) -> list[FunctionType]:
+    """Return the functions that the node class `kind`, or only its code `start`, can lead to."""
+    return _Code(kind, start or kind).functions
 
 
 class _Code:

@@ -11,7 +11,8 @@ so a search tries each order of them, and other handlers of the node may come fi
   its wait may have just ended.
 
 A task goes on within the current step only if nothing could see the state before that: the step has
-run no code yet, as when an answer arrives, or the task does nothing but begin to wait.
+run no code yet, as when an answer arrives, or the task does nothing but begin to wait. It must also
+do so if its condition has changed a field in becoming true, and the verdict then says that.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from typing import TYPE_CHECKING, Any
 
 from happysim.model.timer import WAKE
 from happysim.model.waiting.calling import Caller
+from happysim.model.waiting.consuming import fields_of, may_change
 from happysim.model.waiting.task_list import Woken
 from happysim.model.waiting.tasks import Frame, Locking, Planned, Ready, Task, Until
 from happysim.model.waiting.tracebacks import with_traceback
@@ -137,8 +139,11 @@ class Turns(Caller):
             indexes.sort(key=lambda index: tasks[index].frames[0].routine)
         return indexes
 
-    def _tasks_to_store(self) -> tuple[tuple[Task, ...], Wakes]:
-        """Return the tasks as the node keeps them, and the changes to their timers `WAKE`."""
+    def _tasks_to_store(self) -> tuple[tuple[Task, ...], Wakes] | int:
+        """Return the tasks as the node keeps them, and the changes to their timers `WAKE`.
+
+        Or else return the index of a task that its condition has woken, and that must run now.
+        """
         indexes = self._in_stored_order()
         tasks = [self._tasks[index] for index in indexes]
         if not self._ready and not any(type(task.wait) in _POLLED for task in tasks):
@@ -154,7 +159,11 @@ class Turns(Caller):
                 can_go_on = self._ready[index].is_cancelled or self._has_turn(index)
             elif type(task.wait) in _POLLED:
                 stored = task
-                can_go_on, _ = self._poll(index)
+                before = fields_of(self._node) if self._may_consume(task) else None
+                can_go_on, error = self._poll(index)
+                if can_go_on and before is not None and before != fields_of(self._node):
+                    self._wake_consumer(index, method, error)
+                    return index
             else:
                 continue
             wait: Any = stored.wait
@@ -164,6 +173,19 @@ class Turns(Caller):
                 stored = stored._replace(wait=wait._replace(wake=wake))
             tasks[position] = stored
         return tuple(tasks), wakes
+
+    def _may_consume(self, task: Task) -> bool:
+        """Return whether `task` waits for a condition that may change a field."""
+        if type(task.wait) is not Until:
+            return False
+        return may_change(self._function_of(task.frames[-1]), self._node.__class__)
+
+    def _wake_consumer(self, index: int, method: str, error: BaseException | None) -> None:
+        self._host._site.assumed.add(
+            f"nothing happens between {type(self._node).__name__}.{method} and the handler that "
+            "wakes it, because its condition changes a field; do that after the await instead"
+        )
+        self._wake(index, error=error)
 
     def _set_wake_timers(self, wakes: Wakes) -> None:
         # One task may get the data that another had.
