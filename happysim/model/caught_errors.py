@@ -110,11 +110,17 @@ def _unwind(catcher: FrameType) -> None:
         raise Unwind
     outer = sys.gettrace()
 
+    def resume_tracing(frame: FrameType, event: str, argument: object) -> None:
+        sys.setprofile(None)
+        sys.settrace(outer)
+
     def trace(frame: FrameType, event: str, argument: object) -> Any:
         if frame is not catcher:
             return None
         # An exception at this instruction would leave the error marked as being handled.
         if event == "line" and frame.f_code.co_code[frame.f_lasti] != opmap["PUSH_EXC_INFO"]:
+            if outer is not None and sys.getprofile() is None:
+                sys.setprofile(resume_tracing)
             raise Unwind  # Python then stops tracing.
         if event == "return":
             sys.settrace(outer)

@@ -26,6 +26,7 @@ from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.step.usage.advice import advice_for
+from happysim.step.usage.caught_calls import is_unfit_request
 from happysim.step.usage.exceptions import raise_if_misuse
 
 # A node is FAILING if its handler did not catch `DiskFull`. Its only next step is a crash.
@@ -184,7 +185,7 @@ def hidden_error(host: Host, where: str, kind: type[Node]) -> BaseException | No
     if is_program(kind):  # Its event loop keeps track of what it catches.
         return None
     for error in caught_errors(log, host._site):
-        if isinstance(error, HappysimError | AssertionError):
+        if isinstance(error, HappysimError | AssertionError) or is_unfit_request(error):
             return error
         raise_if_misuse(where, error, kind)
     return None

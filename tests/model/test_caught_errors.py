@@ -177,6 +177,25 @@ def test_a_plain_handler_cannot_hide_a_call_of_the_wrong_form(attempt, hide, by)
         verdict_on(plain_node(hide, attempt), by=by)
 
 
+def test_a_plain_handler_cannot_hide_a_name_that_host_random_lacks():
+    with pytest.raises(ProtocolError, match=r"host\.random\.choice"):
+        verdict_on(plain_node(by_exception, lambda host: host.random.choise([1])))
+
+
+def test_ending_an_endless_retry_leaves_a_debugger_or_coverage_running():
+    def tracer(frame, event, argument):
+        return None
+
+    before = sys.gettrace()
+    sys.settrace(tracer)
+    try:
+        with pytest.raises(ProtocolError, match="holds a mutable value"):
+            verdict_on(plain_node(by_bare_retrying, send_list))
+        assert sys.gettrace() is tracer
+    finally:
+        sys.settrace(before)
+
+
 def test_a_decorator_cannot_hide_that_a_node_is_taken_for_its_host():
     def quiet(handler):
         @functools.wraps(handler)
@@ -358,6 +377,35 @@ def cancelled_node(attempt):
 def test_the_caller_of_a_gather_cannot_hide_an_error(attempt, make, by):
     with pytest.raises(ProtocolError, match=r"host\.(sleep|send)\("):
         verdict_on(make(attempt), by=by)
+
+
+@pytest.mark.parametrize("by", ENGINES)
+@pytest.mark.parametrize(
+    "make",
+    [
+        lambda attempt: plain_node(by_exception, attempt),
+        waiting_node,
+        gathering_node,
+        node_around_gather,
+    ],
+)
+def test_no_handler_can_hide_a_request_of_the_wrong_form(make, by):
+    verdict = verdict_on(make(lambda host: host.send("s", Server.get(1))), by=by)
+    assert isinstance(verdict, Broken)
+    assert "write Server.get()" in verdict.reason
+
+
+def test_the_real_coroutine_agrees_on_a_request_that_only_a_run_shows_to_be_wrong():
+    class Unpacking(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            try:
+                await host.call("s", Server.get(*host.name))
+            except Exception:
+                await host.sleep(1)
+            raise ValueError("it goes on")
+
+    assert "it goes on" in verdict_on(Unpacking("n")).reason
 
 
 def test_a_spawned_node_cannot_hide_an_error():
