@@ -268,6 +268,7 @@ DEFERRED = tuple(
         "search.liveness.endless_actions",
         "spec.wait_cycles",
         *("model.waiting", "worlds.real_steps", "front.reporting.growing_waits"),
+        "spec.remote_operations",
     )
 )
 FUNCTIONS = ast.FunctionDef, ast.AsyncFunctionDef, ast.Lambda

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from types import FunctionType
 from typing import Any
 
 from happysim.content.plain_text import count_of
@@ -17,6 +18,7 @@ from happysim.search.runs import work as prices
 from happysim.search.stages.coverage import title_of_users_handler
 from happysim.search.stages.option_notes import symmetry_notes
 from happysim.search.timing.guided_runs import GuidedRuns
+from happysim.search.vacuity.sources import attributes_read_by
 from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch
 from happysim.spec.budget import Outlook
@@ -204,6 +206,11 @@ class Zones(Search):
         return f"the exhaustive search had not ended after {states}"
 
 
+def _reads_in_flight(prop: Property) -> bool:
+    function = prop.function
+    return isinstance(function, FunctionType) and "in_flight" in attributes_read_by(function)
+
+
 class Live(Search):
     """Live runs, which check neither liveness nor quiescent states."""
 
@@ -214,6 +221,9 @@ class Live(Search):
         self._seed, self._series = seed, dict[str, Any]()
         self._handlers: set[tuple[type, str]] = set()
         self.declined = {each: "" for each in search.properties if looks_ahead(each)}
+        if search.tables.network.kind == "duplicating":
+            # A delivered message stays in flight there, but not in a live run.
+            self.declined |= {prop: "" for prop in search.properties if _reads_in_flight(prop)}
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""

@@ -20,7 +20,6 @@ from happysim.sandbox.cpython import nested_code
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS, READS_CALLS, ReadsCalls
-from happysim.spec.remote_operations import is_read, unchecked_errors
 from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
 from happysim.step.process import NodeProcess
@@ -105,6 +104,8 @@ def _warning_of_reads(prop: Property, kind: type, names: str) -> Note:
 
 def _unchecked_reads(prop: Property, calls: ReadsCalls, nodes: list[NodeProcess]) -> Iterator[Note]:
     """Yield a note for each remote method that reads, and may say "no value" by an exception."""
+    from happysim.spec.remote_operations import unchecked_errors  # noqa: PLC0415 - few need it
+
     handled = (kind for node in nodes for kind in node.kind.happysim_handlers.messages)
     for request in dict.fromkeys(handled):
         operation = calls.operations.get(request.__name__)
@@ -166,6 +167,7 @@ def _reads_unseen(node: NodeProcess, calls: ReadsCalls) -> bool:
     if not role.is_client or kind.happysim_routines is None:
         return False
     from happysim.model.waiting.brackets import brackets_in_place  # noqa: PLC0415 - few need it
+    from happysim.spec.remote_operations import is_read  # noqa: PLC0415 - likewise
 
     if not brackets_in_place(kind):
         return False
