@@ -91,8 +91,9 @@ def fencing_monotonic(
     Args:
         scenario: The scenario, as for `always`.
         token: The accessor for the token in the result of a call. A result is not a grant if the
-            function gives None, or if it lacks the named field. The default is for the shipped
-            locks, and also sets `lock` and `reentrant` for them. Over nodes, it reads a node.
+            function gives None or a bool, or if it lacks the named field. The default is for the
+            shipped locks, and also sets `lock` and `reentrant` for them. Over nodes, it reads a
+            node.
         lock: The accessor for the name of the lock in a grant, if each lock counts on its own.
         reentrant: Whether a client may get the token that it already has, until another client
             gets a higher one.
@@ -126,7 +127,9 @@ def fencing_monotonic(
             if token is None:
                 if is_shipped_grant(result):
                     yield Grant(client, result.token, result.lock, True, span)
-            elif (number := read_result("fencing_monotonic", "token", token, result)) is not None:
+                continue
+            number = read_result("fencing_monotonic", "token", token, result)
+            if number is not None and not isinstance(number, bool):
                 name = (
                     None if lock is None else read_result("fencing_monotonic", "lock", lock, result)
                 )

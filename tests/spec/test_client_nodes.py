@@ -704,3 +704,27 @@ def test_a_client_that_calls_late_breaks_no_deadline():
     assert not any("call-in" in note for note in verdict.notes)
     late = [Choice.parse("fire a call-in 'on_start'", at=5 * 10**9)]
     assert replay_in_time(impatient(), late, complete=False).now == 5 * 10**9
+
+
+def test_fencing_takes_no_bool_for_a_token():
+    class Locks(Node):
+        last: int = 0
+
+        @remote
+        def acquire(self, host):
+            self.last += 1
+            return self.last
+
+        @remote
+        def release(self, host):
+            return True
+
+    class Job(Node, client=True):
+        async def on_start(self, host):
+            await host.call("locks", Locks.acquire())
+            await host.call("locks", Locks.release())
+
+    def jobs():
+        return World.of(Locks("locks"), Job("a"), Job("b"))
+
+    assert check(fencing_monotonic(jobs, token=lambda result: result), workers=1).holds
