@@ -52,7 +52,7 @@ def uses_host(function: FunctionType, method: str) -> bool:
 def lines_outside_brackets(function: FunctionType) -> list[set[str]]:
     """Return the names on each line of `function` that can run before or after its brackets.
 
-    A method of the host is listed as `host.send`, for example.
+    A method of the host is listed as `host.send`, for example, and a keyword as `timeout=`.
     """
     code = function.__code__
     uses = {step.offset: step for step in _on_host(code, _hosts_of(function))}
@@ -64,6 +64,9 @@ def lines_outside_brackets(function: FunctionType) -> list[set[str]]:
         if isinstance(step.argval, str):
             name = f"host.{step.argval}" if offset in uses else step.argval
             lines.setdefault(_line_of(step), set()).add(name)
+        elif step.opcode in dis.hasconst and type(names := code.co_consts[step.arg or 0]) is tuple:
+            keywords = (f"{name}=" for name in names if type(name) is str)
+            lines.setdefault(_line_of(step), set()).update(keywords)
     bracketed = {_line_of(steps[offset]) for offset in inside}
     return [names for line, names in lines.items() if line not in bracketed]
 
@@ -119,11 +122,14 @@ def may_complete(function: FunctionType, line: int | None) -> bool:
     lines = {_line_of(step) for step in uses if step.argval == "complete"}
     if not lines:
         return False
+    invoking = {step.offset for step in uses if step.argval == "invoke"}
+    if line is None:
+        reached = _reached(code, [0], invoking)
+        return any(step.argval == "complete" and step.offset in reached for step in uses)
     steps = {step.offset: step for step in instructions(code)}
-    starts = [0] if line is None else [at for at, step in steps.items() if _line_of(step) == line]
+    starts = [at for at, step in steps.items() if _line_of(step) == line]
     if not starts:
         return True
-    invoking = {step.offset for step in uses if step.argval == "invoke"}
     return any(_line_of(steps[offset]) in lines for offset in _reached(code, starts, invoking))
 
 

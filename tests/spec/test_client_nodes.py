@@ -380,6 +380,12 @@ class ForgetsBracket(Node):
         await host.call("backup", Replica.read())
 
 
+class BracketsOnOneLine(Node):
+    async def on_start(self, host):
+        host.invoke(Read()); host.complete(await host.call("primary", Replica.read()))  # noqa: E702 # fmt: skip
+        await host.call("backup", Replica.read())
+
+
 class AlsoSends(Node, client=True):
     async def on_start(self, host):
         await host.call("primary", Replica.read())
@@ -387,7 +393,8 @@ class AlsoSends(Node, client=True):
 
 
 @pytest.mark.parametrize(
-    "kind", [FromWorkload, FromProperty, ByName, OnMessage, ForgetsBracket, AlsoSends]
+    "kind",
+    [FromWorkload, FromProperty, ByName, OnMessage, ForgetsBracket, BracketsOnOneLine, AlsoSends],
 )
 def test_a_read_outside_the_history_gets_a_warning(kind):
     notes = check(linearizable(with_reader, Register(), kind=kind)).notes
@@ -395,7 +402,28 @@ def test_a_read_outside_the_history_gets_a_warning(kind):
     assert "calls of r are not in the history" in warning
 
 
-def test_so_does_a_read_of_a_node_after_its_upgrade():
+def test_a_pass_assumes_that_the_own_reads_of_a_server_are_part_of_the_service():
+    class Reading(Replica):
+        async def on_start(self, host):
+            await host.call("backup", Replica.read())
+
+    class Recovering(Reading, client=False):
+        pass
+
+    class Forwarding(Node):
+        @remote
+        async def read(self, host):
+            return await host.call("primary", Replica.read())
+
+    (note,) = check(linearizable(with_reader, Register(), kind=Reading)).notes
+    assert "the reads that r begins" in note
+    assert "`class Reading(Replica, client=True):`" in note
+    assert not note.fails_strict
+    for kind in (Recovering, Forwarding):
+        assert not check(linearizable(with_reader, Register(), kind=kind)).notes
+
+
+def test_a_read_of_a_node_after_its_upgrade_gets_a_warning():
     class Idle(Node):
         pass
 
@@ -625,6 +653,32 @@ def test_a_timeout_is_no_answer():
     assert check(every_call_is_answered(pollers, may_give_up=True, kinds=(Declared,))).holds
     (warning,) = check(every_call_is_answered(pollers, kinds=(Once, Impatient))).notes
     assert "may have missed a client" in warning
+
+
+def test_a_timeout_outside_the_brackets_gets_a_warning():
+    class Outside(Node):
+        async def on_start(self, host):
+            host.invoke(Poll())
+            host.complete(await host.call("s", Poll()))
+            with suppress(TimeoutError):
+                await host.call("s", Poll(is_ignored=True), timeout=1)
+
+    class Inside(Node):
+        async def on_start(self, host):
+            await host.call("s", Poll())
+            host.invoke(Poll())
+            with suppress(TimeoutError):
+                await host.call("s", Poll(), timeout=1)
+            host.complete(None)
+
+    def warnings(kind):
+        verdict = check(every_call_is_answered(pollers, kinds=(kind,)))
+        assert verdict.holds
+        return [note for note in verdict.notes if note.fails_strict]
+
+    (warning,) = warnings(Outside)
+    assert "may have missed a timeout: some calls of c0 are not in the history" in warning
+    assert not warnings(Inside)
 
 
 def test_a_crash_gives_up_all_calls_of_a_client():

@@ -5,7 +5,7 @@ It reads the source, so the notes do not depend on the strategy or on its worker
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from types import FunctionType
 from typing import Any
 
@@ -45,10 +45,14 @@ def with_notes_on_clients(report: Report, properties: Sequence[Property], tables
             notes += [note for calls in read for note in _unchecked_reads(prop, calls, nodes)]
             partly = (node for calls in read for node in nodes if _reads_unseen(node, calls))
             others = _by_class(node for node in partly if node not in missed)
-            notes += [_warning_of_reads(prop, kind, names) for kind, names in others.items()]
+            notes += [_warning_of_part(prop, "a read", *item) for item in others.items()]
+            servers = (node for calls in read for node in nodes if _serves_and_reads(node, calls))
+            notes += [_own_reads(prop, *item) for item in _by_class(servers).items()]
         unanswered = prop.liveness.unanswered
         if prop in passing and unanswered is not None and not unanswered.may_give_up:
             missed += filter(_may_give_up_unseen, nodes)
+            others = _by_class(filter(_times_out_outside_brackets, nodes))
+            notes += [_warning_of_part(prop, "a timeout", *item) for item in others.items()]
         notes += [_warning(prop, kind, names) for kind, names in _by_class(missed).items()]
     is_timed = tables.declared.timing is not None
     if passing and (is_timed or (any(map(_calls_read_by, passing)) and len(tables.clients) > 1)):
@@ -93,13 +97,23 @@ def _warning(prop: Property, kind: type, names: str) -> Note:
     return Note(NoteKind.WARNING, text, brief, prop.name)
 
 
-def _warning_of_reads(prop: Property, kind: type, names: str) -> Note:
+def _warning_of_part(prop: Property, missed: str, kind: type, names: str) -> Note:
     brief = f"some calls of {names} are not in the history"
     text = (
-        f"{prop.name} may have missed a read: {brief}; put each between host.invoke and "
+        f"{prop.name} may have missed {missed}: {brief}; put each between host.invoke and "
         f"host.complete, or write {_declaration(kind, False)} if the rest are part of the service"
     )
     return Note(NoteKind.WARNING, text, brief, prop.name)
+
+
+def _own_reads(prop: Property, kind: type, names: str) -> Note:
+    brief = f"the reads that {names} begins are part of the service"
+    if kind.happysim_routines is None:  # type: ignore[attr-defined]
+        remedy = "record each with host.invoke and host.complete"
+    else:
+        remedy = f"write {_declaration(kind, True)}"
+    text = f"{brief}, so {prop.name} does not check them; if they are a client's, {remedy}"
+    return assumption(text, brief, prop.name)
 
 
 def _unchecked_reads(prop: Property, calls: ReadsCalls, nodes: list[NodeProcess]) -> Iterator[Note]:
@@ -164,33 +178,58 @@ def _reads_unseen(node: NodeProcess, calls: ReadsCalls) -> bool:
     """Return whether the client `node` sends a read of `calls` unasked, outside its brackets."""
     kind = node.kind
     role = role_of(kind)
-    if not role.is_client or kind.happysim_routines is None:
-        return False
-    from happysim.model.waiting.brackets import brackets_in_place  # noqa: PLC0415 - few need it
-    from happysim.spec.remote_operations import is_read  # noqa: PLC0415 - likewise
-
-    if not brackets_in_place(kind):
+    if not role.is_client or not _shows_brackets(kind):
         return False
     methods = {"host.send", "host.broadcast"}
     if role is Role.RECORDING:
         methods |= {"host.call", "host.call_all"}
     sent = _sent_outside_brackets(kind, methods).difference(kind.happysim_handlers.messages)
-    remote = {it.__name__ for it in sent if issubclass(it, RemoteRequest)}
+    return _has_read(sent, calls)
+
+
+def _serves_and_reads(node: NodeProcess, calls: ReadsCalls) -> bool:
+    """Return whether `node` does not say what it is, and sends unasked a read that it serves."""
+    kind = node.kind
+    if role_of(kind) is not Role.UNDECIDED or not _has_read(kind.happysim_handlers.messages, calls):
+        return False
+    methods = {"host.send", "host.broadcast", "host.call", "host.call_all"}
+    return _has_read(_sent_outside_brackets(kind, methods), calls)
+
+
+def _has_read(messages: Collection[type], calls: ReadsCalls) -> bool:
+    from happysim.spec.remote_operations import is_read  # noqa: PLC0415 - few need it
+
+    remote = {it.__name__ for it in messages if issubclass(it, RemoteRequest)}
     reads = ((name, it) for name, it in calls.operations.items() if is_read(it))
-    return any(name in remote or operation in sent for name, operation in reads)
+    return any(name in remote or operation in messages for name, operation in reads)
+
+
+def _shows_brackets(kind: Any) -> bool:
+    """Return whether `kind` has methods that wait, and its code shows what each bracket holds."""
+    if kind.happysim_routines is None:
+        return False
+    from happysim.model.waiting.brackets import brackets_in_place  # noqa: PLC0415 - few need it
+
+    return brackets_in_place(kind)
 
 
 def _sent_outside_brackets(kind: Any, methods: set[str]) -> set[type]:
     """Return the messages that `kind` names on the lines that use one of the host's `methods`."""
     sent: set[type] = set()
+    for names, values in _unasked_lines(kind):
+        if not methods.isdisjoint(names):
+            sent |= named_messages(it for it in values if type(it) is not FunctionType)
+    return sent
+
+
+def _unasked_lines(kind: Any) -> Iterator[tuple[set[str], list[Any]]]:
+    """Yield the names and values of each line that `kind` runs unasked, outside its brackets."""
     functions = _unasked_handlers(kind)
     for function in functions:
         for names in lines_outside_brackets(function):
             values = named_on_line(function, names, kind)
-            if not methods.isdisjoint(names):
-                sent |= named_messages(it for it in values if type(it) is not FunctionType)
+            yield names, values
             functions += [it for it in values if type(it) is FunctionType and it not in functions]
-    return sent
 
 
 def _unasked_handlers(kind: Any) -> list[FunctionType]:
@@ -252,6 +291,15 @@ def _may_give_up_unseen(node: NodeProcess) -> bool:
     if role_of(node.kind) is not Role.UNDECIDED or not _only_calls(node.kind):
         return False
     return any(map(_has_timeout, methods_named(node.kind)))
+
+
+def _times_out_outside_brackets(node: NodeProcess) -> bool:
+    """Return whether `node` only calls and records some of it, and another call may time out."""
+    kind = node.kind
+    if role_of(kind) is not Role.RECORDING or not _only_calls(kind) or not _shows_brackets(kind):
+        return False
+    lines = (names for names, _ in _unasked_lines(kind) if "timeout=" in names)
+    return any("host.call" in names or "host.call_all" in names for names in lines)
 
 
 def _has_timeout(function: Any) -> bool:
