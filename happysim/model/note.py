@@ -138,6 +138,8 @@ CAUGHT_ASSERTION = "caught assertion"
 COPIED_CONSTANT = "copied constant"
 # The `detail` of the assumption that some calls of a client belong to an earlier operation.
 HIDDEN_CALLS = "hidden calls"
+# The `detail` of the assumption that the steps which `converges` takes for repairs do not write.
+REPAIRS = "repairs"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"
 # The `detail` of a note that names the simulated run of a counterexample, before any shrinking.

@@ -5,6 +5,7 @@ import re
 import pytest
 
 from happysim import show, shrink, shrink_in_time
+from happysim.model.note import REPAIRS
 from happysim.notes import NoteKind
 from tests.styles.rows import STYLES, warnings_of
 from tests.styles.table import ROWS
@@ -19,9 +20,9 @@ def each_of(rows):
 
 
 def assumptions(verdict):
-    """Return the assumptions of `verdict`, without the style in the names of classes."""
+    """Return the assumptions of `verdict`, without the style in the names of classes and steps."""
     notes = [note for note in verdict.notes if note.kind is NoteKind.ASSUMPTION]
-    return [re.sub("Plain|Calling", "", note) for note in notes]
+    return [REPAIRS if it.detail == REPAIRS else re.sub("Plain|Calling", "", it) for it in notes]
 
 
 @each_of(ROWS)

@@ -21,7 +21,9 @@ from happysim.spec.policy import capabilities
 from happysim.spec.property import PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Holds
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 
@@ -34,6 +36,7 @@ def annotated_report(search: EndedSearch) -> Report:
     report = with_vacuity_notes(report, search.properties, bounds, search.starts)
     if search.starts and report.stopped != "interrupt":
         report = with_notes_on_clients(report, search.properties, search.starts[0].tables)
+        report = _with_assumed_repairs(report, search.starts[0].tables)
     # The order matters here. The notes above read the steps that the search has cached. Those below
     # follow counterexamples, for which the clocks must run, and that may discard those steps.
     search.clocks.finish()
@@ -49,6 +52,18 @@ def with_notes_on_options(report: Report, bounds: Bounds) -> Report:
     report = _with_rollback_limit(report)
     report = _with_depth_of_crashes(report, bounds)
     return with_ignored(report, bounds)
+
+
+def _with_assumed_repairs(report: Report, tables: Tables) -> Report:
+    """Say for each pass of `converges` which steps it has taken for repairs."""
+    # A suite makes all writes itself. The trials that look for writes run the user's handlers.
+    if is_of_suite(report.scenario) or report.has_hung:
+        return report
+    return report.with_warnings(
+        prop.divergence.new_continuations(tables).note_on_repairs(prop.name)
+        for prop, verdict in report.verdicts.items()
+        if prop.divergence is not None and not verdict.broken and prop.divergence.covers(tables)
+    )
 
 
 def _with_rollback_limit(report: Report) -> Report:

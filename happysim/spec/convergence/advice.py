@@ -1,9 +1,10 @@
-"""Words the warning for a state that agrees only by a step which may be a write."""
+"""Words the notes on steps that may be writes: a warning, and the assumption of each pass."""
 
 from __future__ import annotations
 
 from functools import cache
 
+from happysim.model.note import REPAIRS, Note, assumption
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.repairs import Repairs, RepairSteps
 from happysim.spec.convergence.replicas import Point, Replicas
@@ -20,6 +21,18 @@ class Advice:
         self._repairs = repairs
         self._turns = cache(self._turns_at)
         self._text = cache(self._text_for)
+
+    def note_on_repairs(self, name: str) -> Note:
+        """Return what a pass of the property `name` assumes of the steps that may repair."""
+        sources = self._repairs.steps.listed_sources()
+        names = [f"`{it}`" for it in self._names(sources)]
+        steps = [*dict.fromkeys(f"the {it.kind} `{self._names([it])[0]}`" for it in sources)]
+        text = (
+            f"{name} takes {_joined([*steps, 'the deliveries of messages'])} for repairs; "
+            "if one of them makes a new write, add its name, or that of its request, to updates="
+        )
+        brief = f"{_joined([*names, 'deliveries'])} make no new write (if so, name it in updates=)"
+        return assumption(text, brief, name, REPAIRS)
 
     def about(self, point: Point, end: Point) -> str:
         """Return the advice for `point`, whose repairs have led to `end` without an agreement."""
@@ -78,6 +91,11 @@ class Advice:
 
     def _names(self, sources: list[Source]) -> list[str]:
         return names_of(sources, self._replicas.tables, self._replicas.steps.is_replica)
+
+
+def _joined(items: list[str]) -> str:
+    *others, last = items
+    return f"{', '.join(others)} and {last}" if others else last
 
 
 class _WatchedRun(PromptRun):

@@ -17,6 +17,7 @@ class Decision:
 
     Attributes:
         agreement: The runs with all steps that `updates=` leaves. Only these accuse.
+        advice: Words the notes on the steps that may repair.
     """
 
     def __init__(self, replicas: Replicas, checks_timing: bool) -> None:
@@ -26,7 +27,7 @@ class Decision:
         self._repairing = self.agreement if repairing is replicas else Agreement(repairing)
         self._checks_timing = checks_timing and replicas.steps.rule.has_timing
         self._agrees_under_timing = cache(partial(agrees_under_timing, repairing))
-        self._advice = Advice(replicas, self._repairs)
+        self.advice = Advice(replicas, self._repairs)
 
     @property
     def work(self) -> int:
@@ -57,10 +58,10 @@ class Decision:
         if found.answer is Answer.FAILS and is_evident:
             return found
         if repaired.answer is Answer.FAILS:
-            return Outcome(Answer.NEEDS_WRITE, why=self._advice.about(point, repaired.end))
+            return Outcome(Answer.NEEDS_WRITE, why=self.advice.about(point, repaired.end))
         if found.answer.passes and repaired.answer is Answer.UNCLEAR and effort.tries_other_orders:
             end = self._repairing.drained(start)
-            return Outcome(Answer.NEEDS_WRITE, why=self._advice.about(point, end))
+            return Outcome(Answer.NEEDS_WRITE, why=self.advice.about(point, end))
         return repaired
 
     def _is_timely(self, point: Point) -> bool:

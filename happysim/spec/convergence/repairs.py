@@ -23,7 +23,7 @@ is checked too, and rules 1 and 4 keep it from setting off the next write. For t
 named method may first finish the write that it has begun, but only if it does finish.
 
 One thing is assumed, because no rule can see it: a step on the list that is neither named nor seen
-to write is not a write. A repair by any other step leaves the state undecided.
+to write is not a write. Each pass says so. A repair by any other step leaves the state undecided.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from happysim.spec.convergence.method_runs import MethodRun, is_wake_event
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.replicas import Point, Replicas
 from happysim.spec.convergence.stopped_updates import StepsWithoutUpdates
-from happysim.spec.convergence.updates import Source, classes_at
+from happysim.spec.convergence.updates import Source, classes_at, sources_in
 from happysim.spec.convergence.writes import (
     Writers,
     changes_own_value,
@@ -140,6 +140,16 @@ class RepairSteps(StepsWithoutUpdates):
                 if any(uses_host(handler, "choose") for handler in handlers):
                     return False
         return all(isinstance(self.tables.processes[slot], ScriptProcess) for slot in self._clients)
+
+    def listed_sources(self) -> list[Source]:
+        """Return the timers, the methods and the actions that may have a step on the list."""
+        kinds = ("timer", "method", "action") if self._has_names else ("timer", "method")
+        return [
+            source
+            for source in sources_in(self.tables, self.is_replica)
+            if source.kind in kinds and source.slot not in self.silent
+            if source not in self._writing
+        ]
 
     def objection(self, slot: int, state: int, cause: int | Event) -> Source | None:
         """Return the source for which the step is not on the list, whatever it sends."""

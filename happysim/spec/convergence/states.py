@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import ordered
+from happysim.model.note import Note
 from happysim.model.script import Post, Request
 from happysim.spec.continuation_rule import ContinuationRule, repairs
 from happysim.spec.convergence.agreement import USUAL, Effort, Outcome, unless_given_up
@@ -90,6 +91,10 @@ class Continuations:
         failure = self.outcome(world)
         repaired, steps = self._repaired(world)
         return (*steps, *Ending(self.agreement, self._point(repaired), failure).steps(shrinks))
+
+    def note_on_repairs(self, name: str) -> Note:
+        """Return what a pass of the property `name` assumes. No search has an effect on it."""
+        return self._decision.advice.note_on_repairs(name)
 
     def _start_again(self) -> None:
         replicas = self._new_replicas()

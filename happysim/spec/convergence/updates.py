@@ -94,6 +94,11 @@ def names_of(sources: Iterable[Source], tables: Tables, is_replica: IsReplica) -
     return list(dict.fromkeys(names))
 
 
+def sources_in(tables: Tables, is_replica: IsReplica) -> list[Source]:
+    """Return each source in `tables` that `updates=` can name."""
+    return [*dict.fromkeys(candidate.source for candidate in _candidates(tables, is_replica))]
+
+
 def classes_at(tables: Tables, slot: int) -> list[Any]:
     """Return the class of the node at `slot` and those of its upgrades. A script has none."""
     process = tables.processes[slot]

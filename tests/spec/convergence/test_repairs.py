@@ -26,6 +26,7 @@ from happysim import (
     uniform,
 )
 from happysim.invariants import converges
+from happysim.model.note import REPAIRS
 from happysim.networks import tcp
 from happysim.proofs import state_sets
 from happysim.trace.file.record import trace_of
@@ -531,3 +532,63 @@ class Ignoring(Gossiping):
 
 def test_gossip_that_may_be_ignored_still_repairs():
     assert not warnings_of(verdict_of(shop, "add", cart=Ignoring, user=carts.CallingTwice))
+
+
+# -- each pass says what it has taken for repairs --------------------------------------------------
+
+
+class LateWriter(Cart):
+    """Writes too late for any trial to see it."""
+
+    async def on_start(self, host):
+        for _ in range(10):
+            await host.sleep(1)
+        await host.call(self.other, Cart.add())
+
+
+class Syncing(Cart):
+    def on_start(self, host):
+        host.set_timer("gossip")
+        host.set_timer("shop")
+
+    @on.timer("shop")
+    def shop(self, host):
+        self.put(host)
+
+    @on.timer("gossip")
+    def gossip(self, host):
+        host.set_timer("gossip")
+        self.sync(host)
+
+    @action
+    def sync(self, host):
+        if self.has_item:
+            self.tell(host)
+
+
+def pair_of(kind):
+    return World.of(kind("a"), kind("b"), faults=Faults(drops=1))
+
+
+def repairs_of(verdict):
+    [note] = [note for note in verdict.notes if note.detail == REPAIRS]
+    assert not note.fails_strict
+    assert "updates=" in note
+    assert re.findall("`.*?`", note) == re.findall("`.*?`", note.brief)
+    return re.findall(r"the (\w+ `.*?`)", note)
+
+
+def test_a_pass_names_a_write_that_it_has_taken_for_a_repair():
+    verdict = verdict_of(pair_of, kind=LateWriter)
+    assert verdict.holds
+    assert repairs_of(verdict) == ["method `on_start`"]
+    named = verdict_of(pair_of, "on_start", kind=LateWriter)
+    assert named.broken
+    assert not named.notes
+
+
+@pytest.mark.parametrize("by", [state_sets(), uniform(runs=3), simulated(runs=2, until=5)])
+def test_the_listed_repairs_omit_the_writes_in_each_engine(by):
+    assert repairs_of(verdict_of(pair_of, by=by, kind=Syncing)) == ["timer `gossip`"]
+    named = verdict_of(pair_of, "shop", by=by, kind=Syncing)
+    assert repairs_of(named) == ["action `sync`", "timer `gossip`"]
