@@ -58,9 +58,9 @@ class Caller(Recorder):
         self._send_requests(requests, number)
         lane = self._record_call(request, quorum is not None) if node.happysim_client else 0
         if timeout is not None:
-            self._set_timer(CALL_TIMEOUT, number, timeout, self._frames)
+            self._set_timer(CALL_TIMEOUT, number, timeout)
         if resend is not None:
-            self._set_timer(RESEND, number, resend, self._frames)
+            self._set_timer(RESEND, number, resend)
             resend = Resend(resend, frozenset(requests))
         connections = None
         if host._site.needs is not None:
@@ -202,7 +202,7 @@ class Caller(Recorder):
         if wait.quorum is not None:
             requests = [(to, request) for to, request in requests if to in wait.quorum.missing]
         self._send_requests(requests, number)
-        self._set_timer(RESEND, number, wait.resend.seconds, self._tasks[index].frames)
+        self._set_timer(RESEND, number, wait.resend.seconds, self._tasks[index])
 
     def end_connection(self, peer: str, connection: int) -> None:
         """Fail the calls that use that `connection` to `peer`, in either direction."""

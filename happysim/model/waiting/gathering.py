@@ -6,7 +6,6 @@ The rules are those of `asyncio.gather`. The caller's last frame collects the re
 from __future__ import annotations
 
 from asyncio import CancelledError
-from collections.abc import Iterator
 from typing import Any
 
 from happysim.errors import HappysimError
@@ -55,24 +54,6 @@ class Gatherer(TaskList):
                 SourceLine(wait.code, wait.line),
             )
         return saved
-
-    def _caller_of(self, part: Part) -> int:
-        """Return the index of the task that waits for `part`."""
-        for index, task in enumerate(self._tasks):
-            if (
-                task is not None
-                and type(task.wait) is Gathering
-                and task.wait.number == part.number
-            ):
-                return index
-        raise AssertionError("a part is detached when its caller goes on")
-
-    def _callers_of(self, task: Task) -> Iterator[int]:
-        """Yield the index of the task that waits for `task`, of the one that waits for that, ..."""
-        while type(task.origin) is Part:
-            index = self._caller_of(task.origin)
-            yield index
-            task = self._tasks[index]
 
     def _parts_of(self, wait: Gathering) -> list[int]:
         """Return the indexes of the parts for which `wait` still waits, in order of position."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from happysim.content.error_lines import at_line
@@ -21,6 +21,7 @@ from happysim.model.waiting.tasks import (
     Gathering,
     Locking,
     Origin,
+    Part,
     Sleeping,
     Task,
     Until,
@@ -163,14 +164,35 @@ class TaskList:
         while data in used:
             number += 1
             data = f"{name} {number}"
-        self._set_timer(timer, data, seconds, self._frames)
+        self._set_timer(timer, data, seconds)
         return data
 
-    def _set_timer(self, timer: str, data: Any, seconds: Any, frames: Sequence[Frame]) -> None:
-        """Set `timer` with `data` for the task that has these `frames`."""
+    def _set_timer(self, timer: str, data: Any, seconds: Any, task: Task | None = None) -> None:
+        """Set `timer` with `data` for the waiting `task`, or else for the running one."""
+        frames = self._frames if task is None else list(task.frames)
+        for caller in self._callers_of(task or self._running):
+            frames = [*self._tasks[caller].frames, *frames]
         methods = [self._routines.names[frame.routine] for frame in frames]
         names = aliases_for(timer, methods, self._host._site.receivers)
         self._host.set_timer(timer, OfWait(data, names), seconds=seconds)
+
+    def _caller_of(self, part: Part) -> int:
+        """Return the index of the task that waits for `part`."""
+        for index, task in enumerate(self._tasks):
+            if (
+                task is not None
+                and type(task.wait) is Gathering
+                and task.wait.number == part.number
+            ):
+                return index
+        raise AssertionError("a part is detached when its caller goes on")
+
+    def _callers_of(self, task: Task) -> Iterator[int]:
+        """Yield the index of the task that waits for `task`, of the one that waits for that, ..."""
+        while type(task.origin) is Part:
+            index = self._caller_of(task.origin)
+            yield index
+            task = self._tasks[index]
 
     def _is_held(self, name: Any) -> bool:
         """Return whether a task other than the running one holds the lock `name`."""

@@ -1,7 +1,7 @@
 """The names of the timer of a sleep, a timeout or a resend. From most to least specific, they are:
 
-- for each method that waits there, innermost first: the timer with that method, as in
-  `sleep-in 'renew'`, and then the method alone, unless a declared timer has that name;
+- for each method that waits there, also through a `gather`, innermost first: the timer with that
+  method, as in `sleep-in 'renew'`, and then the method alone, unless a timer is declared so;
 - the timer alone, such as `sleep-in`.
 """
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from math import ceil, floor, inf
 from typing import Any, NamedTuple
 
 from happysim.model.declared import Declared
+from happysim.model.timer import aliases_of
 
 Range = tuple[float, float]
 # By node: the least and the most real seconds that a second of its clock lasts. By default, one.
@@ -15,12 +16,22 @@ Rates = Mapping[str, tuple[Fraction, Fraction]]
 
 
 class Delay(NamedTuple):
-    """The delay of a `timer` that `node` has set to between `low` and `high` seconds."""
+    """The delay of a `timer` that `node` has set to between `low` and `high` seconds.
+
+    It has the `aliases` of the timer, because two with the same text may have different delays.
+    """
 
     node: str
     timer: str
     low: Any
     high: Any
+    aliases: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, node: str, timer: str, seconds: Sequence[Any]) -> Delay:
+        """Return the delay of a `timer` that `node` has set to the range `seconds`."""
+        low, high = seconds
+        return cls(node, timer, low, high, aliases_of(timer))
 
 
 class Latency(NamedTuple):

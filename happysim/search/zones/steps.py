@@ -121,7 +121,7 @@ class Steps:
             history,
             tuple(map(self.trip, tables.in_flight(world.cells))),
             tuple(
-                (tables.slot_of[name], timer, (0, Delay(name, timer, *(seconds or (1, 1)))))
+                (tables.slot_of[name], timer, (0, Delay.of(name, timer, seconds or (1, 1))))
                 for name, timers in start.timers.items()
                 for timer, seconds in timers.items()
             ),
@@ -251,7 +251,7 @@ class Steps:
         else:
             pending, delays = after.timers, {each[0]: each[1:] for each in effect.delays}
         return {
-            timer: (0, Delay(process.name, timer, *delays[timer])) if timer in delays else None
+            timer: (0, Delay.of(process.name, timer, delays[timer])) if timer in delays else None
             for timer in pending
         }
 

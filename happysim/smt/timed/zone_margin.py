@@ -99,7 +99,7 @@ class _ExactLimits(Limits):
         return self._ticks(Fraction(self.declared.pause_max_ns, NS_PER_S))
 
     def delay(self, span: Delay) -> Range:
-        low, high = delay_of(self.timing, span.timer, span[2:])
+        low, high = delay_of(self.timing, span.timer, (span.low, span.high))
         if self.parameter.covers(span.timer, self.timing):
             low, high = self.rates[""]
         least, most = self.rates.get(span.node, (1, 1))
@@ -233,7 +233,7 @@ class ZoneMargin:
 
     def _range(self, terms: TimingTerms, span: Span) -> tuple[Any, Any]:
         if isinstance(span, Delay):
-            return terms.timer(span.node, span.timer, span[2:])[:2]
+            return terms.timer(span.node, span.timer, (span.low, span.high))[:2]
         if isinstance(span, Latency):
             low, high, _ = terms.latency(span.source, span.target)
             return {"first": (low, None), "last": (high, high), "by": (None, high)}[span.end]

@@ -275,3 +275,60 @@ class Beats(Node):
 def test_under_a_view_one_sleep_does_not_stand_in_for_another():
     prop = eventually(lambda: World.of(Beats("b")), view=by_rank("unused"))
     assert check(prop(lambda world: world["b"].is_done), by=bfs(), workers=1).holds
+
+
+class Chooser(Node):
+    """Waits for 5 s in one of its methods. Its timer fires after 3 s."""
+
+    way: str = ""
+    first: str = ""
+
+    def on_start(self, host):
+        host.set_timer("bell", seconds=3)
+        host.start(self.go(host))
+
+    @on.timer("bell")
+    def ring(self, host):
+        self.first = self.first or "bell"
+
+    async def go(self, host):
+        if self.way == "gather":
+            await self.both(host)
+        elif host.choose([False, True]):
+            await self.left(host)
+        else:
+            await self.right(host)
+        self.first = self.first or "go"
+
+    async def left(self, host):
+        await host.sleep(5)
+
+    async def right(self, host):
+        await host.sleep(5)
+
+    async def both(self, host):
+        await host.gather(self.left(host), self.right(host))
+
+
+def choosing(way="", quick=None):
+    timing = quick and Timing(latency=(0, 1), timers={quick: (1, 1)})
+    return World.of(Chooser("c", way=way), timing=timing)
+
+
+def bell_is_first(world):
+    return world["c"].first != "go"
+
+
+@pytest.mark.parametrize("quick", ["left", "right"])
+def test_a_proof_keeps_apart_two_waits_with_one_text_and_delay(quick):
+    assert check(always(choosing, quick=quick)(bell_is_first), workers=1).broken
+
+
+def test_a_method_names_the_waits_of_the_methods_that_it_gathers():
+    assert check(always(choosing, way="gather", quick="both")(bell_is_first), workers=1).broken
+
+    @eventually(choosing, way="gather", fair=[unfair("both"), unfair("bell")])
+    def ends(world):
+        return world["c"].first != ""
+
+    assert check(ends, workers=1).broken
