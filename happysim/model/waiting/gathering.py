@@ -103,6 +103,7 @@ class Gatherer(TaskList):
             own = self._tasks[part].origin.expects
             detached = origin._replace(action=None, is_detached=True, expects=expects + own)
             self._tasks[part] = self._tasks[part]._replace(origin=detached)
+        self._renew_aliases()
 
     def _expected_by(self, index: int, error: BaseException) -> tuple[ErrorClass, ...]:
         """Return the class of `error`, and those that task `index` or its callers catch by name."""

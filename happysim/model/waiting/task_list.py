@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from happysim.content.error_lines import at_line
 from happysim.errors import ProtocolError
-from happysim.model.timer import WAKE, OfWait
+from happysim.model.timer import WAKE, DataTimer, OfWait
 from happysim.model.waiting.compiler import aliases
 from happysim.model.waiting.misuse import SourceLine
 from happysim.model.waiting.routine_table import Routines
@@ -169,12 +169,24 @@ class TaskList:
 
     def _set_timer(self, timer: str, data: Any, seconds: Any, task: Task | None = None) -> None:
         """Set `timer` with `data` for the waiting `task`, or else for the running one."""
+        self._host.set_timer(timer, OfWait(data, self._aliases(timer, task)), seconds=seconds)
+
+    def _aliases(self, timer: str, task: Task | None) -> tuple[str, ...]:
         frames = self._frames if task is None else list(task.frames)
         for caller in self._callers_of(task or self._running):
             frames = [*self._tasks[caller].frames, *frames]
         methods = [self._routines.names[frame.routine] for frame in frames]
-        names = aliases_for(timer, methods, self._host._site.receivers)
-        self._host.set_timer(timer, OfWait(data, names), seconds=seconds)
+        return aliases_for(timer, methods, self._host._site.receivers)
+
+    def _renew_aliases(self) -> None:
+        """Name the pending timers by the present callers of their tasks, as equal states must."""
+        pending = self._host._timers
+        for task in filter(None, self._tasks):
+            for name, data in _timers_of(task.wait):
+                timer = DataTimer(name, data, self._aliases(name, task))
+                if timer in pending:
+                    pending.remove(timer)
+                    pending.add(timer)
 
     def _caller_of(self, part: Part) -> int:
         """Return the index of the task that waits for `part`."""
@@ -236,3 +248,12 @@ class TaskList:
         line = self._line_of(frame)
         error.args = (f"{error} ({line})",)
         return at_line(error, line.code, line.line)
+
+
+def _timers_of(wait: Any) -> list[tuple[str, Any]]:
+    """Return the name and the data of each timer with aliases that `wait` may have."""
+    if type(wait) is Calling:
+        return [(CALL_TIMEOUT, wait.number), (RESEND, wait.number)]
+    if type(wait) is Sleeping:
+        return [(SLEEP, wait.timer)]
+    return [(UNTIL_TIMEOUT, wait.timer)] if type(wait) is Until else []

@@ -332,3 +332,35 @@ def test_a_method_names_the_waits_of_the_methods_that_it_gathers():
         return world["c"].first != ""
 
     assert check(ends, workers=1).broken
+
+
+@pytest.mark.parametrize("caller", ["left", "right"])
+def test_a_method_no_longer_names_the_wait_of_a_part_that_it_has_left(caller):
+    class Leaving(Node):
+        is_done: bool = False
+
+        async def on_start(self, host):
+            with suppress(ValueError):
+                if host.choose([False, True]):
+                    await self.left(host)
+                else:
+                    await self.right(host)
+
+        async def left(self, host):
+            await host.gather(self.nap(host), self.fail(host))
+
+        async def right(self, host):
+            await host.gather(self.nap(host), self.fail(host))
+
+        async def nap(self, host):
+            await host.sleep(1)
+            self.is_done = True
+
+        async def fail(self, host):
+            raise ValueError
+
+    @eventually(lambda: World.of(Leaving("n")), fair=unfair(caller))
+    def ends(world):
+        return world["n"].is_done
+
+    assert check(ends, workers=1).holds
