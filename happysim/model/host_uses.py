@@ -12,6 +12,7 @@ from happysim.model.waiting.methods import functions_of
 from happysim.sandbox.cpython import instructions, names_in, nested_code
 
 _JUMPS = frozenset(dis.hasjrel + dis.hasjabs)
+_CALLS = ("CALL", "CALL_KW")
 _LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 # After these, the next instruction does not run.
 _ENDS = (
@@ -52,23 +53,38 @@ def uses_host(function: FunctionType, method: str) -> bool:
 def lines_outside_brackets(function: FunctionType) -> list[set[str]]:
     """Return the names on each line of `function` that can run before or after its brackets.
 
-    A method of the host is listed as `host.send`, for example, and a keyword as `timeout=`.
+    A method of the host is listed as `host.send`, for example, and a keyword as `timeout=`. Its
+    arguments count for the line on which its call begins.
     """
     code = function.__code__
     uses = {step.offset: step for step in _on_host(code, _hosts_of(function))}
     steps = {step.offset: step for step in instructions(code)}
     invoking = {at for at, step in uses.items() if step.argval == "invoke"}
     inside = _reached(code, invoking, _ends_of_completes(code, uses.values()))
+    first_lines = _first_lines(code, uses.values())
     lines: dict[int | None, set[str]] = {}
     for offset, step in steps.items():
+        line = first_lines.get(_line_of(step), _line_of(step))
         if isinstance(step.argval, str):
             name = f"host.{step.argval}" if offset in uses else step.argval
-            lines.setdefault(_line_of(step), set()).add(name)
+            lines.setdefault(line, set()).add(name)
         elif step.opcode in dis.hasconst and type(names := code.co_consts[step.arg or 0]) is tuple:
             keywords = (f"{name}=" for name in names if type(name) is str)
-            lines.setdefault(_line_of(step), set()).update(keywords)
+            lines.setdefault(line, set()).update(keywords)
     bracketed = {_line_of(steps[offset]) for offset in inside}
     return [names for line, names in lines.items() if line not in bracketed]
+
+
+def _first_lines(code: CodeType, uses: Iterable[dis.Instruction]) -> dict[int | None, int]:
+    """Map each line of a call of one of the `uses` to the first line of the outermost such call."""
+    starts = set(map(_start_of, uses))
+    first_lines: dict[int | None, int] = {}
+    for step in instructions(code):
+        if step.opname in _CALLS and _start_of(step) in starts and step.positions is not None:
+            first = step.positions.lineno or 0
+            last = step.positions.end_lineno or 0
+            first_lines |= dict.fromkeys(range(first, last + 1), first)
+    return first_lines
 
 
 def may_invoke_twice(function: FunctionType) -> bool:
@@ -81,7 +97,7 @@ def may_invoke_twice(function: FunctionType) -> bool:
 
 def _ends_of_completes(code: CodeType, uses: Iterable[dis.Instruction]) -> set[int]:
     """Return the offset of the call of each `host.complete` in `uses`, after its arguments."""
-    calls = [step for step in instructions(code) if step.opname in ("CALL", "CALL_KW")]
+    calls = [step for step in instructions(code) if step.opname in _CALLS]
     ends: set[int] = set()
     for use in uses:
         if use.argval == "complete":

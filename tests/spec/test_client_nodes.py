@@ -386,6 +386,24 @@ class BracketsOnOneLine(Node):
         await host.call("backup", Replica.read())
 
 
+class CallsOnSeveralLines(Node):
+    async def on_start(self, host):
+        host.invoke(Read())
+        host.complete(await host.call("primary", Replica.read()))
+        await host.call(
+            "backup",
+            Replica.read(),
+        )
+
+
+class ReadsFromLocal(Node):
+    async def on_start(self, host):
+        host.invoke(Read())
+        host.complete(await host.call("primary", Replica.read()))
+        request = Replica.read()
+        await host.call("backup", request)
+
+
 class AlsoSends(Node, client=True):
     async def on_start(self, host):
         await host.call("primary", Replica.read())
@@ -394,12 +412,56 @@ class AlsoSends(Node, client=True):
 
 @pytest.mark.parametrize(
     "kind",
-    [FromWorkload, FromProperty, ByName, OnMessage, ForgetsBracket, BracketsOnOneLine, AlsoSends],
+    [
+        FromWorkload,
+        FromProperty,
+        ByName,
+        OnMessage,
+        ForgetsBracket,
+        BracketsOnOneLine,
+        CallsOnSeveralLines,
+        ReadsFromLocal,
+        AlsoSends,
+    ],
 )
 def test_a_read_outside_the_history_gets_a_warning(kind):
     notes = check(linearizable(with_reader, Register(), kind=kind)).notes
     (warning,) = [note for note in notes if note.fails_strict]
     assert "calls of r are not in the history" in warning
+
+
+def test_a_method_that_is_overridden_gets_no_warning():
+    class Fixed(BracketsOnOneLine):
+        async def on_start(self, host):
+            host.invoke(Read())
+            host.complete(await host.call("primary", Replica.read()))
+
+    class Quiet(ForgetsBracket):
+        async def read_again(self, host):
+            await host.sleep(1)
+
+    class Extended(BracketsOnOneLine):
+        async def on_start(self, host):
+            await super().on_start(host)
+
+    for kind, is_warned in ((Fixed, False), (Quiet, False), (Extended, True)):
+        notes = check(linearizable(with_reader, Register(), kind=kind)).notes
+        assert any(note.fails_strict for note in notes) == is_warned
+
+
+def test_a_pass_assumes_brackets_that_the_code_does_not_show():
+    class Hiding(Node):
+        async def on_start(self, host):
+            host.invoke(Read())
+            self.finish(host, await host.call("primary", Replica.read()))
+            await host.call("backup", Replica.read())
+
+        def finish(self, host, value):
+            host.complete(value)
+
+    notes = check(linearizable(with_reader, Register(), kind=Hiding)).notes
+    (note,) = [note for note in notes if "r reads only between" in note]
+    assert not note.fails_strict
 
 
 def test_a_pass_assumes_that_the_own_reads_of_a_server_are_part_of_the_service():

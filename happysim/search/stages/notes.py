@@ -59,11 +59,13 @@ def _with_assumed_repairs(report: Report, tables: Tables) -> Report:
     # A suite makes all writes itself. The trials that look for writes run the user's handlers.
     if is_of_suite(report.scenario) or report.has_hung:
         return report
-    return report.with_warnings(
-        prop.divergence.new_continuations(tables).note_on_repairs(prop.name)
-        for prop, verdict in report.verdicts.items()
-        if prop.divergence is not None and not verdict.broken and prop.divergence.covers(tables)
-    )
+    has_searched = bool(report.worlds or report.runs)
+    notes = []
+    for prop, verdict in report.verdicts.items():
+        passes = verdict.holds or (verdict.unknown and has_searched)
+        if passes and prop.divergence is not None and prop.divergence.covers(tables):
+            notes.append(prop.divergence.new_continuations(tables).note_on_repairs(prop.name))
+    return report.with_warnings(notes)
 
 
 def _with_rollback_limit(report: Report) -> Report:

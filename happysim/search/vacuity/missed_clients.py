@@ -46,6 +46,9 @@ def with_notes_on_clients(report: Report, properties: Sequence[Property], tables
             partly = (node for calls in read for node in nodes if _reads_unseen(node, calls))
             others = _by_class(node for node in partly if node not in missed)
             notes += [_warning_of_part(prop, "a read", *item) for item in others.items()]
+            if read:
+                hiding = _by_class(node for node in nodes if _hides_brackets(node.kind))
+                notes += [_all_bracketed(prop, names) for names in hiding.values()]
             servers = (node for calls in read for node in nodes if _serves_and_reads(node, calls))
             notes += [_own_reads(prop, *item) for item in _by_class(servers).items()]
         unanswered = prop.liveness.unanswered
@@ -104,6 +107,15 @@ def _warning_of_part(prop: Property, missed: str, kind: type, names: str) -> Not
         f"host.complete, or write {_declaration(kind, False)} if the rest are part of the service"
     )
     return Note(NoteKind.WARNING, text, brief, prop.name)
+
+
+def _all_bracketed(prop: Property, names: str) -> Note:
+    brief = f"{names} reads only between host.invoke and host.complete"
+    text = (
+        f"{brief}, as {prop.name} checks no other call; to have that verified, put both "
+        "in one method"
+    )
+    return assumption(text, brief, prop.name)
 
 
 def _own_reads(prop: Property, kind: type, names: str) -> Note:
@@ -204,6 +216,12 @@ def _has_read(messages: Collection[type], calls: ReadsCalls) -> bool:
     return any(name in remote or operation in messages for name, operation in reads)
 
 
+def _hides_brackets(kind: Any) -> bool:
+    """Return whether `kind` records its calls itself, and its code does not show which ones."""
+    is_calling = role_of(kind) is Role.RECORDING and calls_host(kind, "call", "call_all")
+    return is_calling and not _shows_brackets(kind)
+
+
 def _shows_brackets(kind: Any) -> bool:
     """Return whether `kind` has methods that wait, and its code shows what each bracket holds."""
     if kind.happysim_routines is None:
@@ -216,25 +234,48 @@ def _shows_brackets(kind: Any) -> bool:
 def _sent_outside_brackets(kind: Any, methods: set[str]) -> set[type]:
     """Return the messages that `kind` names on the lines that use one of the host's `methods`."""
     sent: set[type] = set()
-    for names, values in _unasked_lines(kind):
+    for names, messages in _unasked_lines(kind):
         if not methods.isdisjoint(names):
-            sent |= named_messages(it for it in values if type(it) is not FunctionType)
+            sent |= messages
     return sent
 
 
-def _unasked_lines(kind: Any) -> Iterator[tuple[set[str], list[Any]]]:
-    """Yield the names and values of each line that `kind` runs unasked, outside its brackets."""
-    functions = _unasked_handlers(kind)
+def _unasked_lines(kind: Any) -> Iterator[tuple[set[str], set[type]]]:
+    """Yield the names and messages of each line that `kind` runs unasked, outside its brackets.
+
+    A line that names no message has those of the earlier lines that have put one in its variables.
+    """
+    # An overridden method runs only if another one names it.
+    functions = [it for it in _unasked_handlers(kind) if not _is_overridden(it, kind)]
     for function in functions:
+        variables = set(function.__code__.co_varnames[function.__code__.co_argcount :])
+        stored: dict[str, set[type]] = {}
         for names in lines_outside_brackets(function):
             values = named_on_line(function, names, kind)
-            yield names, values
-            functions += [it for it in values if type(it) is FunctionType and it not in functions]
+            called = [it for it in values if type(it) is FunctionType and it not in functions]
+            is_direct = "super" in names or any(base.__name__ in names for base in kind.__mro__)
+            functions += [it for it in called if is_direct or not _is_overridden(it, kind)]
+            messages = named_messages(it for it in values if type(it) is not FunctionType)
+            if not messages:
+                messages = {it for name in names for it in stored.get(name, ())}
+            elif not any(name.startswith("host.") for name in names):
+                stored |= dict.fromkeys(names & variables, messages)
+            yield names, messages
 
 
 def _unasked_handlers(kind: Any) -> list[FunctionType]:
     handlers = kind.happysim_handlers
     return methods_named(kind, {"on_start", *handlers.actions, *handlers.timers.values()})
+
+
+def _is_overridden(function: FunctionType, kind: type) -> bool:
+    """Return whether `function` belongs only to a method that `kind` overrides."""
+    name = function.__name__
+    owner = next((base for base in kind.__mro__ if name in vars(base)), None)
+    if owner is None:
+        return False
+    inherited = (it for base in owner.__mro__[1:] for it in methods_named(base, [name]))
+    return function in inherited
 
 
 def _is_unrecorded(kind: type) -> bool:

@@ -18,6 +18,7 @@ from happysim import (
     call,
     check,
     guided,
+    induction,
     message,
     on,
     remote,
@@ -585,6 +586,13 @@ def test_a_pass_names_a_write_that_it_has_taken_for_a_repair():
     named = verdict_of(pair_of, "on_start", kind=LateWriter)
     assert named.broken
     assert not named.notes
+
+
+def test_a_strategy_that_cannot_check_it_assumes_nothing():
+    pytest.importorskip("z3")
+    verdict = verdict_of(pair_of, by=induction(), kind=Syncing)
+    assert "does not support" in verdict.reason
+    assert all(note.detail != REPAIRS for note in verdict.notes)
 
 
 @pytest.mark.parametrize("by", [state_sets(), uniform(runs=3), simulated(runs=2, until=5)])
