@@ -31,7 +31,7 @@ class Advice:
             f"{name} takes {_joined([*steps, 'the deliveries of messages'])} for repairs; "
             "if one of them makes a new write, add its name, or that of its request, to updates="
         )
-        brief = f"{_joined([*names, 'deliveries'])} make no new write (if so, name it in updates=)"
+        brief = f"{_joined([*names, 'deliveries'])} only repair (name each write in updates=)"
         return assumption(text, brief, name, REPAIRS)
 
     def about(self, point: Point, end: Point) -> str:
