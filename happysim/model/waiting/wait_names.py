@@ -14,6 +14,7 @@ from happysim.model.timer import SCRIPT_TIMERS
 from happysim.model.waiting.interruptions import names_behind
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
 from happysim.sandbox.class_cache import cache_by_node_class
+from happysim.sandbox.cpython import instructions
 
 # For each timer: the method or the keyword of the host that sets it.
 TIMERS = {SLEEP: "sleep", UNTIL_TIMEOUT: "timeout", CALL_TIMEOUT: "timeout", RESEND: "resend"}
@@ -49,6 +50,8 @@ def timed_waits_in(kind: Any) -> list[tuple[str, str]]:
     """Return each timer that a wait of the node class `kind` may set, with each of its methods."""
     waits = []
     for method in kind.happysim_routines.functions:
+        if all(step.opname != "GET_AWAITABLE" for step in instructions(method.__code__)):
+            continue  # The methods that it starts wait under their own names.
         names = names_behind(method, kind)
         waits += [(timer, method.__name__) for timer in TIMERS if TIMERS[timer] in names]
     return waits

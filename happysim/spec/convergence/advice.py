@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from functools import cache
 
+from happysim.model.client_role import Role
 from happysim.model.note import REPAIRS, Note, assumption
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.repairs import Repairs, RepairSteps
@@ -78,10 +79,18 @@ class Advice:
         )
         if replicas.updates is not None and omitted and self._may_be_relay(omitted[0]):
             text += "; if that node is part of the service, give its class client=False"
+        elif omitted and self._is_of_client_replica(omitted[0]):
+            text += "; if that step only repairs, remove client=True from the replica's class"
         return text
 
     def _may_be_relay(self, source: Source) -> bool:
         return source.kind == "client" and source.what not in self._replicas.tables.clients
+
+    def _is_of_client_replica(self, source: Source) -> bool:
+        tables = self._replicas.tables
+        if source.kind != "method" or source.slot not in self._replicas.steps.replicas:
+            return False
+        return tables.clients.roles[tables.names[source.slot]] is Role.DECLARED
 
     def _description(self, source: Source) -> str:
         [name] = self._names([source])

@@ -7,6 +7,7 @@ import pytest
 from happysim import (
     HappysimError,
     Node,
+    ScenarioError,
     Timing,
     World,
     action,
@@ -364,3 +365,15 @@ def test_a_method_no_longer_names_the_wait_of_a_part_that_it_has_left(caller):
         return world["n"].is_done
 
     assert check(ends, workers=1).holds
+
+
+def test_a_method_that_only_starts_another_names_no_wait():
+    class Starter(Node):
+        async def on_start(self, host):
+            host.start(self.nap(host))
+
+        async def nap(self, host):
+            await host.sleep(5)
+
+    with pytest.raises(ScenarioError, match="on_start"):
+        World.of(Starter("n"), timing=Timing(timers={"on_start": (1, 1)}))

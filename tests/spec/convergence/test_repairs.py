@@ -460,6 +460,7 @@ class ReadingCart(ReadRepairing, client=True):
 
 def test_a_replica_that_is_a_client_need_not_begin_another_operation():
     verdict = verdict_of(shop, "buy", cart=ReadingCart)
+    assert any("remove client=True" in note for note in verdict.notes)
     assert verdict_of(shop, advice_of(verdict), cart=ReadingCart).broken
 
 
