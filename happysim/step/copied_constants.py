@@ -15,13 +15,13 @@ from dataclasses import is_dataclass
 from enum import Enum
 from typing import Any, NamedTuple
 
-from happysim.content.codec import cache_by_class
 from happysim.content.freeze import Frozen, freeze
 from happysim.content.snapshots.identity_use import compared_globals, compares_variables, is_trusted
 from happysim.errors import FreezeError
 from happysim.model.node import Node, own_fields
 from happysim.model.note import COPIED_CONSTANT, Note, NoteKind
 from happysim.model.program_node import is_program
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.step.usage.declarations import users_methods
@@ -34,7 +34,7 @@ class Compared(NamedTuple):
     warning: Note
 
 
-@cache_by_class
+@cache_by_node_class
 def compared_by(kind: type[Node]) -> tuple[Compared, ...]:
     """Return the constants with which the code of `kind` compares by `is`."""
     if is_program(kind) or kind.happysim_adopts:  # A snapshot keeps such constants.
@@ -80,7 +80,7 @@ def _holds(whole: Frozen, part: Frozen) -> bool:
     return type(whole) is tuple and any(_holds(inner, part) for inner in whole)
 
 
-@cache_by_class
+@cache_by_node_class
 def comparer_in(kind: type[Node]) -> str:
     """Return the name of a function of `kind` that applies `is` to two variables, or else ""."""
     if is_program(kind) or kind.happysim_adopts:

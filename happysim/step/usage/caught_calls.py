@@ -16,11 +16,11 @@ from functools import cache
 from types import CodeType, FunctionType
 from typing import Any
 
-from happysim.content.codec import cache_by_class
 from happysim.model.caught_errors import log_error
 from happysim.model.host import Host
 from happysim.model.host_random import HostRandom
 from happysim.model.node import Node
+from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import closure_of, nested_code, set_special_method
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.ownership import Owner, owner_of_file
@@ -35,7 +35,7 @@ from happysim.step.usage.source import FailedCode, is_request_class, nodes_of, v
 _WATCHED: set[tuple[str, str]] = set()
 
 
-@cache_by_class
+@cache_by_node_class
 def watch_wrong_calls(kind: type[Node]) -> None:
     """Log the `AttributeError` and `TypeError` of the code of `kind`, if it may hide a misuse."""
     reached = sandboxed(None, ReachableCode, users_methods(kind), [kind])
