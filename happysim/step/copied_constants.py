@@ -41,7 +41,9 @@ def compared_by(kind: type[Node]) -> tuple[Compared, ...]:
         return ()
     found = []
     for function in sandboxed(None, ReachableCode, users_methods(kind), [kind]).functions:
-        for value, name in () if is_trusted(function) else compared_globals(function):
+        if is_trusted(function):
+            continue
+        for value, name in compared_globals(function):
             if _is_copied(value):
                 with suppress(FreezeError):  # Then no state can have it.
                     found.append(Compared(freeze(value), _warning(function.__qualname__, name)))

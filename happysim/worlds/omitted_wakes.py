@@ -44,9 +44,10 @@ def with_all_wakes(world: World, schedule: Sequence[str]) -> list[str]:
     result: list[str] = []
     here: World | None = world
     for at, text in enumerate((*schedule, None)):
-        for wake, after in () if here is None else _wakes(here, schedule[at:]):
-            result.append(str(wake))
-            here = after
+        if here is not None:
+            for wake, after in _wakes(here, schedule[at:]):
+                result.append(str(wake))
+                here = after
         if text is not None:
             result.append(text)
             here = None if here is None else _after(here, text)

@@ -128,9 +128,15 @@ class _Branch:
 
 def _relinked(value: Any, branch: _Branch, objects: dict[int, Any]) -> Any:
     """Return `value`, in which each link below `branch` has its one of the `objects`."""
+    if branch.below:
+        value = _with_relinked_parts(value, branch, objects)
+    return value if branch.link is None else objects.setdefault(branch.link, value)
+
+
+def _with_relinked_parts(value: Any, branch: _Branch, objects: dict[int, Any]) -> Any:
     changes = {}
     members = {}
-    for key, old in _all_parts(value) if branch.below else ():
+    for key, old in _all_parts(value):
         if key in branch.below:
             new = _relinked(old, branch.below[key], objects)
             if new is old:
@@ -144,7 +150,7 @@ def _relinked(value: Any, branch: _Branch, objects: dict[int, Any]) -> Any:
         value = changed(value if can_change else copy(value), changes)
     if members:
         value = _with_members(value, members)
-    return value if branch.link is None else objects.setdefault(branch.link, value)
+    return value
 
 
 def _with_members(value: Any, members: dict[Any, Any]) -> Any:
