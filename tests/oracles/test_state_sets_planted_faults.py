@@ -137,7 +137,7 @@ FAULTS = {
         TcpSteps, "_variants", "[FIRST, _OTHER]", "[_OTHER]", 63, "calling"
     ),
     "any write repairs a difference": Fault(
-        AgreementCheck, "_passes", "return False", "return replicas.has_written", 0, "gossip"
+        AgreementCheck, "_agrees", "return False", "return replicas.has_written", 0, "gossip"
     ),
     "the reply to a dropped request is not free": Fault(
         FreeMode, "transitions", "self.free.update(real.sends)", "pass", 7, "voting"
@@ -185,6 +185,14 @@ SAMPLE = [
     "a field is dead although a later role reads it",
     "a field is dead although a guard reads it",
 ]
+
+
+def test_each_fault_still_fits_the_code(monkeypatch: pytest.MonkeyPatch) -> None:
+    for fault in FAULTS.values():
+        with monkeypatch.context() as patch:
+            right = getattr(fault.owner, fault.function)
+            fault.plant(patch)
+            assert getattr(fault.owner, fault.function) is not right
 
 
 @pytest.mark.parametrize("name", sized(SAMPLE, FAULTS))
