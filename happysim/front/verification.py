@@ -26,16 +26,19 @@ from happysim.front.reporting.results import (
 )
 from happysim.front.reporting.rows import row_of
 from happysim.front.reporting.screen import Screen, is_unicode
+from happysim.front.reporting.state_growth import proved_bound_in
 from happysim.front.reporting.verdict_lines import verdict_lines
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
 from happysim.search.vacuity.required import with_inconclusive
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.property import Property, check_property
 from happysim.spec.report import Report
+from happysim.spec.stop_reason import stop_in
 from happysim.spec.suite import Suite
-from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # The most failures of a suite that one message has.
 _FAILURES_MAX = 7
@@ -62,7 +65,21 @@ def members_of(subject: object) -> list[Property]:
 def verdict_with_notes(prop: Property, report: Report) -> Verdict:
     """Return the verdict on `prop`, with the notes of its `report` that concern it."""
     verdict = report[prop]
+    if isinstance(verdict, Unknown):
+        verdict = _with_offer(verdict, report)
     return replace(verdict, notes=(*verdict.notes, *report.notes_on(prop)))
+
+
+def _with_offer(verdict: Unknown, report: Report) -> Unknown:
+    """Return the sample `verdict` with the bound that gives a proof as its advice, if one does."""
+    sample = budget_sample_of(verdict)
+    stop = stop_in(verdict.reason)
+    if not (stop and sample and sample.missing_proof):
+        return verdict
+    if not (offer := proved_bound_in(report)):
+        return verdict
+    advice = f"; {sample.missing_proof.line(offer=offer)}"
+    return replace(verdict, reason=replace(stop, advice=advice).reason)
 
 
 def weakest(verdicts: Sequence[Verdict]) -> Verdict:

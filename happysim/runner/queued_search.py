@@ -6,6 +6,7 @@ from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
 
 from happysim.runner.worker_searches import Search
+from happysim.spec.budget import Overrun
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.run_log import RunLog
@@ -24,6 +25,7 @@ class QueuedSearch:
         is_skipped: Whether the front end has no more use for it.
         is_preflighted: Whether its first steps have been tried.
         is_waiting: Whether it has gone on after its default budget, and may never end.
+        overrun: The last reason to go on that the user was given.
         turns: The number of turns that it has had.
         last_report: The report of the last of them.
         log: The runs that it has made, if it was paused.
@@ -36,6 +38,7 @@ class QueuedSearch:
     is_skipped: bool = field(default=False, init=False)
     is_preflighted: bool = field(default=False, init=False)
     is_waiting: bool = field(default=False, init=False)
+    overrun: Overrun | None = field(default=None, init=False)
     turns: int = field(default=0, init=False)
     last_report: Report | None = field(default=None, init=False)
     log: RunLog | None = field(default=None, init=False)

@@ -37,7 +37,7 @@ from happysim.runner.turns import Paused, TurnJob, TurnLimits, WatchedProgress, 
 from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.watchdog import end_with
 from happysim.search.check import preflight
-from happysim.spec.budget import SECONDS, Overrun
+from happysim.spec.budget import SECONDS, Awaited, Overrun
 from happysim.spec.policy import announcer_of
 from happysim.spec.report import Report
 from happysim.spec.run_log import CUT_BY_FAILURE, RunLog
@@ -370,8 +370,11 @@ class Runner:
             self._assertions.show(queued, warnings, self.seconds_left)
 
     def _tell_overrun(self, queued: QueuedSearch, display: Display, overrun: Overrun) -> None:
-        if text := overrun_text(overrun, queued.search.limit("within") is not None):
+        if overrun.awaited in (Awaited.RUN, Awaited.PROOF):
             queued.is_waiting = True
+        if overrun != queued.overrun:  # A later turn starts over, and so repeats it.
+            queued.overrun = overrun
+            text = overrun_text(overrun, queued.search.limit("within") is not None)
             with display.paused():
                 self.observer.on_overrun(queued, text)
 

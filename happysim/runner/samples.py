@@ -7,9 +7,19 @@ from dataclasses import replace
 from happysim.content.plain_text import count_of
 from happysim.model.choice import BUDGETS
 from happysim.model.note import Note, NoteKind, kind_of
-from happysim.spec.budget import Awaited, Budget, BudgetSample, Outlook, Overrun
+from happysim.runner.sample_causes import missing_proof_of
+from happysim.spec.budget import (
+    BUDGETS_FOR_EVIDENCE,
+    BUDGETS_TO_END,
+    Awaited,
+    Budget,
+    BudgetSample,
+    Outlook,
+    Overrun,
+)
 from happysim.spec.evidence import LIES, lies_in
 from happysim.spec.evidence_rule import Facts, evidence_notes
+from happysim.spec.missing_proof import MissingProof
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
@@ -60,12 +70,6 @@ def _unused_in_timed_runs(report: Report, budget: Budget) -> list[Note]:
     return evidence_notes(reached, _TIMED_FAULTS, in_runs(report.runs), tables.faults)
 
 
-def _what_may_grow(report: Report) -> str:
-    if any(node.kind.happysim_routines is not None for node in report.scenario.tables.nodes):
-        return "a field, a local or the number of calls"
-    return "a field"
-
-
 def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> Unknown:
     faults = _injected(report, budget)
     is_stopped = report.stopped == "budget"
@@ -73,13 +77,12 @@ def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> 
     may_be_finite = is_stopped and not is_endless and budget.keeps_growing is False
     occurred = "".join(f"; {each}" for each in (_fault_text(faults), _handler_text(report)) if each)
     reason = verdict.reason
+    missing: MissingProof | None = missing_proof_of(verdict, report, budget)
+    if not passes or is_of_suite(report.scenario):  # A user cannot change the scenario of a suite.
+        missing = None
     if (stop := stop_in(reason)) is not None:
-        advice = ""
-        if may_be_finite:
-            advice = "; it may be finite"
-        elif is_stopped and budget.keeps_growing:
-            advice = f"; {_what_may_grow(report)} keeps growing"
-        elif is_stopped and is_endless:
+        advice = f"; {missing.line()}" if missing and not stop.obstacle else ""
+        if is_stopped and is_endless and not passes:
             advice = "; this search cannot end with a proof"
         reason = replace(stop, after=stop.after + occurred, advice=advice).reason
     elif occurred:
@@ -92,7 +95,7 @@ def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> 
     if passes:
         work = budget.earlier_work + budget.work
         is_capped = budget.is_capped or budget.earlier_work > 0
-        sample = BudgetSample(work, (*sorted(faults),), may_be_finite, is_capped)
+        sample = BudgetSample(work, (*sorted(faults),), may_be_finite, is_capped, missing)
         text = "this is a sample, within the budget"
         notes.append(Note(NoteKind.INFO, text, detail=sample))
         gap = report.scenario.tables.gap if "worlds" in vars(report.scenario) else ""
@@ -144,12 +147,21 @@ def _cap_text(budget: Budget) -> str:
 
 
 def overrun_text(overrun: Overrun, has_within: bool) -> str:
-    """Say what a search waits for after its budget, or return "" if it will soon end by itself."""
+    """Say what a search waits for after its budget, and for how long at most."""
     names = ", ".join(overrun.names)
+    limit = "@bounded(seconds=...) limits it"
     if overrun.awaited is Awaited.RUN:
         awaited = f"a run that reaches or breaks {names}"
     elif overrun.awaited is Awaited.PROOF:
         awaited = f"a proof of {names}, which {'within=' if has_within else 'strict mode'} asks for"
+    elif overrun.awaited is Awaited.END:
+        awaited = "a proof, as long as one seems within reach"
+        limit = _limit_text(BUDGETS_TO_END[Outlook.ENDING], overrun.seconds)
     else:
-        return ""
-    return f"its budget is used up, and it waits for {awaited}; @bounded(seconds=...) limits it"
+        awaited = "a run that gives each property something to check"
+        limit = _limit_text(BUDGETS_FOR_EVIDENCE, overrun.seconds)
+    return f"its budget is used up, and it waits for {awaited}; {limit}"
+
+
+def _limit_text(budgets: int, seconds: float) -> str:
+    return f"it gets at most {budgets} budgets in all, nominally {budgets * seconds:g} CPU seconds"

@@ -14,6 +14,7 @@ from math import inf
 from typing import NamedTuple
 
 from happysim.kernel.contract import Exploration
+from happysim.runner.bound_trial import with_tried_bound
 from happysim.runner.finished_turns import collect_if_grown
 from happysim.runner.samples import as_sample
 from happysim.runner.stack_room import with_stack_room
@@ -137,6 +138,8 @@ def _turn(
         report = _explore(search, limits, progress, budget)
         if budget.has_yielded and report.stopped == "budget":
             report = replace(report, stopped="turn")
+        if limits.seconds_left == inf:  # A long check leaves its time to the jobs.
+            report = with_tried_bound(report, search, budget)
         return as_sample(report, budget)
     report = _explore(search, limits, progress)
     if search.then is None or report.stopped in ("turn", "interrupt"):

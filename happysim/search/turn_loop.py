@@ -28,13 +28,15 @@ from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import default_budget_mib, used_mib
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import Announcements, CheckedSearch, Progress
-from happysim.spec.budget import Decision, Outlook
+from happysim.spec.budget import BUDGETS_TO_END, Decision, Outlook
 from happysim.spec.exception_rule import note_work
+from happysim.spec.missing_proof import Growing
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Verdict
 
 if TYPE_CHECKING:
+    from happysim.search.exhaustive.outlook import Frontier
     from happysim.search.state_sets.endless_growth import RunGrowth
 
 # The seconds that a participant gets to pause after a limit, before the watchdog interrupts it.
@@ -46,6 +48,9 @@ SMALL_PART = 1 / 64
 # The part of the default budget for a long greedy run. That takes two counters to about 4,000,
 # which is further than a breadth-first search gets with all of it.
 _LONG_RUN_PART = 1 / 32
+# A search gives up if it seems to need this many times the most work that it could get. The margin
+# allows for the work that has gone to runs, and for a rough estimate.
+_HOPELESS = 2
 
 # Searches, and yields whenever it can pause.
 Turns = Generator[None, None, None]
@@ -123,6 +128,10 @@ class TurnLoop(ABC):
         """Return whether the turns will end with a proof."""
         return Outlook.UNCLEAR
 
+    def frontiers(self) -> list[Frontier]:
+        """Return the frontiers of the searches that may still give a proof."""
+        return []
+
     def announceable(self) -> Collection[Property]:
         """Return the properties in `found` whose run is not about to be replaced by a shorter."""
         return self.found
@@ -194,13 +203,35 @@ class TurnLoop(ABC):
         return self.decision
 
     def _report_outlook(self) -> Outlook:
-        """Return the `outlook`, and record in the budget whether a field keeps growing."""
+        """Return the `outlook`, and record in the budget what stands in the way of a proof."""
         outlook = self.outlook()
         budget = self.bounds.budget
-        if outlook is not Outlook.ENDLESS and not budget.wants_proof:
+        if budget.wants_proof:
+            return outlook
+        # The greedy run ignores time, so it cannot be made if a handler reads its clock.
+        is_timed = self._context.tables.declared.timing is not None
+        if not (is_timed and outlook is Outlook.ENDLESS):
             with suppress(SearchRestart):  # Advice is not worth starting over with a history.
                 budget.keeps_growing = self.keeps_growing()
-        return outlook
+                budget.growing = self._growing
+        is_ending = outlook is Outlook.ENDING
+        budget.is_near_end = is_ending and any(each.is_past_peak for each in self.frontiers())
+        return Outlook.POSSIBLE if is_ending and not self._nears_end() else outlook
+
+    def _nears_end(self) -> bool:
+        """Return whether a search may end within the budgets that it could still get."""
+        budget = self.bounds.budget
+        growth_max = _HOPELESS * BUDGETS_TO_END[Outlook.ENDING] / budget.used
+        keeps_growing = bool(budget.keeps_growing)
+        return any(each.nears_end(growth_max, keeps_growing) for each in self.frontiers())
+
+    @cached_property
+    def _growing(self) -> Growing:
+        from happysim.search.state_sets import growing_parts  # noqa: PLC0415 - for a quick start
+
+        if self.growth.may_be_finite:
+            return Growing()
+        return growing_parts.growing_in(self._context)
 
     def keeps_growing(self) -> bool | None:
         """Return whether a field seems to grow forever, or None if no run has shown either."""

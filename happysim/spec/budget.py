@@ -15,6 +15,8 @@ from typing import Any, NamedTuple
 
 from happysim.kernel import reference
 from happysim.kernel.switch import kernel
+from happysim.spec.bounded_proof import BoundedProof
+from happysim.spec.missing_proof import Growing, MissingProof
 from happysim.spec.property import Property, Sort
 from happysim.spec.verdict import Verdict
 from happysim.spec.witness import is_companion, is_required
@@ -26,7 +28,7 @@ _REFERENCE_SLOWDOWN = 5
 # Timed models and clusters of programs get this many times as much, because their steps are slow.
 SLOW_MODELS = 2
 # The most budgets of a search that lacks required evidence.
-_BUDGETS_FOR_EVIDENCE = 4
+BUDGETS_FOR_EVIDENCE = 4
 # A budget is also used up after this many times its nominal CPU time, but not before the least.
 CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
 # A search that waits for workers or child processes uses no CPU time itself. So this part of the
@@ -78,10 +80,14 @@ class Awaited(enum.Enum):
 
 
 class Overrun(NamedTuple):
-    """A search goes on after its budget, for what is `awaited` of the properties with `names`."""
+    """A search goes on after its budget, for what is `awaited` of the properties with `names`.
+
+    One budget takes about so many CPU `seconds`.
+    """
 
     awaited: Awaited
     names: tuple[str, ...]
+    seconds: float = SECONDS
 
 
 class BudgetSample(NamedTuple):
@@ -92,12 +98,14 @@ class BudgetSample(NamedTuple):
         faults: The names of the faults that were injected.
         may_be_finite: Whether there is a sign that a larger budget might give a proof.
         is_capped: Whether the cap on time, or the memory, has cut the search.
+        missing_proof: Why there is no proof, and what to do.
     """
 
     work: int
     faults: tuple[str, ...]
     may_be_finite: bool
     is_capped: bool
+    missing_proof: MissingProof | None = None
 
 
 def budget_sample_of(verdict: Verdict) -> BudgetSample | None:
@@ -119,8 +127,11 @@ class Budget:
         work: The work so far.
         outlook: The last one that the engine has given.
         keeps_growing: Whether a field seems to grow forever, or None if no run has shown that. It
-            may only have a high limit, so this changes the advice on a sample, and no decision.
-        overrun: Why the search has last gone on, or has yielded.
+            may only have a high limit, so this alone stops no search.
+        growing: The parts of the state that seem to grow forever.
+        bound_to_try: A bound that may give a proof, and is better than that of `growing`.
+        is_near_end: Whether the frontier of the search has passed its peak.
+        overrun: Why the search has last gone on.
         is_capped: Whether the cap on time has stopped the search, and not its work.
         is_by_wall_clock: Whether the wall-clock time has used more of that cap than the CPU time.
         has_yielded: Whether it has stopped only because of `must_yield`.
@@ -136,6 +147,9 @@ class Budget:
     work: int = field(default=0, init=False)
     outlook: Outlook = field(default=Outlook.UNCLEAR, init=False)
     keeps_growing: bool | None = field(default=None, init=False)
+    growing: Growing = field(default=Growing(), init=False)
+    bound_to_try: BoundedProof | None = field(default=None, init=False)
+    is_near_end: bool = field(default=False, init=False)
     overrun: Overrun | None = field(default=None, init=False)
     is_capped: bool = field(default=False, init=False)
     is_by_wall_clock: bool = field(default=False, init=False)
@@ -212,7 +226,7 @@ class Budget:
         if used < BUDGETS_TO_END.get(self.outlook, 1):
             return self._go_on(Awaited.END, properties)
         untested = [each for each in properties if is_required(each)]
-        if untested and not self.wants_proof and used < _BUDGETS_FOR_EVIDENCE:
+        if untested and not self.wants_proof and used < BUDGETS_FOR_EVIDENCE:
             return self._go_on(Awaited.EVIDENCE, untested)
         self.is_capped = self._time_used > self.work / self.limit
         return Decision.STOP
@@ -233,14 +247,19 @@ class Budget:
         wall = time.perf_counter() - self._began[1]
         return cpu, _WALL_CLOCK_SHARE * wall
 
-    def _go_on(self, awaited: Awaited, properties: list[Property]) -> Decision:
+    def report_overrun(self, awaited: Awaited, properties: Iterable[Property]) -> None:
+        """Call `on_overrun`, unless the search has last gone on for the same reason."""
         if self.overrun is None or self.overrun.awaited is not awaited:
-            self.overrun = Overrun(awaited, (*sorted({each.name for each in properties}),))
-            if self.on_overrun is not None and not self.must_yield:
+            names = (*sorted({each.name for each in properties}),)
+            self.overrun = Overrun(awaited, names, self.limit / SECOND * _slowdown())
+            if self.on_overrun is not None:
                 self.on_overrun(self.overrun)
+
+    def _go_on(self, awaited: Awaited, properties: list[Property]) -> Decision:
         if self.must_yield:
             self.has_yielded = True
             return Decision.STOP
+        self.report_overrun(awaited, properties)
         return Decision.FINISH if awaited is Awaited.END else Decision.GO_ON
 
 

@@ -25,6 +25,7 @@ class Stop:
 
     The message is `before`, the text for `cause`, `after`, and then `advice` for the user.
     `runs` counts the complete random runs, if the search makes some that its `Report` omits.
+    `obstacle` is the cause for which no search could have given a proof, if `after` names one.
     """
 
     cause: str
@@ -32,6 +33,7 @@ class Stop:
     after: str = ""
     advice: str = ""
     runs: int | None = None
+    obstacle: str = ""
 
     @property
     def reason(self) -> Note:

@@ -122,7 +122,9 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
     assert size <= budget["work"] < (6.5 if style == "timed" else 2) * size
     assert ("crashes" in budget["faults"]) is (style != "one node")
     assert not budget["may_be_finite"]
-    assert "may be finite" not in text
+    assert "seems finite" not in text
+    assert "budget=none" not in text
+    assert text.count("no proof, because") == 1
     if style != "timed cluster":
         assert " run of up to " in text
 
@@ -132,7 +134,7 @@ def test_a_correct_endless_model_passes_as_sampled(checked, style):
 def test_a_sample_claims_nothing_about_growth_that_no_run_has_measured(checked, style, options):
     text, (result,) = checked(f"prop = {STYLES[style]}", "-v", *options)
     assert not result["details"]["budget"]["may_be_finite"]
-    for claim in "may be finite", "keeps growing", "cannot end":
+    for claim in "seems finite", "keeps growing", "cannot end":
         assert claim not in text
 
 
@@ -386,16 +388,19 @@ def test_an_endless_model_passes_a_long_check(checked):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("option", ["--happysim-budget=0.05", "-ohappysim_budget=0.05"])
-def test_pytest_passes_quietly_and_names_what_may_be_finite(pytester, option):
+def test_pytest_says_why_each_sample_has_no_proof(pytester, option):
     finite = "always(counters, count=6, most=60)(counted)"
     tests = f"test_beats = {STYLES['nodes']}\ntest_counts = {finite}\n"
     pytester.makepyfile(test_p=MODELS + tests)
     result = Runner(pytester)("-q", "--disable-warnings", option)
     result.assert_outcomes(passed=2)
     assert " ".join(" ".join(result.outlines[1:-1]).split()) == (
-        "note: test_p.py: test_beats proved while every `heard` of Follower is at most 1 "
-        "note: sampled, but may be finite: test_counts; unless a field grows without bound, "
-        "--happysim-budget=none lets it finish "
+        "note: test_p.py: test_beats: proved while every `heard` of Follower is at most 1; "
+        "no proof, because `heard` of Follower keeps growing; for a verdict of Holds, write "
+        "@bounded(within=lambda world: all(each.heard <= 1 for each in world.nodes(Follower))) "
+        "above `def beating`; bugs beyond a bound are not found "
+        "note: test_p.py: test_counts: no proof, because the model seems finite but too large; "
+        "for a proof, use fewer nodes, faults or operations "
         "happysim: 2 sampled, no violation"
     )
 

@@ -191,13 +191,14 @@ def test_a_known_violation_is_announced_and_not_searched_for(monkeypatch):
 
 
 @pytest.mark.parametrize(("awaited", "is_waiting"), [(Awaited.PROOF, True), (Awaited.END, False)])
-def test_the_user_is_told_of_a_search_that_may_never_end(monkeypatch, awaited, is_waiting):
+def test_the_user_is_told_once_of_a_search_that_goes_on(monkeypatch, awaited, is_waiting):
     rig = Rig(monkeypatch, "a")
     rig.run()
     *_, on_overrun, on_pause = rig.turn.call_args.args
-    on_overrun(Overrun(awaited, ("a",)))
+    for _ in range(2):  # As in a second turn.
+        on_overrun(Overrun(awaited, ("a",)))
     texts = [call.args[1] for call in rig.observer.on_overrun.call_args_list]
-    assert ["which strict mode asks for" in text for text in texts] == [True] * is_waiting
+    assert ["which strict mode asks for" in text for text in texts] == [is_waiting]
     assert (rig.queue[0].is_waiting, on_pause) == (is_waiting, None)
 
 

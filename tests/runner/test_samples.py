@@ -7,6 +7,7 @@ from happysim.model.note import Note, NoteKind
 from happysim.runner.samples import as_sample, overrun_text
 from happysim.sandbox.watchdog import Hang
 from happysim.spec.budget import Awaited, Budget, BudgetSample, Outlook, Overrun, budget_sample_of
+from happysim.spec.missing_proof import Growing, Remedy
 from happysim.spec.stop_reason import Stop
 from tests.runner.results import invariant, report_of
 
@@ -19,30 +20,38 @@ def sampled(budget, stopped="budget", prop=SAFE, reason=None, **fields):
     return as_sample(report_of(Unknown(prop, reason), stopped=stopped, **fields), budget)[prop]
 
 
+FINITE = {"keeps_growing": False}
+GROWS = {"keeps_growing": True, "growing": Growing("`term` keeps growing")}
+NEAR = {"outlook": Outlook.ENDING, "is_near_end": True}
+
+
 @pytest.mark.parametrize(
-    ("stopped", "outlook", "keeps_growing", "advice", "may_be_finite"),
+    ("stopped", "facts", "cause", "remedy"),
     [
-        ("budget", Outlook.UNCLEAR, False, "; it may be finite", True),
-        ("budget", Outlook.UNCLEAR, True, "; a field keeps growing", False),
-        ("budget", Outlook.UNCLEAR, None, "", False),
-        ("budget", Outlook.ENDLESS, None, "; this search cannot end with a proof", False),
-        ("runs", Outlook.UNCLEAR, False, "", False),
-        ("turn", Outlook.ENDLESS, None, "", False),
+        ("budget", FINITE, "seems finite but too large", Remedy.SHRINK),
+        ("budget", FINITE | {"outlook": Outlook.ENDING}, "too large", Remedy.SHRINK),
+        ("budget", FINITE | NEAR, "neared its end", Remedy.LIFT_BUDGET),
+        ("budget", GROWS, "`term` keeps growing", Remedy.LIMIT_GROWTH),
+        ("budget", GROWS | NEAR, "`term` keeps growing", Remedy.LIMIT_GROWTH),
+        ("budget", {}, "may be infinite", Remedy.SHRINK),
+        ("budget", {"outlook": Outlook.ENDLESS}, "only runs can check it", Remedy.MORE_RUNS),
+        ("runs", FINITE, "a limit on time or runs", Remedy.MORE_RUNS),
+        ("turn", {}, "a limit on time or runs", Remedy.MORE_RUNS),
     ],
 )
-def test_a_sample_passes_and_says_whether_a_proof_is_possible(
-    stopped, outlook, keeps_growing, advice, may_be_finite
-):
+def test_a_sample_passes_and_says_why_it_has_no_proof(stopped, facts, cause, remedy):
     budget = Budget()
-    budget.outlook, budget.work, budget.faults = outlook, 5, {"drops", "crashes"}
-    budget.keeps_growing = keeps_growing
+    vars(budget).update(facts, work=5, faults={"drops", "crashes"})
     verdict = sampled(budget, stopped)
-    assert (
-        verdict.reason
-        == f"the budget ran out after 9 states; faults injected: crashes, drops{advice}"
-    )
+    sample = budget_sample_of(verdict)
+    missing = sample.missing_proof
+    assert cause in missing.cause
+    assert missing.remedy is remedy
+    start = "the budget ran out after 9 states; faults injected: crashes, drops"
+    assert verdict.reason == f"{start}; {missing.line()}"
     assert verdict.notes == ("this is a sample, within the budget",)
-    assert budget_sample_of(verdict) == BudgetSample(5, ("crashes", "drops"), may_be_finite, False)
+    may_be_finite = stopped == "budget" and budget.keeps_growing is False
+    assert sample == BudgetSample(5, ("crashes", "drops"), may_be_finite, False, missing)
 
 
 def test_no_sample_passes_if_a_proof_or_a_run_is_wanted():
@@ -103,10 +112,14 @@ def test_a_capped_sample_says_how_much_of_its_work_was_done(is_by_wall_clock, ca
         (Awaited.RUN, False, "a run that reaches or breaks a, b"),
         (Awaited.PROOF, False, "a proof of a, b, which strict mode asks for"),
         (Awaited.PROOF, True, "a proof of a, b, which within= asks for"),
-        (Awaited.END, True, ""),
-        (Awaited.EVIDENCE, False, ""),
     ],
 )
-def test_only_a_search_that_may_never_end_says_what_it_waits_for(awaited, has_within, text):
+def test_a_search_that_may_never_end_says_what_it_waits_for(awaited, has_within, text):
     expected = f"its budget is used up, and it waits for {text}; @bounded(seconds=...) limits it"
-    assert overrun_text(Overrun(awaited, ("a", "b")), has_within) == (expected if text else "")
+    assert overrun_text(Overrun(awaited, ("a", "b")), has_within) == expected
+
+
+@pytest.mark.parametrize(("awaited", "budgets"), [(Awaited.END, 6), (Awaited.EVIDENCE, 4)])
+def test_any_other_search_that_goes_on_says_for_how_long(awaited, budgets):
+    text = overrun_text(Overrun(awaited, ("a",), 10), has_within=False)
+    assert text.endswith(f"at most {budgets} budgets in all, nominally {10 * budgets} CPU seconds")

@@ -19,11 +19,11 @@ from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import (
     endless_action_lines,
     omission_lines,
-    proved_lines,
-    unfinished_lines,
+    sample_lines,
     verdict_lines,
 )
 
+_PREFIX = "--happysim-"
 _REPORTER = pytest.StashKey[Reporter]()
 
 
@@ -79,7 +79,8 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     doubtful = [row for row in rows if row.has_warning and not row.search_without_time]
     listed = rows if reporter.is_verbose else [_warnings_of(row) for row in doubtful]
     samples = [row.sample for row in rows]
-    lines = [*exception_lines(samples, screen), *verdict_lines(listed, screen, reporter.is_verbose)]
+    lines = [*exception_lines(samples, screen)]
+    lines += verdict_lines(listed, screen, reporter.is_verbose, _PREFIX)
     if reporter.is_verbose:
         for (group, name), found in merged(samples, True).items():
             if str(found):
@@ -93,10 +94,9 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
         if note := chosen.smaller_budget_note("--happysim-budget"):
             terminal.line(f"happysim: {note}")
     last = screen.wrapped(f"happysim: {totals(outcomes, *more)}")
-    unfinished = unfinished_lines(rows, screen, "--happysim-budget")
-    proved = () if reporter.is_verbose else proved_lines(rows, screen)
+    sampled = () if reporter.is_verbose else sample_lines(rows, screen, _PREFIX)
     endless = () if reporter.is_verbose else endless_action_lines(rows, screen)
-    for line in (*omission_lines(rows, screen), *proved, *endless, *unfinished, *last):
+    for line in (*omission_lines(rows, screen), *sampled, *endless, *last):
         terminal.line(line)
 
 
@@ -120,4 +120,4 @@ def _with_marks(row: Row, report: Any) -> Row:
 
 def _warnings_of(row: Row) -> Row:
     own, shared = (tuple(filter(is_warning, notes)) for notes in (row.own, row.shared))
-    return replace(row, own=own, shared=shared)
+    return replace(row, own=own, shared=shared, missing_proof=None)

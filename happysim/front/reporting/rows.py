@@ -18,10 +18,11 @@ from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.state_growth import proved_bound_in, shown_proof
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, hint, info
-from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
+from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
 from happysim.spec.evidence import is_raised
+from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.partial_samples import has_got_no_time, partial_sample_of
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
@@ -47,9 +48,9 @@ class Row:
         own: The notes on this property alone.
         shared: The notes on its whole scenario.
         sample: The evidence of its search, which is shown for its whole scenario or suite.
-        may_be_finite: Whether the default budget has stopped a search that might end with a proof.
         proved_while: For a sample, the bound within which its property was proved, or "".
-        no_proof: For a sample, a short reason why the prover offers no such bound, or "".
+        missing_proof: For a sample, why there is no proof, and what to do.
+        offer: For a sample, the hint with a bound that gives a proof, or "".
         is_cached: Whether it is the pass of an earlier pytest session.
         short_reason: What stands for the first of `details` without -v, or "".
         violated: For a counterexample, the name under which a long check lists it, or "".
@@ -65,11 +66,11 @@ class Row:
     own: tuple[Note, ...] = ()
     shared: tuple[Note, ...] = ()
     sample: Sample | None = None
-    may_be_finite: bool = False
     proved_while: str = ""
     is_cached: bool = False
     short_reason: str = ""
-    no_proof: str = ""
+    missing_proof: MissingProof | None = None
+    offer: str = ""
     violated: str = ""
     search_without_time: str = ""
 
@@ -97,6 +98,9 @@ class Row:
             values[name] = tuple(Note(NoteKind(kind), *rest) for kind, *rest in values[name])
         if values["sample"] is not None:
             values["sample"] = Sample(*values["sample"])
+        if values["missing_proof"] is not None:
+            cause, remedy = values["missing_proof"]
+            values["missing_proof"] = MissingProof(cause, Remedy(remedy))
         return cls(**values)
 
 
@@ -139,11 +143,10 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     if result.status is ResultStatus.UNDECIDED and (remedy := _how_to_pass(result, report)):
         details.append(remedy)
     if (budgeted := budget_sample_of(verdict)) and outcome is Outcome.SAMPLED:
-        # A suite has limits of its own, which the budget does not lift.
-        row = replace(row, may_be_finite=budgeted.may_be_finite and not prop.is_in_suite)
-        if stop_in(verdict.reason) is not None:
+        row = replace(row, missing_proof=budgeted.missing_proof)
+        if (stop := stop_in(verdict.reason)) is not None:
             row = replace(row, short_reason=_short_reason(report, budgeted))
-            row = replace(row, no_proof=_why_no_proof(result))
+            details[0] = replace(stop, advice="").reason  # That gets a line of its own.
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
     notes = [each for each in report.notes_on(prop) if not is_raised(each)]
@@ -151,6 +154,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
         row = replace(row, proved_while=proof.text)
         if offer := proved_bound_in(report):
             notes.append(hint(offer))
+            row = replace(row, offer=offer)
     unshown = (note for note in verdict.notes if not isinstance(note.detail, BoundedProof))
     own = (*_qualifications(verdict), *unshown, *(note for note in notes if note.subject))
     shared = (note for note in notes if not note.subject and note not in own)
@@ -165,13 +169,6 @@ def _for_long_check(row: Row, result: PropertyResult, report: Report) -> Row:
     if verdict.unknown and has_got_no_time(report):
         return replace(row, search_without_time=scenario_name_of(result.prop) or result.prop.name)
     return row
-
-
-def _why_no_proof(result: PropertyResult) -> str:
-    """Return the prover's short reason, or "". A user cannot bound the scenario of a suite."""
-    if result.prop.is_in_suite or bounded_proof_of(result.verdict):
-        return ""
-    return next((note.brief for note in result.verdict.notes if note.detail == NO_PROOF), "")
 
 
 def all_runs(report: Report) -> int:

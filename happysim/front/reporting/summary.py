@@ -13,7 +13,7 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.suite_summary import SuiteSummary
 from happysim.front.reporting.totals import Outcome, totals
-from happysim.front.reporting.verdict_lines import omission_lines, unfinished_lines
+from happysim.front.reporting.verdict_lines import omission_lines, sample_lines
 from happysim.spec.report import Report
 from happysim.spec.verdict import Holds
 
@@ -29,6 +29,8 @@ class Summary:
         self.by_file, self.is_verbose = by_file, is_verbose
         self.rows: list[Row] = []
         self.listed: list[Row] = []
+        # The rows that are only counted, except for those of suites.
+        self.counted: list[Row] = []
         self.suites = SuiteSummary(by_file, is_verbose)
         # By file, except for suites: the rows, how many of them hold only within a bound, and the
         # reports.
@@ -60,6 +62,8 @@ class Summary:
                 continue  # These share a line of the `LongSummary`.
             if not is_plain or result.is_marked or not (self.by_file or result.prop.is_in_suite):
                 listed.append(row)
+            elif not result.prop.is_in_suite:
+                self.counted.append(row)
         for home in {row.home for row, result in results if not result.prop.is_in_suite}:
             self.reports[home].append(report)
         # Rows that share their scenario's notes are listed together, so that the notes are printed
@@ -73,7 +77,7 @@ class Summary:
         reporter.write(self._file_lines(reporter.screen) if self.by_file else ())
         self.suites.show(reporter)
         reporter.write(omission_lines(self.rows, reporter.screen))
-        reporter.write(unfinished_lines(self.rows, reporter.screen, "--budget"))
+        reporter.write(sample_lines(self.counted, reporter.screen))
 
     def _file_lines(self, screen: Screen) -> Iterator[str]:
         for home, rows in self.files.items():

@@ -25,8 +25,14 @@ _ASSUMPTION_LINES = 2
 _INDENT = 4
 
 
-def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False) -> Iterator[str]:
-    """Yield the printed lines of `rows`. Notes that adjacent rows share follow the last one."""
+def verdict_lines(
+    rows: Sequence[Row], screen: Screen, is_verbose: bool = False, prefix: str = "--"
+) -> Iterator[str]:
+    """Yield the printed lines of `rows`. Notes that adjacent rows share follow the last one.
+
+    `prefix` is the start of the front end's options.
+    """
+    rows = [_with_missing_proof(row, prefix) for row in rows]
     if not is_verbose:
         rows = [_shortened(row) for row in rows]
     for home, in_home in groupby(rows, lambda row: row.home):
@@ -47,8 +53,14 @@ def verdict_lines(rows: Sequence[Row], screen: Screen, is_verbose: bool = False)
 def _shortened(row: Row) -> Row:
     if not row.short_reason:
         return row
-    details = (row.short_reason, *row.details[1:], row.no_proof)
-    return replace(row, details=tuple(filter(None, details)))
+    return replace(row, details=(row.short_reason, *row.details[1:]))
+
+
+def _with_missing_proof(row: Row, prefix: str) -> Row:
+    if row.missing_proof is None:
+        return row
+    line = row.missing_proof.line(prefix, "the hint has a bound" if row.offer else "")
+    return replace(row, details=(*row.details, line))
 
 
 def _without_repeated_details(rows: Sequence[Row]) -> Iterator[Row]:
@@ -77,24 +89,20 @@ def _is_omission(note: Note) -> bool:
     return note.detail in (SET_ASIDE, LIKELY_BUG, EXCLUDED_HANDLERS) and not is_warning(note)
 
 
-def unfinished_lines(rows: Sequence[Row], screen: Screen, option: str) -> list[str]:
-    """Return lines that name the sampled `rows` which may be finite, and the budget's `option`."""
-    names = [*dict.fromkeys(row.name for row in rows if row.may_be_finite)]
-    if not names:
-        return []
-    remedy = f"unless a field grows without bound, {option}=none lets it finish"
-    return screen.wrapped(f"note: sampled, but may be finite: {', '.join(names)}; {remedy}")
+def sample_lines(rows: Sequence[Row], screen: Screen, prefix: str = "--") -> Iterator[str]:
+    """Yield a note for each of the sampled `rows` that are not listed: why it has no proof.
 
-
-def proved_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
-    """Yield for each file the bounds within which sampled `rows` were proved, or why none was."""
+    Those of one file share a note if they can. `prefix` is the start of the front end's options.
+    """
     names: dict[tuple[str, str], list[str]] = {}
     for row in rows:
-        text = f"proved while {row.proved_while}" if row.proved_while else row.no_proof
-        if text:
-            names.setdefault((row.home, text), []).append(row.name)
+        parts = [f"proved while {row.proved_while}"] if row.proved_while else []
+        if row.missing_proof is not None:
+            parts.append(row.missing_proof.line(prefix, row.offer))
+        if parts:
+            names.setdefault((row.home, "; ".join(parts)), []).append(row.name)
     for (home, text), own in names.items():
-        yield from screen.wrapped(f"note: {home}: {', '.join(own)} {text}")
+        yield from screen.wrapped(f"note: {home}: {', '.join(own)}: {text}")
 
 
 def endless_action_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:

@@ -20,7 +20,7 @@ from happysim.kernel.contract import Exploration, Plan
 from happysim.kernel.memory import release_garbage
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.exhaustive.outlook import messages_pile_up, outlook_of
+from happysim.search.exhaustive.outlook import Frontier, messages_pile_up, outlook_of
 from happysim.search.exhaustive.search import EXTERNAL_STOPS, Exhaustive
 from happysim.search.guided.episode import Limits
 from happysim.search.guided.guided_search import GuidedSearch, Options
@@ -37,7 +37,7 @@ from happysim.search.runs.work import PROGRAM_STEP
 from happysim.search.strategies.bfs import report_of
 from happysim.search.strategies.guided import Guided
 from happysim.search.turn_loop import SMALL_PART, TurnLoop, Turns, turn_of, work_of
-from happysim.spec.budget import BUDGETS_TO_END, Decision, Outlook
+from happysim.spec.budget import BUDGETS_TO_END, Awaited, Decision, Outlook
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -52,6 +52,14 @@ _DEEP_PART = 1 / 8
 # The least that the default budget counts for a unit of `Spent.work`. So the runs lose no work if
 # a search that has stopped is charged this much for the turns that it leaves out.
 _SPARE_PRICE = 1 / 4
+# The bytes of a state, and of a cached handler call with its local state and its messages.
+_STATE_BYTES = 32
+_CALL_BYTES = 1024
+# A search that may need no more bytes than this is not stopped for a field that seems endless. With
+# the runs and the caches of properties, the whole process then takes several times as much.
+_LITTLE_MEMORY = 128 << 20
+# The budget may not count the prover's work. The user is told once all work is this many budgets.
+_NOTICEABLE_OVERRUN = 1.25
 # A state costs this many others if `recovers` searches from it. So the search for dead states gets
 # its first turn after only `_FEW` of them.
 _RECOVERY_STATE, _FEW = 4, 64
@@ -186,7 +194,16 @@ class Interleaving(TurnLoop):
         is_run_real = is_unordered and self.bounds.within is None
         if not (is_run_real or frontier.only_counts):
             return False
-        return bool(self.growth.goes_on and self.long_growth.goes_on)
+        if not (self.growth.goes_on and self.long_growth.goes_on):
+            return False
+        return self.least_memory() > _LITTLE_MEMORY
+
+    def least_memory(self) -> int:
+        """Estimate the bytes of a proof, if the field stops growing just after the long run."""
+        explored = self.explored
+        levels = max(0, self.long_growth.longest - explored.depth)
+        states = explored.worlds + levels * explored.waiting
+        return _STATE_BYTES * states + _CALL_BYTES * self.passes.meter.calls
 
     def keeps_growing(self) -> bool | None:
         # The greedy run may have met an early end, such as a finished job, that other runs avoid.
@@ -299,6 +316,18 @@ class Interleaving(TurnLoop):
     def other_work(self) -> int:
         """What the default budget counts for the search and the runs, but not for the prover."""
         return self.search_work + self.spare_work + work_of(self.samplers)
+
+    def ask_budget(self) -> Decision:
+        decision = super().ask_budget()
+        budget = self.bounds.budget
+        if budget is not None and budget.used < 1 and not budget.wants_proof:
+            work = self.other_work - self.spare_work + self.proofs.budget_work
+            if work >= _NOTICEABLE_OVERRUN * budget.limit:
+                budget.report_overrun(Awaited.END, self.undecided())
+        return decision
+
+    def frontiers(self) -> list[Frontier]:
+        return [self.passes.frontier]
 
     def outlook(self) -> Outlook:
         own = outlook_of(self.passes.frontier, self.search.scenario, self.bounds.within)

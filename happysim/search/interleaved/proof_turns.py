@@ -286,7 +286,7 @@ class ProofTurns:
             if obstacle := prover.obstacle(prop):
                 note = obstacle_note(obstacle)
                 if prover.has_tried(prop) and not on_bound:
-                    note = no_proof(note.text, f"not proved, because {obstacle}")
+                    note = no_proof(note.text, f"sets of states give none, because {obstacle}")
                 notes.append(note)
             verdicts[prop] = replace(verdicts[prop], notes=(*notes,))
         if is_decided and prover.proved:

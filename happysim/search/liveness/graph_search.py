@@ -286,6 +286,9 @@ class GraphSearch(TemporalTurns):
             of_graph += prices.BUDGET_GRAPH_MOVE * self.explorer.listed_moves
         return of_graph + prices.budget_of_programs(tables)
 
+    def frontiers(self) -> list[Frontier]:
+        return [self._frontier]
+
     def outlook(self) -> Outlook:
         search = self.search
         if search.has_untimely_cycle or search.tables.gap:

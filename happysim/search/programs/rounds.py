@@ -25,6 +25,7 @@ from happysim.model.program_node import is_searched_program, members_of
 from happysim.model.program_runs import PickKind
 from happysim.sandbox.watchdog import interruptible, limit_reached
 from happysim.search.checked_search import CheckedSearch, Progress
+from happysim.search.exhaustive.outlook import Frontier
 from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.interleaved.unknown import has_run, joined_verdicts
 from happysim.search.programs.adversarial import AdversarialRuns
@@ -186,6 +187,9 @@ class ProgramRounds(TurnLoop):
 
     def counts(self) -> Exploration:
         return self.account.largest
+
+    def frontiers(self) -> list[Frontier]:
+        return [self.account.frontier]
 
     def outlook(self) -> Outlook:
         if self.tables.gap:

@@ -11,8 +11,8 @@ goes far beyond the other, so it sees the end of a counter with a high limit.
 from __future__ import annotations
 
 import sys
-from collections import Counter, deque
-from collections.abc import Iterable
+from collections import Counter, defaultdict, deque
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from happysim.kernel.state_sets.contract import NONE
@@ -34,6 +34,8 @@ _ROUNDS, _IDLE_ROUNDS = 400, 32
 _WORK_MAX = SECOND // 4
 # The number of messages, the latest ones, that a process keeps.
 _MESSAGES = 8
+# A quantity that has grown in fewer steps is not named as one that keeps growing.
+_RISES_MIN = 8
 
 
 class RunGrowth(NamedTuple):
@@ -63,6 +65,12 @@ class GreedyRun:
 
     If `long_work` is given, it is a long run, which only that much work limits. It also answers
     each message only once, so that on an unordered network it is a real run.
+
+    It takes no step that makes a quantity exceed its size in `limits`.
+
+    Attributes:
+        sizes: What it has measured.
+        record_sizes: The sizes with which each quantity has set a record in some process.
     """
 
     def __init__(
@@ -71,22 +79,25 @@ class GreedyRun:
         start: World,
         only: Quantity | None = None,
         long_work: int | None = None,
+        limits: Mapping[Quantity, int] | None = None,
     ) -> None:
         self._only = only
+        self._limits = limits or {}
         self._is_long = long_work is not None
         self._work_max = max(_WORK_MAX, long_work or 0)
         self._region = region
         self._graph = region.graph
         faults = self._graph.tables.faults
         self._takes_faults = faults.crashes == faults.restarts == unlimited
-        self._sizes = Sizes(self._graph)
+        self.sizes = Sizes(self._graph)
+        self.record_sizes: defaultdict[Quantity, set[int]] = defaultdict(set)
         self._states = list(self._graph.states_of(start))
         self._seen = Counter(enumerate(self._states))
         self._inboxes = [deque[int](maxlen=_MESSAGES) for _ in self._states]
         # The largest size so far, by process and quantity.
         self._records: dict[tuple[int, Quantity], int] = {}
         self._rises: Counter[tuple[int, Quantity]] = Counter()
-        self._seen_at_last_rise = 0
+        self._seen_at_last_rise: dict[Quantity, int] = {}
         self._post(self._graph.messages_in(start))
 
     def _seems_endless(self) -> bool:
@@ -109,11 +120,31 @@ class GreedyRun:
         goes_on = None
         if not self._seems_endless():
             goes_on = False
-        elif 2 * self._seen_at_last_rise > len(self._seen):
+        elif self._late_risers():
             goes_on = True
         longest = max(self._rises.values(), default=0)
         largest = max(self._records.values(), default=0)
         return RunGrowth(longest, goes_on, largest, len(self._seen))
+
+    @property
+    def visited(self) -> list[tuple[int, int]]:
+        """The process and the number of each local state so far, in the order of first visits."""
+        return [*self._seen]
+
+    def growing(self) -> list[Quantity]:
+        """Return the quantities that have grown often, and still in the second half of the run."""
+        often = {quantity for (_, quantity), rises in self._rises.items() if rises >= _RISES_MIN}
+        return [quantity for quantity in self._late_risers() if quantity in often]
+
+    def _late_risers(self) -> list[Quantity]:
+        last_rises = self._seen_at_last_rise.items()
+        return [quantity for quantity, seen in last_rises if 2 * seen > len(self._seen)]
+
+    def _exceeds_limits(self, slot: int, state: int) -> bool:
+        if not self._limits:
+            return False
+        sizes = self.sizes.of(slot, state)
+        return any(size > self._limits.get(quantity, size) for quantity, size in sizes)
 
     def _take_turn(self, slot: int) -> None:
         state, sideways = self._states[slot], []
@@ -122,6 +153,8 @@ class GreedyRun:
                 if step.is_fault and not self._takes_faults:
                     continue
                 if step.after == NONE or self._region.exit_of(slot, step.after):
+                    continue
+                if self._exceeds_limits(slot, step.after):
                     continue
                 if step.after == state:
                     if self._is_long and message != NONE and step.sends:
@@ -140,7 +173,7 @@ class GreedyRun:
     def _new_records(self, slot: int, state: int) -> dict[tuple[int, Quantity], int]:
         sizes = {
             (slot, quantity): size
-            for quantity, size in self._sizes.of(slot, state)
+            for quantity, size in self.sizes.of(slot, state)
             if self._only in (None, quantity)
         }
         return {key: size for key, size in sizes.items() if size > self._records.get(key, 0)}
@@ -153,8 +186,9 @@ class GreedyRun:
         self._rises.update(records.keys())
         self._states[slot] = step.after
         self._seen[slot, step.after] += 1
-        if records:
-            self._seen_at_last_rise = len(self._seen)
+        for (_, quantity), size in records.items():
+            self._seen_at_last_rise[quantity] = len(self._seen)
+            self.record_sizes[quantity].add(size)
         self._post(step.sends)
 
     def _post(self, messages: Iterable[int]) -> None:
@@ -171,17 +205,21 @@ def growth_of(
 
     It is a guess, for which any network is taken to be unordered. See `GreedyRun` for `long_work`.
     """
+    try:
+        with declining_hangs():
+            return GreedyRun(*region_and_start(search), only, long_work).growth()
+    except Declined:
+        return RunGrowth()
+
+
+def region_and_start(search: CheckedSearch) -> tuple[Region, World]:
+    """Return the region and the initial state for greedy runs of `search`. Raises `Declined`."""
     tables = search.tables
     if tables.has_programs or tables.externals or search.bounds.coverage:
-        return RunGrowth()
+        raise Declined("a greedy run needs plain nodes, and no coverage")
     # Its steps may be impossible, so they must not count as coverage.
     search = CheckedSearch(search.scenario.with_new_tables(), [], search.bounds)
     start = next(iter(search.starts.values()))
     within = search.bounds.within
     constraint = within and MemoizedProperty("within", bound(within))
-    try:
-        with declining_hangs():
-            region = Region(LocalGraph(search, [start]), constraint, None)
-            return GreedyRun(region, start, only, long_work).growth()
-    except Declined:
-        return RunGrowth()
+    return Region(LocalGraph(search, [start]), constraint, None), start

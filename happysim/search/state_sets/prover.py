@@ -48,7 +48,7 @@ _WORK_FOR_SAMPLES = SECOND // 3
 _PART_FOR_SAMPLES = 1 / 8
 # The sample inside the last bound is longer, because the verdict names the evidence that it misses.
 _WORK_OF_LAST_SAMPLE = SECOND // 2
-_UNFINISHED = "not proved, because even the smallest bound takes longer"
+_UNFINISHED = "even the smallest bound takes longer"
 _UNBOUNDED = (
     "it needs more time, unless something grows that it cannot bound: a string, a float, a timer's "
     "data, a client's calls, or a number that only messages carry"
@@ -56,10 +56,11 @@ _UNBOUNDED = (
 
 
 class _Bounded(NamedTuple):
-    """A `proof`, and the `limits` of the quantities that its bound has cut."""
+    """A `proof`, the `limits` of the quantities that its bound has cut, and their `sizes`."""
 
     proof: BoundedProof
     limits: Limits
+    sizes: Sizes
 
 
 class Prover(CheckedSearch):
@@ -303,7 +304,7 @@ class Prover(CheckedSearch):
         limits = growth.limits(sorted(cuts, key=Quantity.sort_key))
         if not self._confirm(attempt, limits):
             return
-        bounded = _Bounded(bounded_proof(self.scenario, growth, cuts), limits)
+        bounded = _Bounded(bounded_proof(self.scenario, growth, cuts), limits, growth.sizes)
         for prop in left:
             if not exceeded(self._bounded.get(prop, bounded).limits, bounded.limits):
                 self._bounded[prop] = bounded
@@ -422,7 +423,7 @@ class Prover(CheckedSearch):
             if self.bounds.has_size_bound:
                 return (info(text),)
             return (no_proof(f"{text}; {_UNBOUNDED}", _UNFINISHED),)
-        proof, limits = self._bounded[prop]
+        proof, limits, sizes = self._bounded[prop]
         self._update_evidence()
         goals = [goal for goal in verdicts if _needs_run(goal) and not verdicts[goal].unknown]
         for goal in goals:
@@ -432,6 +433,9 @@ class Prover(CheckedSearch):
         names = [goal.name for goal in self._goals_beyond(prop) if not is_companion(goal)]
         lacks = self._evidence.lacks(prop, limits)
         finite = {} if lacks else self._evidence.finite_sizes_above(limits)
+        if finite and (budget := self.bounds.budget):  # See `runner/bound_trial.py`.
+            wider = Growth(sizes, {}, allowed={**limits, **finite})
+            budget.bound_to_try = bounded_proof(self.scenario, wider, limits)
         notes = notes_on_bound(self.scenario, proof.changed(beyond=(*names,)), lacks, finite)
         return (*notes, *self._reached.notes)
 

@@ -82,6 +82,10 @@ class Search:
         """Return whether it will end with a proof, if it can still check a property."""
         return Outlook.ENDLESS
 
+    def frontiers(self) -> list[Frontier]:
+        """Return the frontiers from which it has its `outlook`."""
+        return []
+
     @property
     def depth_in_full(self) -> int:
         """The most steps up to which it has checked every run, for properties not `declined`."""
@@ -150,6 +154,10 @@ class Zones(Search):
     def outlook(self) -> Outlook:
         """See `Search`. So few zones fit a budget that even an endless frontier falls behind."""
         return self._frontier.outlook if self._frontier.is_slowing else Outlook.UNCLEAR
+
+    def frontiers(self) -> list[Frontier]:
+        """See `Search`."""
+        return [self._frontier]
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`."""

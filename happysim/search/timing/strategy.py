@@ -32,6 +32,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import Note, origin
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.engines import TIMED_RUNS
+from happysim.search.exhaustive.outlook import Frontier
 from happysim.search.liveness.stalls import Violation, shortest
 from happysim.search.liveness.temporal_search import unwaited_warnings
 from happysim.search.liveness.walk import Lasso
@@ -58,7 +59,7 @@ from happysim.spec.report import Report
 from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
-from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, after_runs
+from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, after_runs, stop_in
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Course, Unknown, Verdict, found_after
 from happysim.spec.witness import in_runs, is_companion
@@ -255,10 +256,16 @@ class TimedCheck(TurnLoop):
 
     def outlook(self) -> Outlook:
         """Return the best outlook of the searches that may still prove a property."""
+        outlooks = {each.outlook() for each in self._able_proofs()}
+        return next((each for each in Outlook if each in outlooks), Outlook.ENDLESS)
+
+    def frontiers(self) -> list[Frontier]:
+        return [frontier for each in self._able_proofs() for frontier in each.frontiers()]
+
+    def _able_proofs(self) -> list[Search]:
         *asked, no_raise = self.search.properties
         wanted = [each for each in asked if each not in self.verdicts and not is_companion(each)]
-        outlooks = {each.outlook() for each in self.proofs if each.can_check(wanted or [no_raise])}
-        return next((each for each in Outlook if each in outlooks), Outlook.ENDLESS)
+        return [each for each in self.proofs if each.can_check(wanted or [no_raise])]
 
     def _next_of(self, able: list[Search]) -> Search:
         """Return the search that is furthest behind its share. The jobs share that of the runs."""
@@ -418,13 +425,18 @@ class TimedCheck(TurnLoop):
         elif prop.sort is not Sort.REACHABLE:
             said += " was found"
         why = next((e.why_not(prop) for e in reversed(self.proofs) if e.why_not(prop)), "")
-        more = f"; {'only sampled' if runs else 'not proved'}, because {why}" if why else ""
+        more = ""
         if stopped == "budget" and (depth := self._depth_in_full(prop)) > 0:
             more += f"; no violation in any run of up to {count_of(depth, 'step')}"
         if not self.samplers and stopped == "done":
             more += "; the default strategy makes timed runs"
         notes = tuple(self.untimed.notes.get(prop, ()))
-        return Unknown(prop, reason=after_runs(said, stopped, more, runs), notes=notes)
+        if why:
+            more = f"; {'only sampled' if runs else 'not proved'}, because {why}{more}"
+        reason = after_runs(said, stopped, more, runs)
+        if why and (stop := stop_in(reason)):
+            reason = replace(stop, obstacle=why).reason
+        return Unknown(prop, reason=reason, notes=notes)
 
     def _depth_in_full(self, prop: Property) -> int:
         """Return the most steps up to which every run was checked for the invariant `prop`."""

@@ -12,6 +12,7 @@ from happysim.kernel.contract import Exploration
 from happysim.model.faults import unlimited
 from happysim.model.note import Note, NoteKind, info
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.exhaustive.outlook import Frontier
 from happysim.search.liveness.stuck_search import has_timers
 from happysim.search.runs import work as prices
 from happysim.search.strategies.bfs import TOO_COARSE
@@ -166,6 +167,10 @@ class UntimedInTurns(Untimed):
             return Outlook.UNCLEAR
         with self.loop.searching():
             return self.loop.outlook()
+
+    def frontiers(self) -> list[Frontier]:
+        """See `Search`."""
+        return [] if self.loop is None else self.loop.frontiers()
 
     def advance(self, properties: list[Property]) -> None:
         """See `Search`. Once the check has stopped, this turn is its last."""

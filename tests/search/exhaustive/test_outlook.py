@@ -12,14 +12,35 @@ from happysim.spec.scenario import scenario_of
 
 
 def outlook_after(levels, has_new_calls=True):
-    """Return the outlook once all but the last of these `levels` are expanded."""
+    return frontier_after(levels, has_new_calls).outlook
+
+
+def frontier_after(levels, has_new_calls=True):
+    """Return the frontier once all but the last of these `levels` are expanded."""
     frontier, expanded = Frontier(), 0
     for depth, (level, following) in enumerate(pairwise(levels), 1):
         for tenths in range(1, 11):
             expanded += level / 10
             waiting = sum(levels[:depth]) - expanded + following * tenths / 10
             frontier.record(round(expanded), round(waiting), depth, depth if has_new_calls else 1)
-    return frontier.outlook
+    return frontier
+
+
+@pytest.mark.parametrize("depth", [9, 11, 13, 15, 17, 19])
+def test_the_estimate_of_the_end_is_low_and_keeps_each_search_that_can_end(depth):
+    levels = [comb(40, each) for each in range(depth + 1)]
+    growth = 2**40 / sum(levels[:-1])
+    assert frontier_after(levels).growth_to_end <= growth
+    if growth <= 6:
+        assert frontier_after(levels).nears_end(6, keeps_growing=True)
+    if growth >= 1000:
+        assert not frontier_after(levels).nears_end(6, keeps_growing=False)
+
+
+def test_growing_counters_do_not_near_an_end_although_their_frontier_falls_behind():
+    frontier = frontier_after([comb(depth + 3, depth) for depth in range(30)])
+    assert frontier.outlook is Outlook.ENDING
+    assert not frontier.nears_end(6, keeps_growing=True)
 
 
 @pytest.mark.parametrize("depth", [18, 20, 25, 30])

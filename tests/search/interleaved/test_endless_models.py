@@ -25,11 +25,13 @@ from happysim.networks import causal, tcp, unordered
 from happysim.proofs import bounded_proof_of
 from happysim.runner.samples import as_sample
 from happysim.search import turn_loop
+from happysim.search.exhaustive.outlook import Frontier
+from happysim.search.interleaved import interleaving
 from happysim.search.interleaved.passes import Passes
 from happysim.search.state_sets import endless_growth
 from happysim.search.state_sets.prover import Prover
 from happysim.search.turn_loop import TurnLoop
-from happysim.spec.budget import Budget, budget_sample_of
+from happysim.spec.budget import Awaited, Budget, Outlook, budget_sample_of
 from tests.models.resending import Store, confirmed_is_stored, writer_and_disk
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
@@ -117,7 +119,7 @@ def test_fields_that_keep_growing_stop_the_search_without_any_message(network, s
     prop = counting(Counter, "abcdef", None, network=network())
     verdict = searched(prop)[prop]
     assert not budget_sample_of(verdict).may_be_finite
-    assert verdict.reason.endswith("; a field keeps growing")
+    assert "; no proof, because `count` keeps growing; " in verdict.reason
     assert stops
 
 
@@ -132,6 +134,7 @@ def short_greedy_runs(monkeypatch):
 @pytest.mark.parametrize("names", ["ab", "abc"])
 @pytest.mark.usefixtures("short_greedy_runs")
 def test_a_search_stops_although_it_is_deeper_than_the_greedy_run(names, monkeypatch):
+    monkeypatch.setattr(interleaving, "_LITTLE_MEMORY", 0)
     prop = counting(Counter, names, None)
     early = searched(prop)
     assert any("stopped early, because a field grows" in note for note in early[prop].notes)
@@ -148,6 +151,17 @@ def test_a_counter_whose_limit_only_the_long_run_sees_keeps_its_proof(stops):
     assert not stops
 
 
+@pytest.mark.parametrize("memory", [0, interleaving._LITTLE_MEMORY])
+@pytest.mark.usefixtures("short_greedy_runs")
+def test_small_levels_keep_their_proof_beyond_the_long_run(memory, monkeypatch):
+    monkeypatch.setattr(interleaving, "_LITTLE_MEMORY", memory)
+    monkeypatch.setattr(interleaving, "_DEEP_PART", 0)
+    scenario = counting(Counter, "a", 1000).scenario
+    # Only the breadth-first search can prove a property that reads the messages.
+    prop = always(scenario)(lambda world: not world.in_flight)
+    assert searched(prop, seconds=0.6)[prop].holds is (memory > 0)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("most", [slow_case(None), 60])
 @pytest.mark.parametrize("kind", ["invariant", slow_case("monitor")])
@@ -157,6 +171,17 @@ def test_counters_may_be_finite_only_if_they_stop(kind, most):
         prop = monitor(prop.scenario)(Content)
     sample = budget_sample_of(searched(prop, seconds=0.01)[prop])
     assert sample.may_be_finite is (most is not None)
+
+
+@pytest.mark.parametrize(("nears_end", "budgets"), [(False, 2), (True, 6)])
+def test_a_search_gives_up_if_its_end_is_out_of_reach(nears_end, budgets, monkeypatch):
+    monkeypatch.setattr(Frontier, "outlook", Outlook.ENDING)
+    monkeypatch.setattr(Frontier, "nears_end", lambda *arguments: nears_end)
+    prop = always(counting(Counter, "abcdefghijkl", 3).scenario)(lambda world: not world.in_flight)
+    told = []
+    work = budget_sample_of(searched(prop, seconds=0.02, on_overrun=told.append)[prop]).work
+    assert work // 20_000 == budgets
+    assert [overrun.awaited for overrun in told] == [Awaited.END]
 
 
 @pytest.mark.parametrize(("kind", "names", "most"), [(Counter, "ab", 60), (Pinger, "abc", 12)])

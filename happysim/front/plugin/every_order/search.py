@@ -33,6 +33,7 @@ from happysim.programs.program import program
 from happysim.programs.schedulers.runs.single_run import run_muted
 from happysim.programs.server import ENGINES
 from happysim.programs.servers.relay import relay_of
+from happysim.runner.samples import overrun_text
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.schedule import initial_world
@@ -168,9 +169,11 @@ class Search:
         return Budget(seconds, self._wants_proof, on_overrun=self._say_overrun)
 
     def _say_overrun(self, overrun: Overrun) -> None:
-        if overrun.awaited is Awaited.PROOF and has_terminal(self.item.config):
-            reporter = reporter_of(self.item.config)
+        text = overrun_text(overrun, has_within=False)
+        if overrun.awaited is Awaited.PROOF:
             text = f"its budget is used up, and it waits for a proof; {MARK}(seconds=...) limits it"
+        if overrun.awaited is not Awaited.RUN and has_terminal(self.item.config):
+            reporter = reporter_of(self.item.config)
             reporter.write(reporter.screen.wrapped(f"{self.item.name}: {text}"))
 
     def _explore(self) -> tuple[Verdict, Report]:

@@ -1,0 +1,64 @@
+"""Finds out why a search under the default budget has ended without a proof."""
+
+from __future__ import annotations
+
+from happysim.search.exhaustive.outlook import unbounded_sends
+from happysim.spec.bounded_proof import NO_PROOF, bounded_proof_of
+from happysim.spec.budget import Budget, Outlook
+from happysim.spec.missing_proof import MissingProof, Remedy
+from happysim.spec.report import Report
+from happysim.spec.stop_reason import stop_in
+from happysim.spec.verdict import Unknown
+
+
+def missing_proof_of(verdict: Unknown, report: Report, budget: Budget) -> MissingProof:
+    """Return why the sample `verdict` of `report` is not a proof, and what to do."""
+    missing = _main_cause(verdict, report, budget)
+    if bounded_proof_of(verdict) is None:
+        for note in verdict.notes:
+            if note.detail == NO_PROOF:  # The search over sets of states has tried, and failed.
+                return missing._replace(cause=f"{missing.cause}; {note.brief}")
+    return missing
+
+
+def _main_cause(verdict: Unknown, report: Report, budget: Budget) -> MissingProof:
+    if obstacle := _obstacle(verdict, report):
+        return MissingProof(obstacle, Remedy.MORE_RUNS)
+    if report.stopped != "budget" and not budget.growing.text:
+        return MissingProof("a limit on time or runs has ended the search", Remedy.MORE_RUNS)
+    resend = _resend(verdict, report)
+    if budget.is_near_end and not budget.keeps_growing and not resend:
+        return MissingProof("the budget ran out as the search neared its end", Remedy.LIFT_BUDGET)
+    if budget.growing.text:
+        return MissingProof(budget.growing.text, Remedy.LIMIT_GROWTH)
+    if budget.outlook is Outlook.ENDLESS:
+        if resend:
+            return MissingProof(resend, Remedy.LIMIT_RESENDS)
+        return MissingProof("only runs can check it", Remedy.MORE_RUNS)
+    if budget.keeps_growing is False and not resend:
+        return MissingProof("the model seems finite but too large", Remedy.SHRINK)
+    return MissingProof("the model is too large, and may be infinite", Remedy.SHRINK)
+
+
+def _obstacle(verdict: Unknown, report: Report) -> str:
+    """Return why no budget would give a proof, however small the model is, or ""."""
+    stop = stop_in(verdict.reason)
+    if stop is not None and stop.obstacle:
+        return stop.obstacle
+    if "worlds" in vars(report.scenario) and report.scenario.tables.gap:
+        return "the search does not try all that the code can do"
+    if stop is None or report.is_simulated:
+        return "only runs can check it"
+    return ""
+
+
+def _resend(verdict: Unknown, report: Report) -> str:
+    """Name a step that can send a message any number of times, or return ""."""
+    scenario = report.scenario
+    if "worlds" not in vars(scenario) or verdict.of.liveness.has_patience:
+        return ""
+    if scenario.tables.has_programs or scenario.tables.declared.timing is not None:
+        return ""
+    for choice, text in unbounded_sends(scenario, scenario.bounds.constraint):
+        return f"`{choice}` can send {text} any number of times"
+    return ""

@@ -1,0 +1,56 @@
+"""Why a sample within the default budget is not a proof, and what the user can do about that."""
+
+from __future__ import annotations
+
+import enum
+from typing import NamedTuple
+
+from happysim.spec.bounded_proof import BoundedProof
+
+
+class Growing(NamedTuple):
+    """The parts of a scenario's state that seem to grow forever.
+
+    Attributes:
+        text: A clause that names them, such as "`term` keeps growing", or "" if there are none.
+        bound: Small limits for all of them, if they have sizes. Nothing is proved within it yet.
+    """
+
+    text: str = ""
+    bound: BoundedProof | None = None
+
+
+class Remedy(enum.StrEnum):
+    """What the user of a sample can do."""
+
+    LIMIT_GROWTH = "limit growth"
+    LIMIT_RESENDS = "limit resends"
+    SHRINK = "shrink"
+    LIFT_BUDGET = "lift budget"
+    MORE_RUNS = "more runs"
+
+
+# `{prefix}` stands for the start of an option.
+_ADVICE = {
+    Remedy.LIMIT_GROWTH: "for a proof, give that a small limit in the model",
+    Remedy.LIMIT_RESENDS: "for a proof, let the sender give up after a few attempts",
+    Remedy.SHRINK: "for a proof, use fewer nodes, faults or operations",
+    Remedy.LIFT_BUDGET: "{prefix}budget=none lets it finish",
+    Remedy.MORE_RUNS: "{prefix}for=10m makes more runs",
+}
+
+
+class MissingProof(NamedTuple):
+    """The `cause` for which a sample is not a proof, as a clause, and its `remedy`."""
+
+    cause: str
+    remedy: Remedy
+
+    def line(self, prefix: str = "--", offer: str = "") -> str:
+        """Say both. `prefix` starts an option, and the `offer` of a bound replaces the remedy."""
+        advice = _ADVICE[self.remedy].format(prefix=prefix)
+        if offer and self.remedy is Remedy.LIFT_BUDGET:
+            advice = f"{advice}; or else, {offer}"
+        elif offer:
+            advice = offer
+        return f"no proof, because {self.cause}; {advice}"

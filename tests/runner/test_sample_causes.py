@@ -1,0 +1,216 @@
+"""A sample names the cause for which it has no proof, and offers only a bound that gives one."""
+
+import re
+
+import pytest
+
+from happysim import (
+    Node,
+    Timing,
+    World,
+    action,
+    always,
+    check,
+    message,
+    on,
+    quiescent,
+    reachable,
+    remote,
+)
+from happysim.front.reporting.results import result_of
+from happysim.front.reporting.rows import Row, row_of
+from happysim.front.verification import verdict_with_notes
+from happysim.proofs import bounded_proof_of
+from happysim.runner import bound_trial
+from happysim.runner.turns import TurnLimits, take_turn
+from happysim.runner.worker_searches import Search
+from happysim.search.checked_search import CheckedSearch
+from happysim.search.state_sets.growing_parts import growing_in
+from happysim.spec.budget import Budget, budget_sample_of
+from happysim.spec.missing_proof import Remedy
+from happysim.spec.report import Report
+
+
+@message
+class Put:
+    value: int
+
+
+@message
+class Stored:
+    pass
+
+
+class Writer(Node):
+    version: int = 0
+
+    def on_start(self, host):
+        host.send("store", Put(0))
+
+    @on(Stored)
+    def write(self, host, sender, stored):
+        if host.choose([True, False]):
+            self.version += 1
+            host.send("store", Put(self.version))
+
+
+class Store(Node):
+    value: int = 0
+
+    @on(Put)
+    def put(self, host, sender, put):
+        self.value = put.value
+        host.reply(Stored())
+
+    @remote
+    def get(self, host):
+        return self.value
+
+
+class TwoCounters(Node):
+    first: int = 0
+    second: int = 0
+    stage: int = 0
+
+    @action
+    def count(self, host):
+        self.first += 10
+        self.stage = min(self.stage + 1, 3)
+
+    @action
+    def count_other(self, host):
+        self.second += 1
+
+
+class Talker(Node):
+    text: str = ""
+
+    @action
+    def talk(self, host):
+        self.text += "a"
+
+
+class Sleeper(Node):
+    async def on_start(self, host):
+        rounds = 0
+        while True:
+            await host.sleep(1)
+            rounds += 1
+
+
+class Retrier(Node):
+    async def on_start(self, host):
+        while True:
+            try:
+                await host.call("store", Store.get(), timeout=1)
+            except TimeoutError:
+                await host.sleep(1)
+
+
+class Repeater(Node):
+    def on_start(self, host):
+        host.set_timer("again", seconds=1)
+
+    @on.timer("again")
+    def again(self, host):
+        host.send("store", Put(1))
+        host.set_timer("again", seconds=1)
+
+    @on(Stored)
+    def ignore(self, host, sender, stored):
+        pass
+
+
+class ClockReader(Repeater):
+    last: float = 0.0
+
+    @on(Stored)
+    def ignore(self, host, sender, stored):
+        self.last = host.now_seconds
+
+
+def scenario_with(kind, **options):
+    return lambda: World.of(kind("node"), Store("store"), **options)
+
+
+def is_stored(world):
+    return world["node"].version == world["store"].value
+
+
+def search_of(*properties, seconds=0.1):
+    return Search(properties[0].scenario, [*properties], None, {}, None, budget=seconds)
+
+
+def report_on(*properties, seconds=0.1):
+    return take_turn(search_of(*properties, seconds=seconds), TurnLimits())
+
+
+def growing_of(prop):
+    return growing_in(CheckedSearch(prop.scenario, [], prop.scenario.bounds))
+
+
+@pytest.mark.parametrize(
+    ("kind", "text"),
+    [
+        (TwoCounters, "`first` of TwoCounters and `second` of TwoCounters keep growing"),
+        (Talker, "`text` of Talker keeps taking new values"),
+        (Sleeper, "local `rounds` of Sleeper.on_start keeps growing"),
+        (Retrier, "the open calls of Retrier keep growing"),
+        (Repeater, ""),
+    ],
+)
+def test_all_that_grows_is_named_and_nothing_else(kind, text):
+    assert growing_of(always(scenario_with(kind))(lambda world: True)).text == text
+
+
+def test_a_limit_allows_two_steps_of_any_size():
+    bound = growing_of(always(scenario_with(TwoCounters))(lambda world: True)).bound
+    assert {limit.path: limit.size for limit in bound.limits} == {("first",): 20, ("second",): 2}
+
+
+@pytest.mark.parametrize(
+    ("scenario", "cause", "remedy"),
+    [
+        (scenario_with(ClockReader, timing=Timing()), "reads (the|its) clock", Remedy.MORE_RUNS),
+        (scenario_with(Repeater), "can send Put.* any number of times", Remedy.LIMIT_RESENDS),
+    ],
+)
+def test_another_cause_is_named(scenario, cause, remedy):
+    prop = always(scenario)(lambda world: len(world.in_flight) >= 0)
+    report = report_on(prop, seconds=0.02)
+    missing = budget_sample_of(report[prop]).missing_proof
+    assert re.search(cause, missing.cause)
+    assert re.search(cause, str(report[prop]))
+    assert missing.remedy is remedy
+    row = row_of("home", result_of(prop, report), report)
+    assert Row.loads(row.dumps()).missing_proof == missing
+
+
+def test_a_quiescent_property_is_offered_a_bound_that_ends_in_holds():
+    prop = quiescent(scenario_with(Writer))(is_stored)
+    text = str(verdict_with_notes(prop, report_on(prop)))
+    assert "`version` of Writer keep growing" in text
+    within = eval(re.search(r"within=(lambda world: .*\))\)", text)[1])
+    assert check(prop, within=within).holds
+
+
+def tried(*properties):
+    """Return the report of a trial after a search that has decided none of `properties`."""
+    budget = Budget(1)
+    budget.growing = growing_of(properties[0])
+    report = Report.empty(properties[0].scenario, properties, "budget")
+    return bound_trial.with_tried_bound(report, search_of(*properties), budget)
+
+
+def test_no_bound_is_offered_that_excludes_a_goal():
+    prop = quiescent(scenario_with(Writer))(is_stored)
+    assert bounded_proof_of(tried(prop)[prop])
+    goal = reachable(prop.scenario)(lambda world: world["store"].value == 5)
+    assert bounded_proof_of(tried(prop, goal)[prop]) is None
+
+
+def test_a_violation_that_only_the_trial_finds_is_reported():
+    prop = quiescent(scenario_with(Writer))(lambda world: world["store"].value < 2)
+    verdict = tried(prop)[prop]
+    assert verdict.broken
+    assert verdict.within is None
