@@ -14,7 +14,7 @@ from happysim.errors import HappysimError, InternalError
 from happysim.model.choice import Choice, Kind
 from happysim.model.note import info
 from happysim.model.raised import AfterRaise
-from happysim.search.liveness.validation import lasso_flaw
+from happysim.search.liveness.validation import lasso_flaw, renames_calls
 from happysim.search.schedule import Run, follow_under
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.property import Property, Sort
@@ -105,6 +105,8 @@ def _next_round_flaw(verdict: Broken) -> str | None:
     if not cycle or verdict.of.liveness.view is not None:
         return None
     again = schedule[-cycle:]
+    if renames_calls(verdict):
+        return None  # The next round has other numbers, and `lasso_flaw` has taken it.
     if verdict.rules.kind is RunKind.TIMED:
         # A drifting clock rounds differently in each round, and a spare copy need not come again.
         is_duplicating = verdict.of.scenario.tables.network.kind == "duplicating"

@@ -55,8 +55,10 @@ def _follow_liveness(
     rules = rules.without_times()  # The scenario may have had a timing when the trace was saved.
     if trace.is_stuck:
         return follow_stall(rules, world, trace.schedule, prop)
-    # The ends of a cycle need not be equal if a view hides a part, or if messages can pile up.
-    if prop.liveness.view is None and not can_pile_up(world.tables):
+    # The ends of a cycle need not be equal if a view hides a part, if messages can pile up, or if
+    # calls get new numbers.
+    tables = world.tables
+    if prop.liveness.view is None and not (can_pile_up(tables) or tables.has_waiting_handlers):
         _check_cycle_closes(trace, cycle)
     return follow_lasso(rules, world, trace.schedule, prop, cycle, trace.hot)
 

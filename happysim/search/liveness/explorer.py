@@ -15,7 +15,7 @@ from typing import Any
 from happysim.kernel.switch import kernel
 from happysim.search.liveness.graph import ASKED, BEYOND, HELD, Graph
 from happysim.search.liveness.labels import Labels
-from happysim.search.liveness.product_space import ProductSpace, State
+from happysim.search.liveness.product_space import Offer, ProductSpace, State
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.runs.meter import Meter, MeteredTables
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -62,20 +62,34 @@ class PlainExplorer:
             is_expanded = self._is_expanded(state)
             if is_expanded:
                 self._count_moves_of(state)
-            for place, offer in enumerate(space.offers(state) if is_expanded else ()):
+            offers = space.offers(state) if is_expanded else []
+            labels = self.labels_of(state, offers)
+            for place, offer in enumerate(offers):
                 to = BEYOND
                 if offer.is_held:
                     to = HELD
                 elif offer.raised is not None:
                     self.raising = self.raising or (index, place)
-                elif (after := space.take(state, offer)) is None:
+                elif (after := self.take(state, offer)) is None:
                     self.outside = True
                 else:
                     to = self._visit(after, worlds_max)
-                steps.append((to, space.variant(offer)))
+                steps.append((to, labels[place]))
             if self.asked_label is not None and space.marks(state) & ASKED:
                 steps.append((BEYOND, self.asked_label))
             self.graph.add_steps(steps)
+
+    def key_of(self, state: State) -> Hashable:
+        """Return the key by which the graph merges `state` with others."""
+        return self.space.key(state)
+
+    def take(self, state: State, offer: Offer) -> State | None:
+        """Return the state after the step `offer`, or None if the graph leaves that out."""
+        return self.space.take(state, offer)
+
+    def labels_of(self, state: State, offers: list[Offer]) -> list[int]:
+        """Return the label in the graph of each of the `offers` of `state`."""
+        return [*map(self.space.variant, offers)]
 
     def _count_moves_of(self, state: State) -> None:
         for slot, cell in enumerate(state.world.cells):
@@ -127,7 +141,7 @@ class PlainExplorer:
 
     def _visit(self, state: State, worlds_max: int) -> int:
         space = self.space
-        key = space.key(state)
+        key = self.key_of(state)
         known = self._numbers.get(key)
         if known is not None:
             if space.view and space.identity(state) != space.identity(self.states[known]):

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import math
 import sys
+from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
 from functools import cached_property
-from typing import Any, cast
+from itertools import starmap
+from typing import TYPE_CHECKING, Any, cast
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import assumption, sampled, vacuous
@@ -38,6 +40,9 @@ from happysim.spec.stop_reason import HANDLER_RAISED, Stop
 from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Holds, Unknown, Verdict
 
+if TYPE_CHECKING:
+    from happysim.search.liveness.call_graph import CallGraphs
+
 # The states expanded between two checks of the limits.
 _WORLDS_PER_TICK = 256
 # The same for programs, whose steps are slower.
@@ -56,6 +61,12 @@ _LAST_TURN = 2048
 # The native library packs a state's number and one flag into 32 bits.
 _WORLDS_MAX = 2**31 - 1
 
+# The work of the graph without call numbers, for each unit of the main graph's.
+_CALL_GRAPH_SHARE = 1 / 2
+# If a bound ends the main graph, that one gets as many states, up to this many. They are slow.
+_CALL_STATES_MAX = 20_000
+
+_CUTS_CALLS = "the bound cuts any livelock whose calls stay open, so check without it too"
 _TOO_COARSE = "the view is not a sound abstraction: it merges states that behave differently"
 
 
@@ -93,6 +104,7 @@ class GraphSearch(TemporalTurns):
         self._frontier = Frontier()
         self._level_end = 0
         self._is_checked = False
+        self._call_graphs: CallGraphs | None = None
 
     def turns(self) -> Turns:
         search = self.search
@@ -108,6 +120,8 @@ class GraphSearch(TemporalTurns):
                 continue
             if self.graph.expanded >= next_check:
                 self._look_for_lasso()
+                self._begin_call_graphs()
+                yield from self._call_graph_turn(_FIRST_CHECK)
                 yield from self._random_turn(next_check // _WORLDS_PER_RANDOM_STEP)
                 if next_check == _FIRST_CHECK:
                     yield from self._turn_for_piles()
@@ -115,6 +129,7 @@ class GraphSearch(TemporalTurns):
             if self.graph.expanded >= next_probe and self.seeks_dead_states:
                 yield from self._dead_states_turn(self.bounds, next_probe)
                 next_probe = math.ceil(next_probe * _PROBE_GROWTH)
+            yield from self._call_graph_turn(_FIRST_CHECK)
             if guided := guided_for(search, self.how):
                 yield from self._guided_turn(guided)
             if self._samplers and self.should_stop_states(self._graph_work, self._is_endless):
@@ -122,6 +137,7 @@ class GraphSearch(TemporalTurns):
         if search.found and self.graph.expanded < self.graph.worlds:
             done.stopped = "done"
         self.take_last_findings()
+        yield from self._last_call_graph_turn()
         if (done.outside or done.depth_limited) and not done.stopped:
             yield from self._turn_for_piles()
         if self.space.is_synchronous and self.seeks_dead_states:
@@ -202,6 +218,60 @@ class GraphSearch(TemporalTurns):
         if self.space.has_piles and self.search.prop.is_of_liveness:
             yield from self._random_turn(_STEPS_FOR_PILES)
 
+    def _local_states(self) -> Iterator[tuple[int, int]]:
+        """Yield the slot and the number of each local state that the graph has expanded."""
+        for slot, states in enumerate(self.explorer.meter.states):
+            for state in states:
+                yield slot, state
+
+    def _has_stale_calls(self) -> bool:
+        """Return whether some call of the graph has a number that is never used again."""
+        cycles = self.space.call_cycles
+        return cycles is not None and any(starmap(cycles.calls.count_stale, self._local_states()))
+
+    def _cuts_cycles_of_calls(self) -> bool:
+        """Return whether the bound may end runs that repeat, but for the numbers of their calls."""
+        done = self.exploration
+        cycles = self.space.call_cycles
+        if cycles is None or not (done.outside or done.depth_limited):
+            return False
+        # Any other bound would have left the graph infinite, if it had such a cycle.
+        reads = [read[1:] for read in self.space.inside.all_reads()]
+        if done.outside and cycles.calls.counts_calls(reads):
+            return True
+        return done.depth_limited and self._has_stale_calls()
+
+    def _begin_call_graphs(self) -> None:
+        if self._call_graphs is None and self._has_stale_calls():
+            from happysim.search.liveness import call_graph  # noqa: PLC0415 - few models need it
+
+            self._call_graphs = call_graph.CallGraphs(self.search)
+
+    def _call_graph_turn(self, states: int) -> Turns:
+        """Grow the graphs without call numbers to so many `states`, and to their share of work."""
+        graphs = self._call_graphs
+        if graphs is None:
+            return
+
+        def is_due() -> bool:
+            # A graph that is near its end will decide the property by itself.
+            share = 0 if self._frontier.is_past_peak else _CALL_GRAPH_SHARE
+            is_behind = graphs.states < states or graphs.budget_work < share * self._graph_work
+            return is_behind and self.wants_runs()
+
+        yield from turn_of(graphs.grow(), is_due)
+        if self.search.found:
+            self.exploration.stopped = "done"
+
+    def _last_call_graph_turn(self) -> Turns:
+        """Give the graphs without call numbers as many states as a bound has left the main one."""
+        stopped = self.exploration.stopped
+        if stopped == "worlds" or (stopped is None and self._cuts_cycles_of_calls()):
+            self._begin_call_graphs()
+            yield from self._call_graph_turn(min(_CALL_STATES_MAX, self.graph.worlds))
+            if self._call_graphs is not None:
+                self._call_graphs.check()
+
     def _guided_turn(self, policy: Any) -> Turns:
         tables = self.search.tables
         graph = self.graph
@@ -263,7 +333,8 @@ class GraphSearch(TemporalTurns):
     @property
     def budget_work(self) -> int:
         of_runs = super().budget_work
-        return self._graph_work + of_runs + self._saved_work(of_runs)
+        of_calls = 0 if self._call_graphs is None else self._call_graphs.budget_work
+        return self._graph_work + of_calls + of_runs + self._saved_work(of_runs)
 
     def _saved_work(self, of_runs: int) -> int:
         """Return the part of the budget that is not spent, after the work `of_runs`.
@@ -389,6 +460,8 @@ class GraphSearch(TemporalTurns):
         if bounds and prop.is_of_liveness:
             text = "no fair cycle lies inside the bound; runs that leave it were not checked"
             assumed[text] = "runs stay inside the bound"
+        if self._cuts_cycles_of_calls():
+            assumed[_CUTS_CALLS] = "no livelock of calls, which the bound would cut"
         note = assumption("; ".join(assumed), "; ".join(assumed.values())) if assumed else ""
         return Holds(prop, bounds=bounds, assumed=note)
 

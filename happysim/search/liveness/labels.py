@@ -20,7 +20,7 @@ covers it only if that names its node.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -183,6 +183,10 @@ class Labels:
             known = self._of_choices[key] = self._number(label)
         return known
 
+    def with_content(self, label: int, content: str) -> int:
+        """Return the label that is like `label` of a message or a timer, but has this `content`."""
+        return self._number(self.values[label]._replace(content=content))
+
     def untakeable(self) -> int:
         """Add and return a label that no step takes, and that is weakly fair under any rules.
 
@@ -225,7 +229,13 @@ class Labels:
         """Return the graph's label for a step with `label` that resets `reset_timers`."""
         if not reset_timers:
             return label
-        key = label, *sorted({*map(self.of, reset_timers)})
+        return self.variant_that_pays(label, sorted({*map(self.of, reset_timers)}))
+
+    def variant_that_pays(self, label: int, paid: Sequence[int]) -> int:
+        """Return the graph's label for a step with `label` that counts as taking `paid` too."""
+        if not paid:
+            return label
+        key = label, *paid
         if key not in self._variants:
             number = self._variants[key] = len(self.values)
             self.values.append(self.values[label])

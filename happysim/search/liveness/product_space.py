@@ -17,7 +17,7 @@ import re
 from collections.abc import Callable, Hashable
 from copy import copy
 from functools import partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from happysim.content.freeze import freeze
 from happysim.errors import NoClock
@@ -41,6 +41,9 @@ from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
+
+if TYPE_CHECKING:
+    from happysim.search.liveness.call_cycles import CallCycles
 
 
 class State(NamedTuple):
@@ -126,6 +129,12 @@ class ProductSpace:
                 self._watch = Watch(unanswered)
             else:
                 self.oldest_wait = MemoizedProperty(f"{prop.name} (wait)", unanswered.oldest)
+        # A view says itself which states are equal, and `by_rank` renames calls too.
+        self.call_cycles: CallCycles | None = None
+        if tables.has_waiting_handlers and self.view is None and prop.is_of_liveness:
+            from happysim.search.liveness import call_cycles  # noqa: PLC0415 - few models need it
+
+            self.call_cycles = call_cycles.CallCycles(self)
 
     def unless_fair(self, rule: str, name: str) -> str:
         """Return a clause that advises the fairness `rule` for the step `name` to the user."""

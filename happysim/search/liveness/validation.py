@@ -36,7 +36,7 @@ def lasso_flaw(verdict: Broken, world: World) -> str | None:
         return f"its cycle of {count_of(cycle, 'step')} is longer than the run"
     if cycle and prop.liveness.view is None:
         worlds = worlds_under(rules, world, schedule)
-        if _local_states(worlds[-1]) != _local_states(worlds[-1 - cycle]):
+        if not _have_equal_nodes(worlds[-1], worlds[-1 - cycle]):
             if cycle == 1:
                 return "its last step does not return to the state before it"
             return f"its last {cycle} steps do not return to the state before them"
@@ -46,8 +46,36 @@ def lasso_flaw(verdict: Broken, world: World) -> str | None:
     return in_space(prop, world, rules, lambda space: check(verdict, space, world))
 
 
-def _local_states(world: World) -> list[int]:
-    return [world.ledger, *map(world.state_number, range(len(world.cells)))]
+def renames_calls(verdict: Broken) -> bool:
+    """Return whether the cycle of `verdict` closes only up to the numbers of its calls."""
+    world = verdict.of.scenario.worlds[verdict.start]
+    if verdict.rules.kind is RunKind.TIMED or not world.tables.has_waiting_handlers:
+        return False
+
+    def look(space: ProductSpace) -> bool:
+        walk = Walk(space, space.first(world))
+        is_taken = all(walk.choose(replace(choice, at=None)) for choice in verdict.schedule)
+        return is_taken and walk.renames_calls(verdict.cycle or 0)
+
+    return in_space(verdict.of, world, verdict.rules.beyond_bound(), look)
+
+
+def _have_equal_nodes(one: World, other: World) -> bool:
+    """Return whether two states have the same faults and local states, but for call numbers."""
+    if one.ledger != other.ledger:
+        return False
+    slots = range(len(one.cells))
+    changed = [slot for slot in slots if one.state_number(slot) != other.state_number(slot)]
+    if not (changed and one.tables.has_waiting_handlers):
+        return not changed
+    from happysim.search.liveness.renamed_calls import RenamedCalls  # noqa: PLC0415 - seldom used
+
+    calls = RenamedCalls(one.tables)
+    return all(
+        calls.of_state(slot, one.state_number(slot)).rest
+        == calls.of_state(slot, other.state_number(slot)).rest
+        for slot in changed
+    )
 
 
 def _flaw_of_walk(verdict: Broken, space: ProductSpace, world: World) -> str | None:
@@ -58,7 +86,10 @@ def _flaw_of_walk(verdict: Broken, space: ProductSpace, world: World) -> str | N
     if verdict.hot:
         return None if walk.continue_fairly(verdict.hot) else _RECOVERS
     cycle = verdict.cycle or 0
-    if walk.lasso(cycle) is None or _starves_a_step(walk, len(walk.taken) - cycle):
+    begin = len(walk.taken) - cycle
+    if walk.lasso(cycle) is None or (
+        not walk.renames_calls(cycle) and _starves_a_step(walk, begin)
+    ):
         return "it does not end in a fair cycle without the goal"
     return None
 

@@ -4,7 +4,8 @@ Every counterexample is validated here, whether it comes from the graph, a rando
 or a trace. So each depends only on its own steps. A replay checks again that the cycle closes, is
 fair and never reaches the goal. If it no longer closes, the run continues fairly, in case it closes
 elsewhere. A cycle that closes only modulo a view is reported after the protocol has gone round it
-`ROUNDS` (32) more times without starving a message.
+`ROUNDS` (32) more times without starving a message. `call_cycles.py` checks a cycle that closes
+only up to the numbers of calls.
 """
 
 from __future__ import annotations
@@ -59,6 +60,9 @@ class Walk:
         self.since: int | None = None
         self._places: dict[Hashable, list[int]] = {}
         self._keys: list[Hashable] = []
+        # The same up to the numbers of calls, if nodes make any.
+        self._renamed_places: dict[Hashable, list[int]] = {}
+        self._renamed_keys: list[Hashable] = []
         # The last state in which the property was false, or -1.
         self._last_bad = -1
         self._arrive(first, space.asks_at_start)
@@ -106,8 +110,10 @@ class Walk:
     def lasso(self, cycle: int) -> Lasso | None:
         """Return the run as a lasso if its last `cycle` steps are a fair cycle without the goal."""
         begin = len(self.taken) - cycle
-        if not self._closes(begin) or (self.space.is_synchronous and self.needs_timing(cycle)):
+        if self.space.is_synchronous and self.needs_timing(cycle):
             return None
+        if not self._closes(begin, self._keys):
+            return self._lasso_of_calls(cycle)
         starved, reset_timers = self._starved(begin), self._timer_resets(begin)
         if starved - reset_timers.keys() or (cycle and not self._can_repeat(begin)):
             return None
@@ -120,6 +126,20 @@ class Walk:
             self.schedule, "; ".join([self._reason(cycle), *dict.fromkeys(reset_texts)]), cycle
         )
 
+    def _lasso_of_calls(self, cycle: int) -> Lasso | None:
+        """Like `lasso`, for a cycle whose calls have new numbers in each round."""
+        begin = len(self.taken) - cycle
+        cycles = self.space.call_cycles
+        if cycles is None or not self._closes(begin, self._renamed_keys):
+            return None
+        if not cycles.can_repeat(self.states[begin:], self.taken[begin:]):
+            return None
+        return Lasso(self.schedule, self._reason(cycle), cycle)
+
+    def renames_calls(self, cycle: int) -> bool:
+        """Return whether the lasso with the last `cycle` steps closes only up to call numbers."""
+        return self._keys[-1] != self._keys[-1 - cycle]
+
     def needs_timing(self, cycle: int) -> bool:
         """Return whether the last `cycle` steps have a timer or a fault.
 
@@ -131,15 +151,15 @@ class Walk:
     def stuttering_step(self, cycle: int) -> Choice | None:
         """Return one of the last `cycle` steps that changes nothing, if its action starves."""
         begin = len(self.taken) - cycle
-        starved = self._starved(begin) if self._closes(begin) else ()
+        starved = self._starved(begin) if self._closes(begin, self._keys) else ()
         actions = (offer.choice for offer in self.taken[begin:] if offer.choice.kind is Kind.ACT)
         return next((each for each in actions if self.space.labels.of(each) in starved), None)
 
-    def _closes(self, begin: int) -> bool:
-        """Return whether the steps from `begin` on form a cycle in which the goal stays unmet."""
+    def _closes(self, begin: int, keys: list[Hashable]) -> bool:
+        """Return whether the steps from `begin` on form a cycle of `keys` without the goal."""
         if self.since is None or not self.since <= begin <= self._last_bad:
             return False
-        return self._keys[begin] == self._keys[-1]
+        return keys[begin] == keys[-1]
 
     def _starved(self, begin: int) -> set[int]:
         obligations = FairnessObligations(self.space.labels.flags)
@@ -156,7 +176,9 @@ class Walk:
         if self.since is None:
             return None
         places = self._places[self._keys[-1]]
+        renamed = self._renamed_places.get(self._renamed_keys[-1], [])
         begins = dict.fromkeys([*reversed(places[-4:]), places[0]])
+        begins |= dict.fromkeys([*reversed(renamed[-4:]), *renamed[:1]])
         return next(filter(None, (self.lasso(len(self.taken) - at) for at in begins)), None)
 
     def along(self, schedule: Iterable[Choice | str]) -> Lasso | None:
@@ -164,8 +186,19 @@ class Walk:
 
         Return that lasso, or None if the schedule ends first.
         """
-        found = (self.closed() for choice in schedule if self.choose(choice))
+        found = (self.closed() for choice in schedule if self._follow(choice))
         return self.closed() or next(filter(None, found), None)
+
+    def _follow(self, choice: Choice | str) -> bool:
+        """Like `choose`. If an earlier call is left out, that of `choice` has another number."""
+        if self.choose(choice):
+            return True
+        cycles = self.space.call_cycles
+        parsed = choice if isinstance(choice, Choice) else Choice.parse(choice)
+        if cycles is None or parsed is None:
+            return False
+        offer = cycles.renumbered(parsed, self.offers[-1])
+        return offer is not None and self.take(offer)
 
     def continue_fairly(self, steps: int) -> Lasso | None:
         """While the goal is unmet, take up to `steps` fair steps, and return a lasso if one closes.
@@ -215,10 +248,16 @@ class Walk:
             self.since = None
         elif self.since is None and (is_asked or marks & ASKED):
             self.since, self._places = at, {}
+            self._renamed_places = {}
         if self.since is not None:
             key = self.space.cycle_key(state)
             self._places.setdefault(key, []).append(at)
+        renamed_key = None
+        if self.since is not None and self.space.call_cycles is not None:
+            renamed_key = self.space.call_cycles.cycle_key(state)
+            self._renamed_places.setdefault(renamed_key, []).append(at)
         self._keys.append(key)
+        self._renamed_keys.append(renamed_key)
         self.states.append(state)
         self.offers.append(self.space.offers(state))
 
@@ -295,7 +334,9 @@ class Walk:
         else:
             cause = "no message, timer or action is left that has to happen"
             parts.append(f"the run can stop here, because {cause}")
-        if space.identity(self.states[-1]) != space.identity(self.states[last - cycle]):
+        if self.renames_calls(cycle):
+            parts[-1] += ", with new numbers for the calls"
+        elif space.identity(self.states[-1]) != space.identity(self.states[last - cycle]):
             parts[-1] += ", modulo the view" if space.view else ", while messages pile up"
             if space.view or space.is_monitor:
                 parts[-1] += f" (checked for {ROUNDS} more rounds)"

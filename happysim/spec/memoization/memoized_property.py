@@ -133,6 +133,10 @@ class MemoizedProperty:
         """Repeat some earlier calls. Raises `PropertyError` if a result differs."""
         self.again.ask_at_end()
 
+    def all_reads(self) -> set[tuple[Any, ...]]:
+        """Return each part of a world that some call has read, as in `Evaluation.reads`."""
+        return {key for keys in self._reads for key in keys}
+
     def cached(self, *worlds: World) -> Evaluation | None:
         """Return the result for `worlds` if an earlier call has decided it, or else None."""
         result: Evaluation | None = _find(self.root, worlds)[0]
