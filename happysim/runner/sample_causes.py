@@ -6,6 +6,7 @@ from happysim.search.exhaustive.outlook import unbounded_sends
 from happysim.spec.bounded_proof import NO_PROOF, bounded_proof_of
 from happysim.spec.budget import Budget, Outlook
 from happysim.spec.missing_proof import MissingProof, Remedy
+from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Unknown
@@ -30,7 +31,7 @@ def _main_cause(verdict: Unknown, report: Report, budget: Budget) -> MissingProo
     if budget.is_near_end and not budget.keeps_growing and not resend:
         return MissingProof("the budget ran out as the search neared its end", Remedy.LIFT_BUDGET)
     if budget.growing.text:
-        return MissingProof(budget.growing.text, Remedy.LIMIT_GROWTH)
+        return _for_growth(budget.growing.text, resend, verdict.of.sort)
     if budget.outlook is Outlook.ENDLESS:
         if resend:
             return MissingProof(resend, Remedy.LIMIT_RESENDS)
@@ -38,6 +39,15 @@ def _main_cause(verdict: Unknown, report: Report, budget: Budget) -> MissingProo
     if budget.keeps_growing is False and not resend:
         return MissingProof("the model seems finite but too large", Remedy.SHRINK)
     return MissingProof("the model is too large, and may be infinite", Remedy.SHRINK)
+
+
+def _for_growth(growth: str, resend: str, sort: Sort) -> MissingProof:
+    # Only the search over sets of states allows for resends, and it cannot check these sorts.
+    if resend and (sort is Sort.QUIESCENT or sort.is_of_runs):
+        return MissingProof(f"{growth}, and {resend}", Remedy.LIMIT_GROWTH)
+    if sort is Sort.EVENTUALLY:
+        return MissingProof(growth, Remedy.LIMIT_OR_RANK)
+    return MissingProof(growth, Remedy.LIMIT_GROWTH)
 
 
 def _obstacle(verdict: Unknown, report: Report) -> str:

@@ -24,6 +24,7 @@ class Remedy(enum.StrEnum):
     """What the user of a sample can do."""
 
     LIMIT_GROWTH = "limit growth"
+    LIMIT_OR_RANK = "limit or rank"
     LIMIT_RESENDS = "limit resends"
     SHRINK = "shrink"
     LIFT_BUDGET = "lift budget"
@@ -32,7 +33,11 @@ class Remedy(enum.StrEnum):
 
 # `{prefix}` stands for the start of an option.
 _ADVICE = {
-    Remedy.LIMIT_GROWTH: "for a proof, give that a small limit in the model",
+    Remedy.LIMIT_GROWTH: "for a proof, limit that in the model",
+    Remedy.LIMIT_OR_RANK: (
+        "for a proof, limit that in the model, which may hide a livelock, or use view=by_rank(...) "
+        "for a term or a ballot"
+    ),
     Remedy.LIMIT_RESENDS: "for a proof, let the sender give up after a few attempts",
     Remedy.SHRINK: "for a proof, use fewer nodes, faults or operations",
     Remedy.LIFT_BUDGET: "{prefix}budget=none lets it finish",

@@ -251,6 +251,17 @@ def test_a_limit_or_a_strategy_replaces_the_budget(checked, declared, options):
 
 
 @pytest.mark.slow
+def test_the_advice_to_lift_the_budget_is_given_only_near_the_end(checked, monkeypatch):
+    monkeypatch.setitem(budgets.BUDGETS_TO_END, budgets.Outlook.ENDING, 1)
+    # Only the breadth-first search can prove a property that reads the messages.
+    model = "prop = always(counters, count=7, most=6)(lambda world: not world.in_flight)"
+    assert "--budget=none lets it finish" in checked(model, "--budget", "0.3")[0]
+    far = checked(model, "--budget", "0.05")[0]
+    assert "seems finite but too large" in far
+    assert "--budget=none" not in far
+
+
+@pytest.mark.slow
 def test_the_budget_can_be_lifted(checked):
     model = "prop = always(counters, count=1, most=2000)(counted)"
     assert checked(model, "--budget", "0.01")[1][0]["verdict"]["kind"] == "unknown"

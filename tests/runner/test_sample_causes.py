@@ -11,7 +11,9 @@ from happysim import (
     action,
     always,
     check,
+    eventually,
     message,
+    monitor,
     on,
     quiescent,
     reachable,
@@ -22,6 +24,7 @@ from happysim.front.reporting.rows import Row, row_of
 from happysim.front.verification import verdict_with_notes
 from happysim.proofs import bounded_proof_of
 from happysim.runner import bound_trial
+from happysim.runner.samples import as_sample
 from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
 from happysim.search.checked_search import CheckedSearch
@@ -129,6 +132,11 @@ class ClockReader(Repeater):
         self.last = host.now_seconds
 
 
+class Content:
+    def __call__(self, world, choice):
+        return True
+
+
 def scenario_with(kind, **options):
     return lambda: World.of(kind("node"), Store("store"), **options)
 
@@ -184,6 +192,23 @@ def test_another_cause_is_named(scenario, cause, remedy):
     assert missing.remedy is remedy
     row = row_of("home", result_of(prop, report), report)
     assert Row.loads(row.dumps()).missing_proof == missing
+
+
+def test_resends_are_named_beside_growth_if_they_too_rule_out_a_proof():
+    def scenario():
+        return World.of(Repeater("node"), Store("store"), Talker("talker"))
+
+    prop = monitor(scenario)(Content)
+    cause = budget_sample_of(report_on(prop, seconds=0.02)[prop]).missing_proof.cause
+    assert re.fullmatch("`text` of Talker keeps .*, and .* any number of times", cause)
+
+
+def test_a_limit_for_a_liveness_property_comes_with_a_caution():
+    prop = eventually(scenario_with(Sleeper))(lambda world: True)
+    budget = Budget()
+    budget.growing = growing_of(prop)
+    report = as_sample(Report.empty(prop.scenario, [prop], "budget"), budget)
+    assert "may hide a livelock" in budget_sample_of(report[prop]).missing_proof.line()
 
 
 def test_a_quiescent_property_is_offered_a_bound_that_ends_in_holds():
