@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.graph import HELD, FairnessObligations
-from happysim.search.liveness.renamed_calls import Call, RenamedCalls, renamed
+from happysim.search.liveness.renamed_calls import Call, RenamedCalls
 from happysim.worlds.tables.rows import Move
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ class CallCycles:
         shape = self.calls.of_step(choice)
         if shape is None or choice.crashing:
             return label, ()
-        return self._space.labels.with_content(label, str(renamed(shape, names))), shape.calls
+        return self._space.labels.with_content(label, str(shape.renamed(names))), shape.calls
 
     def _paid(self, offer: Offer, steps: list[Step], names: dict[Call, int]) -> tuple[int, ...]:
         labels = self._space.labels

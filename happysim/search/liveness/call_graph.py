@@ -25,8 +25,9 @@ from happysim.search.runs import work as prices
 
 # The states expanded between two checks of the limits.
 _STATES_PER_TICK = 64
-# A graph is checked at this many states, and then each time it has doubled.
-_FIRST_CHECK = 64
+# A graph is checked at this many states, and then each time it has doubled. A smaller one tends to
+# have only longer cycles.
+_FIRST_CHECK = 1024
 
 
 class _Level(IntEnum):

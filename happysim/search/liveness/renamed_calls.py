@@ -52,6 +52,10 @@ class Shape(NamedTuple):
     shows_numbers: bool
     awaits: tuple[tuple[Call, int], ...]
 
+    def renamed(self, names: dict[Call, int]) -> tuple[int, ...]:
+        """Return its value, with the `names` of its calls in place of their numbers."""
+        return self.rest, *[names.get(call, STALE) for call in self.calls]
+
 
 class RenamedCalls:
     """Names the calls in the worlds of `tables`."""
@@ -87,7 +91,7 @@ class RenamedCalls:
             counted = []
             uncounted = {}
             for number, copies in tables.network.waiting(inbox):
-                message = renamed(self.of_message(number), names)
+                message = self.of_message(number).renamed(names)
                 source = tables.envelopes.values[number].source
                 is_piled = ignores_piles and (is_down or tables.blocked(world.ledger, source, slot))
                 if tables.network.kind == "duplicating" and number not in fresh:
@@ -98,7 +102,7 @@ class RenamedCalls:
                 else:
                     counted += [message] * copies
             order = tuple if tables.network.kind == "ordered" else _sorted
-            node = renamed(self.of_state(slot, state), names)
+            node = self.of_state(slot, state).renamed(names)
             cells.append((node, order(counted), order(uncounted)))
         return *cells, world.ledger, world.history_number
 
@@ -198,11 +202,6 @@ class RenamedCalls:
         if kind.happysim_routines is None:
             fields.pop(_FIELD, None)
         return fields
-
-
-def renamed(shape: Shape, names: dict[Call, int]) -> tuple[int, ...]:
-    """Return the value that has `shape`, with the `names` of its calls in place of numbers."""
-    return shape.rest, *[names.get(call, STALE) for call in shape.calls]
 
 
 def _is_call(wait: Any) -> bool:

@@ -49,12 +49,13 @@ def lasso_flaw(verdict: Broken, world: World) -> str | None:
 def renames_calls(verdict: Broken) -> bool:
     """Return whether the cycle of `verdict` closes only up to the numbers of its calls."""
     world = verdict.of.scenario.worlds[verdict.start]
-    if verdict.rules.kind is RunKind.TIMED or not world.tables.has_waiting_handlers:
+    if not world.tables.has_waiting_handlers:
         return False
 
     def look(space: ProductSpace) -> bool:
         walk = Walk(space, space.first(world))
-        is_taken = all(walk.choose(replace(choice, at=None)) for choice in verdict.schedule)
+        steps = [choice for choice in verdict.schedule if choice.kind is not Kind.CLOCK]
+        is_taken = all(walk.choose(replace(choice, at=None)) for choice in steps)
         return is_taken and walk.renames_calls(verdict.cycle or 0)
 
     return in_space(verdict.of, world, verdict.rules.beyond_bound(), look)

@@ -186,10 +186,10 @@ class Walk:
 
         Return that lasso, or None if the schedule ends first.
         """
-        found = (self.closed() for choice in schedule if self._follow(choice))
+        found = (self.closed() for choice in schedule if self.follow(choice))
         return self.closed() or next(filter(None, found), None)
 
-    def _follow(self, choice: Choice | str) -> bool:
+    def follow(self, choice: Choice | str) -> bool:
         """Like `choose`. If an earlier call is left out, that of `choice` has another number."""
         if self.choose(choice):
             return True

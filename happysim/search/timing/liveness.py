@@ -12,7 +12,7 @@ from contextlib import suppress
 from copy import copy
 from dataclasses import replace
 from functools import partial
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from happysim.errors import NoClock
 from happysim.model.choice import REPAIRS, Choice, Kind
@@ -36,6 +36,9 @@ from happysim.spec.property import Property
 from happysim.spec.run_rules import RunRules
 from happysim.worlds.tables.rows import COSTS, RESTART
 from happysim.worlds.world import World
+
+if TYPE_CHECKING:
+    from happysim.search.liveness.renamed_calls import RenamedCalls
 
 # How often a cycle is repeated until its times have settled, and the most cycles that are tested.
 _ROUNDS, _CYCLES_MAX = 8, 8
@@ -139,6 +142,8 @@ class TimedStalls(Stalls):
         follower = self.follower
         clocks, plan = follower.plan_for(schedule)
         longer = plan + plan[len(plan) - cycle :] * _ROUNDS
+        if rounds := self._rounds_of_calls(schedule, cycle):
+            _, longer = follower.plan_for(rounds)
         for manner in (Manner(is_patient=True), Manner(is_loose=True)):
             points = follower.run(clocks, longer, manner)
             last = points[-1]
@@ -149,6 +154,18 @@ class TimedStalls(Stalls):
             if found := self.stuck(last.moment):
                 return found
         return None
+
+    def _rounds_of_calls(self, schedule: Sequence[Choice], cycle: int) -> tuple[Choice, ...]:
+        """Return the untimed `schedule` with more rounds, if these have new numbers for calls."""
+        if not cycle or self._cycles.call_cycles is None or schedule[-1].at is not None:
+            return ()
+        with suppress(NoClock):
+            walk = Walk(self._cycles, self._cycles.first(self.follower.steps.world))
+            if all(map(walk.choose, schedule)) and walk.renames_calls(cycle):
+                for choice in [*schedule[-cycle:]] * _ROUNDS:
+                    walk.follow(choice)
+                return walk.schedule
+        return ()
 
     def stuck(self, moment: Moment) -> Lasso | Violation | None:
         """End the faults that must end after `moment`. Return the counterexample that follows."""
@@ -187,6 +204,8 @@ class TimedStalls(Stalls):
 
     def _time_left(self, moment: Moment) -> Hashable:
         """Return a key for `moment` that does not depend on its time."""
+        if self._cycles.call_cycles is not None:
+            return self._time_left_of_calls(moment, self._cycles.call_cycles.calls)
         steps, now, is_exact = self.follower.steps, moment.now, self.space.view is None
         timers = ((at, name_of(name), a - now, b - now) for at, name, a, b in steps.timers(moment))
         flights = (
@@ -196,6 +215,25 @@ class TimedStalls(Stalls):
         )
         states = moment.states if is_exact else ()
         return *states, moment.fault_state, *sorted(timers), (*sorted(flights),)
+
+    def _time_left_of_calls(self, moment: Moment, calls: RenamedCalls) -> Hashable:
+        """Like `_time_left`, but the key does not depend on the numbers of calls either."""
+        steps = self.follower.steps
+        now = moment.now
+        shapes = [calls.of_state(slot, state) for slot, state in enumerate(moment.states)]
+        names = {call: name for shape in shapes for call, name in shape.awaits}
+        timers = []
+        for slot, timer, first, last in steps.timers(moment):
+            shape = calls.of_step(Choice(Kind.FIRE, self.space.tables.names[slot], "", timer))
+            call = () if shape is None else shape.renamed(names)
+            timers.append((slot, name_of(timer), call, first - now, last - now))
+        flights = []
+        for flight in moment.flights:
+            if flight.is_due and (steps.is_open(moment, flight) or self._has_endless_faults):
+                message = calls.of_message(flight.number).renamed(names)
+                flights.append((message, max(0, flight.first - now), flight.last - now))
+        states = [shape.renamed(names) for shape in shapes]
+        return *states, moment.fault_state, *sorted(timers), tuple(sorted(flights))
 
     @property
     def _has_endless_faults(self) -> bool:

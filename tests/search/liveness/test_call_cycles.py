@@ -10,6 +10,7 @@ import pytest
 from happysim import (
     Faults,
     Node,
+    Timing,
     World,
     bfs,
     check,
@@ -152,6 +153,13 @@ def test_copies_do_not_crowd_out_the_cycle(options: dict[str, Any]) -> None:
         return never_agreeing(**options)
 
     assert RENAMED in check(eventually(scenario)(is_done), by=bfs(), max_worlds=100).reason
+
+
+def test_the_cycle_is_found_under_a_timing() -> None:
+    def scenario() -> World:
+        return never_agreeing("quorum", timing=Timing(latency=(0.001, 0.01)))
+
+    assert RENAMED in check(eventually(scenario)(is_done), max_worlds=300, workers=1).reason
 
 
 class Store(Node):
