@@ -109,6 +109,7 @@ def mutual_exclusion(
     def holders_by_lock(world: World) -> list[tuple[str, str]]:
         return [(lock, name) for name, lock in held(world)]
 
-    CONTEST.put(mutual_exclusion, Contest(holders_by_lock, "no second node ever held the lock"))
+    contest = Contest(holders_by_lock, "no second node ever held the lock", is_won_in_turns=True)
+    CONTEST.put(mutual_exclusion, contest)
     witness = Witness(lambda world: bool(held(world)), "no node ever held the lock")
     return make_property(mutual_exclusion, scenario, arguments, witness, read=read)

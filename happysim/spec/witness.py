@@ -45,12 +45,15 @@ class Contest(NamedTuple):
     Attributes:
         winners: Returns the pairs of a prize and its winner in a state.
         lack: What never happened if no prize has a second winner.
-        is_in_one_run: Whether one state must show both. Otherwise they may be of different runs.
+        is_in_one_run: Whether one state can show both. If not, a bound needs both in some runs, and
+            also one run in which two nodes compete; see `search/vacuity/rivalries.py`.
+        is_won_in_turns: Whether the winners are nodes, of which one after another can win in a run.
     """
 
     winners: Callable[[World], Sequence[tuple[Hashable, Hashable]]]
     lack: str
     is_in_one_run: bool = False
+    is_won_in_turns: bool = False
 
 
 class Missing(NamedTuple):

@@ -157,7 +157,8 @@ class Episode:
         style: int = PLAIN,
         reached: Reached | None = None,
     ) -> None:
-        self._recorder = None if reached is None else Recorder(reached, search.tables)
+        first = next(iter(search.starts.values()))
+        self._recorder = None if reached is None else Recorder(reached, first)
         self.search, self.result, self.limits = search, Result(), limits
         self.is_over, self._observed = False, ObservedRuns.of(search)
         native, stream = getattr(kernel(), "GuidedRuns", None), f"episode {number}"

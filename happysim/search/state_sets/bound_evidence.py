@@ -21,14 +21,17 @@ from happysim.search.state_sets.run_sizes import Ceiling, RunSizes, exceeded
 from happysim.search.state_sets.sizes import Quantity
 from happysim.search.vacuity.facts import Lack, as_facts, lacks_of
 from happysim.search.vacuity.reached import Path, Reached
+from happysim.search.vacuity.rivalries import Rivalry, causes_of_last_step
 from happysim.search.vacuity.sample import SAMPLE_WORK, sample
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.spec.witness import is_companion
 from happysim.worlds.world import World
 
 Limits = Mapping[Quantity, int]
+Fact = Handler | Property | Rivalry
 
 
 class Need(NamedTuple):
@@ -39,7 +42,7 @@ class Need(NamedTuple):
 
 
 def is_essential(lack: Lack) -> bool:
-    """Return whether `lack` is of a witness or a message, and not of a timer or an action."""
+    """Return whether `lack` is of anything but a timer or an action that never ran."""
     return not isinstance(lack.fact, Handler) or lack.fact.is_of_message
 
 
@@ -61,7 +64,10 @@ class BoundEvidence:
         self.work = 0
         self._has_begun = False
         self._paths_measured = 0
-        self._sizes: defaultdict[Handler | Property, list[Limits]] = defaultdict(list)
+        self._sizes: defaultdict[Fact, list[Limits]] = defaultdict(list)
+        # By the name of a property: the handlers that lead to its witness.
+        self._causes: dict[str, list[Handler]] = {}
+        self._measured_rivalries: set[tuple[Rivalry, Path]] = set()
         self._sampled: list[tuple[Limits, int]] = []
         self._finite_sizes: dict[tuple[Quantity, int], int | None] = {}
         # Guided runs share most of their steps.
@@ -85,6 +91,7 @@ class BoundEvidence:
         new = reached.paths[self._paths_measured :]
         self._paths_measured = len(reached.paths)
         self._measure(new)
+        self._measure_rivalries(reached)
         return [companion for companion in reached.contested if companion in dict(new)]
 
     def sample_within(
@@ -102,8 +109,11 @@ class BoundEvidence:
         def admits(slot: int, state: int) -> bool:
             return not exceeded(self._run_sizes.of_state(start, slot, state), limits)
 
-        inside = sample(
-            Reached(),
+        inside = Reached()
+        if any(isinstance(fact, Rivalry) for fact in missing):
+            inside.contests_of_runs = self._reached.contests_of_runs
+        sample(
+            inside,
             self._scenario,
             [companion for companion in companions if companion in missing],
             self._search.bounds.within,
@@ -115,6 +125,7 @@ class BoundEvidence:
         self.work += inside.work
         self._reached.error = self._reached.error or inside.error
         self._measure(inside.paths)
+        self._measure_rivalries(inside)
 
     def add_run(self, prop: Property, verdict: Verdict) -> None:
         """Record the run with which `verdict` has decided `prop`."""
@@ -122,10 +133,34 @@ class BoundEvidence:
             start = [*self._search.starts].index(verdict.start)
             self._measure([(prop, Path(start, verdict.schedule))])
 
-    def _measure(self, paths: Iterable[tuple[Handler | Property, Path]]) -> None:
+    def _measure(self, paths: Iterable[tuple[Fact, Path]]) -> None:
         for fact, path in paths:
             if run := self._replayed(path):
                 self._sizes[fact].append(self._run_sizes.largest(run))
+                if isinstance(fact, Property) and is_companion(fact):
+                    self._causes.setdefault(fact.name, causes_of_last_step(run, path.schedule))
+
+    def _rivalries_of(self, prop: Property) -> list[Rivalry]:
+        """Return the facts that would show a contest of `prop` in one run."""
+        rivalries = []
+        for owner, contest in self._reached.contests_of_runs:
+            if owner.name != prop.name:
+                continue
+            if contest.is_won_in_turns:
+                rivalries.append(Rivalry(contest))
+                continue
+            for handler in self._causes.get(prop.name, ()):
+                rivalries += [Rivalry(handler), Rivalry(handler, is_of_senders=True)]
+        return list(dict.fromkeys(rivalries))
+
+    def _measure_rivalries(self, reached: Reached) -> None:
+        """Measure the new runs of `reached` to the rivalries that some property needs."""
+        owners = [prop for prop, _ in self._reached.contests_of_runs]
+        wanted = {rivalry for prop in owners for rivalry in self._rivalries_of(prop)}
+        for found in reached.rivalries:
+            if found[0] in wanted and found not in self._measured_rivalries:
+                self._measured_rivalries.add(found)
+                self._measure([found])
 
     def _replayed(self, path: Path) -> list[World] | None:
         """Return the states of `path`, or None if it was a wrong guess; see `idle_ticks.py`."""
@@ -142,14 +177,18 @@ class BoundEvidence:
                 run.append(self._steps[key])
         return run
 
-    def is_inside(self, fact: Handler | Property, limits: Limits) -> bool:
+    def is_inside(self, fact: Fact, limits: Limits) -> bool:
         """Return whether a known run reaches `fact` within `limits`."""
         return not all(exceeded(sizes, limits) for sizes in self._sizes.get(fact, ()))
 
     def lacks(self, prop: Property, limits: Limits) -> list[Lack]:
         """Return the evidence for `prop` that only runs beyond `limits` have reached."""
         inside = [fact for fact in self._sizes if self.is_inside(fact, limits)]
-        return lacks_of(prop, as_facts(inside), as_facts(self._sizes))
+        lacks = lacks_of(prop, as_facts(inside), as_facts(self._sizes))
+        for rivalry in self._rivalries_of(prop):
+            if rivalry in self._sizes and rivalry not in inside:
+                lacks.append(Lack(rivalry, rivalry.lack))
+        return sorted(lacks, key=lambda lack: not is_essential(lack))
 
     def finite_sizes_above(self, limits: Limits) -> dict[Quantity, int]:
         """Return the sizes above `limits` at which quantities seem to stop growing in the runs."""

@@ -20,6 +20,7 @@ from happysim.search.state_sets.sizes import (
     Quantity,
 )
 from happysim.search.vacuity.facts import Lack
+from happysim.search.vacuity.rivalries import Rivalry
 from happysim.spec.bounded_proof import ITEMS, VALUES, BoundedProof, Limit, no_proof
 from happysim.spec.scenario import Scenario
 
@@ -50,7 +51,9 @@ def notes_on_bound(
         return proof.note, no_proof(why, "")
     if not lacks:
         return (proof.note,)
-    missing = " and ".join(lack.text for lack in lacks)
+    # The rivalries of a contest all say the same, so one is enough.
+    rivalries = [lack for lack in lacks if isinstance(lack.fact, Rivalry)]
+    missing = " and ".join(lack.text for lack in lacks if lack not in rivalries[1:])
     if any(map(is_essential, lacks)):
         start = f"proved only for a bound that is too small ({proof.text}), in which "
         return (no_proof(start + missing, start + lacks[0].text),)

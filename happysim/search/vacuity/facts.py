@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from functools import lru_cache
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.spec.coverage.goals import home_of_handler
@@ -16,15 +16,18 @@ from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE
 from happysim.worlds.tables.tables import Tables
 
+if TYPE_CHECKING:
+    from happysim.search.vacuity.rivalries import Rivalry
+
 
 class Lack(NamedTuple):
     """A `fact` that a bound leaves out, and a clause that says so, as "Node.vote never ran"."""
 
-    fact: Handler | Property
+    fact: Handler | Property | Rivalry
     text: str
 
 
-def as_facts(reached: Collection[Handler | Property]) -> Facts:
+def as_facts(reached: Collection[Handler | Property | Rivalry]) -> Facts:
     """Return the handlers and the companions among `reached`."""
     goals = (fact for fact in reached if isinstance(fact, Property))
     return Facts(

@@ -7,7 +7,7 @@ unreachable states. So a fact counts only with a run that leads to it. Recording
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Sequence, Set
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -17,6 +17,7 @@ from happysim.model.note import Note, info
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.search.vacuity.facts import handler_of
 from happysim.search.vacuity.field_values import FieldValues
+from happysim.search.vacuity.rivalries import Rivalries, Rivalry
 from happysim.search.vacuity.witnesses import companion_of
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -59,6 +60,8 @@ class Reached:
             handler is listed again if a shorter run reaches it.
         contested: A new companion for each `Contest` that has had a second winner.
         open_contests: The other contests.
+        contests_of_runs: The properties with a contest that no single state can show.
+        rivalries: If there are any, each `Rivalry` with a run that ends there, as in `paths`.
         varied_runs: Some runs with different beginnings, and of very different lengths.
         values: A run to each value of the fields that have few.
         local_states: For each process and local state that runs in `tables` have reached, the
@@ -78,6 +81,12 @@ class Reached:
             for part in PARTS.of(prop.function) or (prop,)
             if (contest := CONTEST.of(part.function))
         ]
+        self.contests_of_runs = [
+            (winners.prop, winners.contest)
+            for winners in self.open_contests
+            if not winners.contest.is_in_one_run
+        ]
+        self.rivalries: list[tuple[Rivalry, Path]] = []
         self.varied_runs: list[Path] = []
         self.values = FieldValues[Path]()
         self.work = 0
@@ -87,6 +96,10 @@ class Reached:
     def facts(self) -> set[Handler | Property]:
         """The handlers and witnesses that have a run."""
         return {fact for fact, _ in self.paths}
+
+    def has_reached(self, wanted: Set[Handler | Property | Rivalry]) -> bool:
+        """Return whether each of `wanted` has a run."""
+        return wanted <= {*self.facts, *(rivalry for rivalry, _ in self.rivalries)}
 
     @property
     def runs(self) -> list[Path]:
@@ -105,11 +118,13 @@ class Reached:
 
 
 class Recorder:
-    """Adds the runs of one episode, whose steps have numbers in `tables`, to `reached`."""
+    """Adds the runs of one episode to `reached`. Their steps are numbered in `start.tables`."""
 
-    def __init__(self, reached: Reached, tables: Tables) -> None:
+    def __init__(self, reached: Reached, start: World) -> None:
         self._reached = reached
-        self._tables = tables
+        tables = self._tables = start.tables
+        contests = [contest for _, contest in reached.contests_of_runs]
+        self._rivalries = Rivalries(start, contests) if contests else None
         # The handler of each step that was computed, but that no run has taken yet.
         self._untaken: dict[int, Handler] = {}
         # Likewise the process and the next state of each step that gives a field a new value.
@@ -128,6 +143,8 @@ class Recorder:
             for winners in reached.open_contests
         }
         self._without_path: list[Property] = []
+        # The accessors of a violated property are not called again.
+        self._may_read = True
 
     def add_steps(
         self, first: int, effects: Sequence[Effect], slot: int, state: int, envelope: int
@@ -144,6 +161,8 @@ class Recorder:
                 continue
             if handler := handler_of(self._tables, slot, state, envelope, effect.choice):
                 self._untaken[number] = handler
+                if self._rivalries is not None:
+                    self._rivalries.add_step(number, handler, slot, effect.state, envelope)
 
     def _has_new_value(self, slot: int, state: int) -> bool:
         if state in self._without_new_value[slot]:
@@ -168,6 +187,8 @@ class Recorder:
     def add_findings(self, found: Sequence[Property], path: Path) -> None:
         """Record that `path` leads to the properties `found`, and to the new second winners."""
         witnesses = filter(is_witness, found)
+        if any(prop in found for prop, _ in self._reached.contests_of_runs):
+            self._may_read = False
         self._reached.contested += self._without_path
         self._reached.paths += [(fact, path) for fact in (*witnesses, *self._without_path)]
         self._without_path.clear()
@@ -186,6 +207,9 @@ class Recorder:
         for index in sorted(map(steps.index, self._with_new_value.keys() & steps)):
             slot, state = self._with_new_value.pop(steps[index])
             reached.values.add(self._tables, slot, state, partial(path_of, steps[: index + 1]))
+        if self._rivalries is not None:
+            for rivalry, depth in self._rivalries.new_in(steps, self._may_read):
+                reached.rivalries.append((rivalry, path_of(steps[:depth])))
         if self._steps_left > 0:
             self._add_local_states(steps, path_of)
         if length := self._steps_to_keep(steps):

@@ -10,6 +10,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.episode import Episode, Limits, Plan
 from happysim.search.runs.work import SECOND
 from happysim.search.vacuity.reached import Reached, is_witness
+from happysim.search.vacuity.rivalries import Rivalry
 from happysim.spec.constraint import Predicate
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.property import Property, Sort
@@ -32,7 +33,7 @@ def sample(  # noqa: PLR0913 - half of them are optional
     work: int = SAMPLE_WORK,
     seed: int = 1,
     admits: Callable[[int, int], bool] | None = None,
-    until: Set[Handler | Property] | None = None,
+    until: Set[Handler | Property | Rivalry] | None = None,
 ) -> Reached:
     """Add runs inside `constraint` to `reached`, unless it has had `work` already, and return it.
 
@@ -60,7 +61,7 @@ def sample(  # noqa: PLR0913 - half of them are optional
             limits = Limits(quiet_runs=_QUIET_RUNS)
             episode = Episode(search, search.checker, plan, 0, limits, reached=reached)
             episode.work_max = work
-            while not (episode.is_over or (until is not None and until <= reached.facts)):
+            while not (episode.is_over or (until is not None and reached.has_reached(until))):
                 episode.run()
     except (HappysimError, AbandonedCall) as error:
         reached.error = error
