@@ -31,6 +31,7 @@ from happysim.search.interleaved.unknown import joined_verdicts
 from happysim.search.liveness.recovery_runs import RecoveryRuns
 from happysim.search.liveness.stuck_search import stuck_work
 from happysim.search.property_checker import is_decided
+from happysim.search.runs.long_run import LongRun, work_of_long_run
 from happysim.search.runs.mixed_runs import MixedRuns
 from happysim.search.runs.sampler import ReportingSampler
 from happysim.search.runs.work import PROGRAM_STEP
@@ -117,6 +118,7 @@ class Interleaving(TurnLoop):
         if self.search.tables.has_programs:
             return [Entry(self.mixed_runs, self.mixed_work)]
         return [
+            Entry(self.long_run, self.long_run_work),
             Entry(self.guided_search, self.shares.for_waiting_states),
             *(
                 Entry(partial(self.recovery_runs, prop, each), self.recovery_work)
@@ -350,6 +352,14 @@ class Interleaving(TurnLoop):
 
     def mixed_work(self, spent: Spent) -> int:
         return self.shares.for_waiting_states(spent) // PROGRAM_STEP
+
+    def long_run(self) -> LongRun:
+        return LongRun(self.side_search(), self.policy.seed)
+
+    def long_run_work(self, spent: Spent) -> float:
+        if self.search.tables.externals or self.bounds.max_depth is not None:
+            return 0
+        return work_of_long_run(self.other_work, self.bounds.budget)
 
     def guided_search(self) -> GuidedSearch:
         side = self.side_search()

@@ -52,6 +52,10 @@ _REORDERING_MAX = 40_000
 _DELAYS_BY_ORDER, _DELAYS_BY_SEARCH = 4_000, 1_000
 # Quick shrinking of programs ends after this many new states without a gain. They are slow to make.
 _NEW_STATES_MAX = 100
+# To try each deletion from a run of more than this many steps takes most of the effort.
+_LONG_RUN = 1000
+# So quick shrinking of such a run ends after this many replayed steps without a gain.
+_STEPS_WITHOUT_GAIN_MAX = 100_000
 
 
 class _OutOfEffortError(Exception):
@@ -110,6 +114,7 @@ class DeltaDebugger:
         self.effort, self.effort_max = 0, effort_max
         # For programs: the states that candidates have reached, and their number at the last gain.
         self.states, self.gained_at = set[object](), 0
+        self.effort_at_gain = 0
         self.reordering = 0  # the part of the effort spent on reordering
         self.delay_effort_left = _DELAYS_BY_ORDER
         self.delay_reduced: set[tuple[Choice, ...]] = set()
@@ -403,6 +408,9 @@ class DeltaDebugger:
         if tuple(schedule) in self.tried:
             return False
         is_futile = self.deadline.is_futile(len(self.states) - self.gained_at, _NEW_STATES_MAX)
+        if len(self.best.schedule) > _LONG_RUN and not is_futile:
+            without_gain = self.effort - self.effort_at_gain
+            is_futile = self.deadline.is_futile(without_gain, _STEPS_WITHOUT_GAIN_MAX)
         if is_futile or self.effort >= self.effort_max or self.deadline.has_passed():
             raise _OutOfEffortError
         self.tried.add(tuple(schedule))
@@ -425,6 +433,7 @@ class DeltaDebugger:
             return False
         if measure(run.schedule)[:2] < measure(self.best.schedule)[:2]:
             self.gained_at = len(self.states)
+            self.effort_at_gain = self.effort
         self.best = run
         if monitor is not None:
             self.snapshots = {
