@@ -242,10 +242,7 @@ class Scenario:
         """
         old = self.tables
         made, tables = replace(self), with_faults(old, old.faults)
-        tables.in_use, tables.errors, tables.hidden_state = True, old.errors, old.hidden_state
-        tables.has_all_crashes = old.has_all_crashes
-        tables.has_prefix = old.has_prefix
-        tables.constrained = old.constrained
+        tables.share_settings_of(old)
         vars(made)["worlds"] = {name: renumber(each, tables) for name, each in self.worlds.items()}
         return made
 

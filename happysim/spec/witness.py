@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.sandbox.function_marks import FunctionMark
+from happysim.spec.judging.sort import Sort
 from happysim.worlds.world import World
 
 
@@ -90,6 +91,11 @@ def witnesses_of(function: object) -> tuple[Witness, ...]:
 def is_companion(prop: Any) -> bool:
     """Return whether `prop` is the hidden `reachable` property that looks for a witness."""
     return IS_COMPANION.of(prop.function)
+
+
+def expects_run(prop: Any) -> bool:
+    """Return whether a search should find a run that reaches or violates `prop`."""
+    return prop.sort is Sort.REACHABLE or prop.must_break or is_companion(prop)
 
 
 def witness_of(companion: Any) -> Witness:

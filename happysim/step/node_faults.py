@@ -57,6 +57,8 @@ class NodeFaults(NodeUpgrades):
         """Return the crashed `state` as the restart `event` finds it."""
         if self.after_raise is AfterRaise.FREEZE:
             state = self.disk.crashed(state, PLAIN_CRASH)
+        if self.site.lowering is not None:
+            state = state._replace(fields=self.site.lowering.restarted(self.kind, state.fields))
         fault = event.what
         return self.disk.restarted(state, fault) if isinstance(fault, DiskFault) else state
 

@@ -137,7 +137,7 @@ FAULTS = {
         TcpSteps, "_variants", "[FIRST, _OTHER]", "[_OTHER]", 63, "calling"
     ),
     "any write repairs a difference": Fault(
-        AgreementCheck, "_agrees", "return False", "return replicas.has_written", 0, "gossip"
+        AgreementCheck, "_agrees", "return False", "return replicas.has_written", 188, "gossip"
     ),
     "the reply to a dropped request is not free": Fault(
         FreeMode, "transitions", "self.free.update(real.sends)", "pass", 7, "voting"

@@ -53,7 +53,7 @@ class Caller(Recorder):
     ) -> Calling:
         node = self._node
         host = self._host
-        number, node.call_numbers = node.call_numbers.take()
+        number = self._take_number(requests)
         first, request = requests[0]
         self._send_requests(requests, number)
         lane = self._record_call(request, quorum is not None) if node.happysim_client else 0
@@ -73,6 +73,17 @@ class Caller(Recorder):
         has_timeout = timeout is not None
         items = (number, name, to, quorum, is_reusable, has_timeout, resend, connections, lane)
         return new(Calling, items)
+
+    def _take_number(self, requests: Requests) -> int:
+        """Return the number for a new call of `requests`."""
+        number: int
+        number, self._node.call_numbers = self._node.call_numbers.take()
+        return number
+
+    def _release_number(self, number: int) -> None:
+        """Let a later call use `number`, whose last answer has come, unless a copy may follow."""
+        if not self._host._may_get_copy(number):
+            self._node.call_numbers = self._node.call_numbers.release(number)
 
     def _send_requests(self, requests: Iterable[tuple[str, Any]], number: int) -> None:
         kind = call = None
@@ -147,8 +158,8 @@ class Caller(Recorder):
                 return
             is_reusable = is_reusable and not missing
             result = dict(sorted(answers))
-        if is_reusable and not self._host._may_get_copy(number):
-            self._node.call_numbers = self._node.call_numbers.release(number)
+        if is_reusable:
+            self._release_number(number)
         if lane:
             self._record_answer(wait, result, error)
         self._wake(index, result, error)

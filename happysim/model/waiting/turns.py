@@ -81,13 +81,18 @@ class Turns(Caller):
 
     def _has_turn(self, index: int) -> bool:
         """Return whether no task was started or cancelled before the task `index` became ready."""
-        for other, woken in self._ready.items():
+        for other in self._ready:
             if other == index:
                 break
-            begins = self._tasks[other].frames[0].label == 0 or type(woken.result) is Wait
-            if begins or woken.is_cancelled:
+            if self._holds_up_others(other):
                 return False
         return True
+
+    def _holds_up_others(self, index: int) -> bool:
+        """Return whether the ready task `index` was started or cancelled."""
+        woken = self._ready[index]
+        begins = self._tasks[index].frames[0].label == 0 or type(woken.result) is Wait
+        return begins or woken.is_cancelled
 
     def _next_of_all(self) -> int | None:
         """Return the next task of any that can go on, as a trace of 0.10.0 has them in one step."""

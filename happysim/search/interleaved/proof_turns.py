@@ -183,7 +183,8 @@ class ProofTurns:
 
     def _started(self, decided: Collection[Property]) -> Prover:
         if self._prover is None:
-            from happysim.search.state_sets.prover import Prover  # noqa: PLC0415 - for a quick start
+            # For a quick start.
+            from happysim.search.state_sets.provers import prover_for  # noqa: PLC0415
 
             search = self._search
             if search.meter is not None:
@@ -191,7 +192,9 @@ class ProofTurns:
                 search.tables.states_in_order = search.meter.states
             bounds = replace(search.bounds, history=search.history, uses_up=search.uses_up)
             *properties, no_raise = search.properties
-            self._prover = Prover(search.scenario, properties, bounds, no_raise, self.reached)
+            self._prover = prover_for(
+                search.scenario, properties, bounds, no_raise, self.reached, self._growth
+            )
             self._prover.began, self._prover.misses = search.began, search.misses
         self._prover.mark_decided(decided)
         return self._prover
@@ -291,7 +294,8 @@ class ProofTurns:
             verdicts[prop] = replace(verdicts[prop], notes=(*notes,))
         if is_decided and prover.proved:
             own = prover.report(prover.explored(None), verdicts)
-            return replace(own, runs=report.runs, handlers=report.handlers)
+            ran = {name: True for name, has_run in own.handlers.items() if has_run}
+            return replace(own, runs=report.runs, handlers={**report.handlers, **ran})
         if report.stopped != "interrupt":
             prover.check_stateless()
         warned = {getattr(each, "subject", "") for each in report.warnings}

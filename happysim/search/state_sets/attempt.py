@@ -31,6 +31,7 @@ from happysim.search.state_sets.checks import Check, ConstraintCheck, PropertyCh
 from happysim.search.state_sets.convergence import AgreementCheck, why_messages_may_stay
 from happysim.search.state_sets.counterexample import RunBuilder, schedule_of
 from happysim.search.state_sets.declined import Declined
+from happysim.search.state_sets.idle import NEEDS_MESSAGES, is_checked_when_idle
 from happysim.search.state_sets.link_order import in_link_order
 from happysim.search.state_sets.model import Mode, Model, repeats_all
 from happysim.search.state_sets.obstacles import no_replay
@@ -40,7 +41,7 @@ from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.run_rules import UNTIMED
 from happysim.spec.search_size import Unit
 from happysim.spec.verdict import Verdict, found_after
-from happysim.spec.witness import is_companion
+from happysim.spec.witness import expects_run
 
 # The work between two looks at the limits, and at which attempt is next.
 SLICE = prices.SECOND // 100
@@ -52,6 +53,8 @@ _FIRST_TEST, _TEST_GROWTH = 256, 3
 # With fewer waiting boxes than this for each expanded one, a pass is near its end. It skips a test,
 # because its last boxes may refute more, and one new pass can then make up for all.
 _WAITING_NEAR_END = 1 / 3
+_ALARM = "it may depend on which attempt of a call an answer or a request belongs to"
+_ALARM_OF_RAISE = "a handler may raise if a retry gets the answer to an earlier attempt"
 _ORIGIN = origin("found by the search over sets of local states")
 
 
@@ -134,7 +137,7 @@ class Attempt:
     @property
     def invariants(self) -> list[Property]:
         """Those of `open` for which no run is expected."""
-        return [prop for prop in self.open if not _expects_run(prop)]
+        return [prop for prop in self.open if not expects_run(prop)]
 
     def end_at_any_alarm(self) -> None:
         """Raise `Declined` in place of a replay, and check nothing outside the bound."""
@@ -227,6 +230,12 @@ class Attempt:
             return
         if check.obstacle:
             self.undecidable[prop] = check.obstacle
+        elif not self.region.graph.has_real_runs:
+            if prop is self._no_raise:
+                raise Declined(_ALARM_OF_RAISE)
+            self.undecidable[prop] = _ALARM
+        elif is_checked_when_idle(prop):
+            self.undecidable[prop] = NEEDS_MESSAGES
         elif prop not in self._findings.decided and not self._confirm(prop, failure):
             if prop is self._no_raise:
                 raise Declined(no_replay(prop, self._search.tables))
@@ -240,7 +249,7 @@ class Attempt:
         moves = [(slot, Label(*label)) for slot, label in path]
         arcs = RunBuilder(self.model, start, repeats_all(tables)).run_to(moves, failure)
         arcs = self.mode.completed(start, arcs)
-        if not _expects_run(prop):
+        if not expects_run(prop):
             self.mode.check_run(self._search.starts[self._names[index]], arcs)
         may_duplicate = bool(tables.faults.duplicates) and tables.network.kind != "duplicating"
         schedule = schedule_of(arcs, start, may_duplicate)
@@ -285,5 +294,6 @@ class Attempt:
             self._findings.cut_off[prop] = outside_bound.warning(prop, reason, start, schedule)
 
 
-def _expects_run(prop: Property) -> bool:
-    return prop.sort is Sort.REACHABLE or prop.must_break or is_companion(prop)
+def is_alarm(obstacle: str) -> bool:
+    """Return whether `obstacle` is a failed check, in a graph that has no real runs."""
+    return obstacle in (_ALARM, _ALARM_OF_RAISE)

@@ -83,6 +83,10 @@ class Check:
                 mask |= 1 << indexes[1]
         return mask
 
+    def reads_timers(self, slot: int) -> bool:
+        """Return whether it has read the timers of process `slot`."""
+        return any(part in ("state", "timers") for _, part, *_ in self._reads[slot])
+
     def _is_of_interest(self, slot: int, before: int, after: int) -> bool:
         """Return whether a state or step must be checked. By default, all but raising ones are."""
         return after != NONE
@@ -192,7 +196,7 @@ class RaiseCheck(Check):
 
 
 class PropertyCheck(Check):
-    """Evaluates `function`, which is `prop` or one of its parts.
+    """Evaluates `function`, which is `prop` or one of its parts. See `idle.py` for `quiescent`.
 
     Attributes:
         is_outside: Whether the last `FAILED` was in a state that `within` cuts off.
@@ -209,7 +213,8 @@ class PropertyCheck(Check):
         has_hidden_steps |= region.graph.network.is_weaker
         self.scope = Scope(states=has_hidden_steps or not is_of_steps, steps=is_of_steps)
         self.prop, self.is_outside = prop, False
-        self.checks_outside = outside_bound.is_checked(prop)
+        self.checks_outside = outside_bound.is_checked(prop) and region.graph.has_real_runs
+        self._needs_idle = prop.sort is Sort.QUIESCENT
 
     def has_passed(self, *worlds: World) -> bool:
         """Return whether the function has passed on states that it cannot tell from `worlds`."""
@@ -219,7 +224,11 @@ class PropertyCheck(Check):
 
     def _is_of_interest(self, slot: int, before: int, after: int) -> bool:
         leaving = self._exit_of(slot, before, after)
-        return after != NONE and (leaving is None or (leaving.is_by_within and self.checks_outside))
+        if after == NONE or not (leaving is None or (leaving.is_by_within and self.checks_outside)):
+            return False
+        if self._needs_idle and slot < self._graph.count:
+            return self._graph.is_idle(slot, after)
+        return True
 
     def evaluate(self, classes: Sequence[int]) -> int:
         """See `SetModel.evaluate`."""

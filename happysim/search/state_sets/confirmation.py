@@ -20,7 +20,6 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import bound
 from happysim.search.runs import work as prices
 from happysim.search.runs.walk import Enabled
-from happysim.search.state_sets.attempt import Attempt
 from happysim.search.state_sets.extent import Extent
 from happysim.search.state_sets.run_sizes import RunSizes, exceeded
 from happysim.search.state_sets.sizes import Quantity
@@ -56,12 +55,12 @@ class _Uncovered(Exception):
 
 def disagreement(
     search: CheckedSearch,
-    attempt: Attempt,
+    extent: Extent,
     limits: Mapping[Quantity, int],
     reached: Reached,
     work: int,
 ) -> Note | None:
-    """Return a warning if a run of `search` leaves what the finished `attempt` has covered.
+    """Return a warning if a run of `search` leaves the `extent` of a finished attempt.
 
     The runs stay within the `limits` that the attempt has cut at. They begin with those that
     `reached` has, and get a part of the `work` that the proof has taken.
@@ -71,8 +70,7 @@ def disagreement(
     work_max = min(_PART_OF_PROOF * work, _WORK_MAX)
     if not limits:
         work_max = max(work_max, _WORK_MIN)
-    extent = Extent(attempt)
-    runs = _Runs(search, extent, limits, RunSizes(attempt.region.graph))
+    runs = _Runs(search, extent, limits, RunSizes(extent.graph))
     try:
         if not limits:  # Most states that a bounded proof lacks are beyond its bound.
             runs.repeat(_suspects(extent, reached), _WORK_MAX)

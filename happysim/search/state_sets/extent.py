@@ -22,15 +22,16 @@ class Extent:
     """The local states and the combinations that the finished `attempt` has checked."""
 
     def __init__(self, attempt: Attempt) -> None:
-        graph = attempt.region.graph
+        graph = self.graph = attempt.region.graph
         self._tables = graph.tables
         self._network = graph.network
         self._reset_fields = [attempt.mode.reset_fields(slot) for slot in range(graph.count)]
-        self._states = {
-            self._key(slot, graph.number_in_tables(slot, state))
-            for slot, state, message, _ in attempt.model.questions
-            if message == NONE
-        }
+        # The number in the tables of one local state for each key.
+        self._states: dict[Hashable, int] = {}
+        for slot, state, message, _ in attempt.model.questions:
+            if message == NONE:
+                number = graph.number_in_tables(slot, state)
+                self._states.setdefault(self._key(slot, number), number)
         self._checks = [
             check
             for check in attempt.checks
@@ -48,11 +49,20 @@ class Extent:
             fields[index] = None
         return slot, value._replace(fields=tuple(fields))
 
+    def _key_of_real(self, slot: int, state: int) -> Hashable:
+        return self._key(slot, self._network.state(slot, state))
+
+    def _state_for(self, slot: int, state: int) -> int:
+        """Return the local state of the attempt that stands for the real `state`."""
+        return self._network.state(slot, state)
+
+    def _history_of(self, world: World) -> int:
+        return world.history_number
+
     def has_local_state(self, slot: int, state: int) -> bool:
         """Return whether it has the real `state` of process `slot`, a number of the tables."""
         if (slot, state) not in self._is_covered:
-            key = self._key(slot, self._network.state(slot, state))
-            self._is_covered[slot, state] = key in self._states
+            self._is_covered[slot, state] = self._key_of_real(slot, state) in self._states
         return self._is_covered[slot, state]
 
     def missing(self, before: World, after: World) -> str:
@@ -60,10 +70,13 @@ class Extent:
         for slot, name in enumerate(self._tables.names):
             if not self.has_local_state(slot, after.state_number(slot)):
                 return f"a state of {name}"
+        real = after
         before = self._combination(before)
         after = self._combination(after)
         for check in self._checks:
             assert check.prop is not None
+            if check.prop.sort is Sort.QUIESCENT and not real.is_quiescent:
+                continue
             if check.prop.sort is not Sort.STEP_ALWAYS:
                 if not check.has_passed(after):
                     return f"a state for {check.prop.name}"
@@ -75,6 +88,6 @@ class Extent:
         """Return `world` as the attempt would have it: without messages and connections."""
         cells = []
         for slot, numbering in enumerate(self._tables.cells):
-            state = self._network.state(slot, world.state_number(slot))
+            state = self._state_for(slot, world.state_number(slot))
             cells.append(numbering.number(Cell(state, ())))
-        return World(self._tables, tuple(cells), 0, world.history_number)
+        return World(self._tables, tuple(cells), 0, self._history_of(world))

@@ -56,6 +56,9 @@ class LocalGraph:
         agreements: For each `converges`, the results that its checks within all bounds share.
     """
 
+    # False if its steps are not those of the user's scenario, so that no run of it can be replayed.
+    has_real_runs = True
+
     def __init__(self, search: CheckedSearch, starts: Sequence[World]) -> None:
         self.tables = tables = search.tables
         if tables.hidden_state is not None:
@@ -157,6 +160,14 @@ class LocalGraph:
             if message == NONE and self.tables.network.kind != "duplicating":
                 self.has_resend |= any(each.after == state and each.sends for each in known)
         return known
+
+    def is_idle(self, slot: int, state: int) -> bool:
+        """Return whether process `slot` can be in `state` while the whole system is quiescent."""
+        value = self.tables.states[slot].values[self.number_in_tables(slot, state)]
+        if getattr(value, "waiting", False):  # A script waits for an answer.
+            return False
+        steps = self.transitions(slot, state, NONE)
+        return all(step.effect is None or step.is_fault or step.effect.idle for step in steps)
 
     def deliveries(self) -> Iterator[tuple[int, int, int, Transition]]:
         """Yield the process, local state, message and step of each delivery that was computed."""

@@ -36,7 +36,7 @@ _WORK_BEFORE_TRIALS = prices.SECOND // 5
 
 
 class Modes:
-    """The modes over `graph`, and what is known of them from all bounds so far.
+    """The plain `modes` of one graph, and what is known of them from all bounds so far.
 
     `starts` has the names of the initial states of `search`, and `functions` the memoized parts of
     each property. Violations and witnesses go to `findings`.
@@ -52,7 +52,7 @@ class Modes:
         self,
         search: CheckedSearch,
         starts: Sequence[str],
-        graph: LocalGraph,
+        modes: Sequence[Mode],
         functions: Mapping[Property, Sequence[MemoizedProperty]],
         findings: Findings,
     ) -> None:
@@ -60,7 +60,7 @@ class Modes:
         self._starts = starts
         self._functions = functions
         self.findings = findings
-        self.given_up: dict[Mode, dict[Property, str]] = {mode: {} for mode in _modes_of(graph)}
+        self.given_up: dict[Mode, dict[Property, str]] = {mode: {} for mode in modes}
         self.work = 0
         self.last_counts = Counts()
         self.trials = Trials(self.attempt)
@@ -150,6 +150,11 @@ class RegionSearch:
         return any(map(self._wanted_by, self._modes.current))
 
     @property
+    def attempts(self) -> list[Attempt]:
+        """The unfinished attempts."""
+        return [*self._attempts.values()]
+
+    @property
     def stored(self) -> int:
         """The most boxes that an unfinished attempt has stored."""
         return max((attempt.counts.stored for attempt in self._attempts.values()), default=0)
@@ -206,13 +211,14 @@ class RegionSearch:
         self._finished.add(mode)
         attempt = self._attempts.pop(mode)
         mode.liveness = attempt.mode.liveness  # The next bound starts from what this has learned.
-        if attempt.constraint.cuts:
+        if attempt.constraint.cuts and self.region.graph.has_real_runs:
             modes.trials.offer(attempt)
         return attempt
 
     def _is_turn_of_trials(self) -> bool:
         trials = self._modes.trials
-        if self._work.total() < _WORK_BEFORE_TRIALS:
+        # A mode with free messages is corrected by its runs.
+        if self._work.total() < _WORK_BEFORE_TRIALS or not self.region.graph.has_real_runs:
             return False
         if self._needs_trials and self._attempts:
             self._needs_trials = False
@@ -257,7 +263,8 @@ class RegionSearch:
         modes.given_up_by(mode).update(attempt.undecidable)
 
 
-def _modes_of(graph: LocalGraph) -> list[Mode]:
+def modes_of(graph: LocalGraph) -> list[Mode]:
+    """Return the plain modes over `graph`. The exact one is the last."""
     exact = Mode(graph, is_loose=False)
     if repeats_all(graph.tables):
         return [exact]

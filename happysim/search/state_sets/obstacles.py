@@ -7,6 +7,7 @@ from dataclasses import replace
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import STATE_SORTS
+from happysim.search.state_sets.idle import is_checked_when_idle
 from happysim.search.state_sets.weaker_network import network_obstacle
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
@@ -41,6 +42,8 @@ def obstacle_of(prop: Property, tables: Tables) -> str:
     if prop.divergence and prop.divergence.covers(tables):
         if tables.network.has_connections:
             return "whether replicas agree on tcp() depends on their connections"
+        return ""
+    if is_checked_when_idle(prop):
         return ""
     if prop.sort not in (*STATE_SORTS, Sort.STEP_ALWAYS, Sort.NO_RAISE):
         return "quiescence depends on the messages in flight"

@@ -20,9 +20,17 @@ from happysim.search.state_sets.chosen_bound import bounded_proof, notes_on_boun
 from happysim.search.state_sets.confirmation import UNCONFIRMED, disagreement
 from happysim.search.state_sets.covered import coverage_note, covered_faults
 from happysim.search.state_sets.declined import Declined
+from happysim.search.state_sets.extent import Extent
 from happysim.search.state_sets.growth import Growth
+from happysim.search.state_sets.idle import (
+    IDLE_NOTE,
+    NEVER_QUIESCENT,
+    is_checked_when_idle,
+    reaches_quiescence,
+)
 from happysim.search.state_sets.local_graph import LocalGraph
-from happysim.search.state_sets.modes import Modes, RegionSearch
+from happysim.search.state_sets.model import Mode
+from happysim.search.state_sets.modes import Modes, RegionSearch, modes_of
 from happysim.search.state_sets.obstacles import obstacle_in, obstacle_of
 from happysim.search.state_sets.region import NOT_PER_NODE, Region
 from happysim.search.state_sets.run_sizes import exceeded
@@ -38,6 +46,7 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import HANDLER_RAISED
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import is_companion
+from happysim.worlds.world import World
 
 # The search of the widest bound gets this many turns for each of a narrower one.
 _TURNS_OF_WIDEST = 3
@@ -67,7 +76,8 @@ class Prover(CheckedSearch):
     """The search over sets of local states. `advance` gives it work.
 
     If it runs beside another search, `no_raise` is the `no_handler_raises` of that one, and
-    `reached` records its guided runs.
+    `reached` records its guided runs. If `scenario` has other steps than the user's, `real` is a
+    search of the user's, which makes all runs.
 
     Attributes:
         found: The verdict on each property that it has violated or reached first.
@@ -83,9 +93,11 @@ class Prover(CheckedSearch):
         bounds: Bounds,
         no_raise: Property | None = None,
         reached: Reached | None = None,
+        real: CheckedSearch | None = None,
     ) -> None:
         super().__init__(scenario, properties, bounds)
-        self._reached = reached or Reached(properties)
+        self.reached = reached or Reached(properties)
+        self._real = real or self
         self.properties[-1] = no_raise or self.properties[-1]
         self.findings = Findings()
         self.proved: dict[Property, Verdict] = {}
@@ -102,9 +114,7 @@ class Prover(CheckedSearch):
         self._is_outside = False
         self._graph: LocalGraph | None = None
         obstacle = obstacle_in(self)
-        self._obstacles = {
-            prop: obstacle or obstacle_of(prop, self.tables) for prop in self.properties
-        }
+        self._obstacles = {prop: obstacle or self._obstacle_of(prop) for prop in self.properties}
         self._constraint = bounds.within and MemoizedProperty("within", bound(bounds.within))
         self._functions = {
             prop: _parts_of(MemoizedProperty.of(prop))
@@ -119,6 +129,18 @@ class Prover(CheckedSearch):
             except Declined as declined:
                 self._obstacles = dict.fromkeys(self.properties, str(declined))
 
+    def _obstacle_of(self, prop: Property) -> str:
+        return obstacle_of(prop, self.tables)
+
+    def _new_graph(self, starts: Sequence[World]) -> LocalGraph:
+        return LocalGraph(self, starts)
+
+    def _modes_of(self, graph: LocalGraph) -> list[Mode]:
+        return modes_of(graph)
+
+    def _extent_of(self, attempt: Attempt) -> Extent:
+        return Extent(attempt)
+
     def _start(self) -> None:
         constraint = self._constraint
         self._names = [*self.starts]
@@ -127,15 +149,16 @@ class Prover(CheckedSearch):
         if not self._names:
             raise Declined("no initial state satisfies the state constraint")
         worlds = [self.starts[each] for each in self._names]
-        graph = self._graph = LocalGraph(self, worlds)
+        graph = self._graph = self._new_graph(worlds)
         starts = [graph.states_of(each) for each in worlds]
         region = Region(graph, constraint, None)
         if any(region.exit_of(*each) for states in starts for each in enumerate(states)):
             raise Declined(NOT_PER_NODE)
-        self._modes = Modes(self, self._names, graph, self._functions, self.findings)
+        modes = self._modes_of(graph)
+        self._modes = Modes(self, self._names, modes, self._functions, self.findings)
         growth = None if self.bounds.has_size_bound else Growth.uniform(Sizes(graph), starts)
         wanted = [prop for prop in self._asked if not self._obstacles[prop]]
-        self._evidence = BoundEvidence(self, graph, self._reached)
+        self._evidence = BoundEvidence(self._real, graph, self.reached)
         search = self._search_within(growth, wanted)
         self._widenings.append(Widening(search, wanted, self._search_within))
 
@@ -159,7 +182,16 @@ class Prover(CheckedSearch):
     @property
     def work(self) -> int:
         """The work so far."""
+        return self._own_work
+
+    @property
+    def _own_work(self) -> int:
         return self._modes.work + self._evidence.work if self._modes else 0
+
+    @property
+    def _leading_widenings(self) -> list[Widening]:
+        """The searches by which a caller decides how much work it gets."""
+        return self._widenings
 
     @property
     def _searches(self) -> list[RegionSearch]:
@@ -186,14 +218,14 @@ class Prover(CheckedSearch):
 
     def checks_all(self, properties: Collection[Property]) -> bool:
         """Return whether one mode is still checking all of `properties`."""
-        if self._modes is None or self.is_full or any(map(self.obstacle, properties)):
+        if self._modes is None or self.is_full or any(map(self._own_obstacle, properties)):
             return False
         return self._modes.can_check_all(properties)
 
     @property
     def has_cut(self) -> bool:
         """Whether its own bound has cut a state, so that only a later attempt can be a proof."""
-        return self.has_bounded_proof or any(search.has_cut for search in self._searches)
+        return bool(self._bounded) or any(search.has_cut for search in self._searches)
 
     @property
     def has_resend(self) -> bool:
@@ -215,21 +247,23 @@ class Prover(CheckedSearch):
     @property
     def least_raises(self) -> int:
         """How often it has raised each limit of its widest bound, at least."""
-        return max((widening.least_raises for widening in self._widenings), default=0)
+        return max((widening.least_raises for widening in self._leading_widenings), default=0)
 
     @property
     def work_on_next_bound(self) -> int:
         """The work of its longest search that is under way."""
-        return max((search.work for search in self._searches), default=0)
+        searches = (search for widening in self._leading_widenings for search in widening.searches)
+        return max((search.work for search in searches), default=0)
 
     def work_for_next_bound(self) -> float:
         """Estimate all its work until it has finished a wider bound than those that it has."""
-        return self.work + (self._widenings[0].work_left() if self._widenings else 0)
+        widenings = self._leading_widenings
+        return self.work + (widenings[0].work_left() if widenings else 0)
 
     def worth_of_next_bound(self) -> float:
         """See `Widening.worth`."""
-        if self._widenings:
-            return self._widenings[0].worth()
+        if self._leading_widenings:
+            return self._leading_widenings[0].worth()
         return 1
 
     def stop_widening(self) -> None:
@@ -252,14 +286,26 @@ class Prover(CheckedSearch):
     def advance(self, work: float) -> Iterator[None]:
         """Search until all its work so far is at least `work`. Yield after each small part."""
         while self.work < work and self.is_active:
-            widening = self._next_widening()
-            attempt = widening.take_turn()
-            self._take_findings(widening.search)
-            if attempt is not None and not self.is_full:
-                self._conclude(widening, attempt)
-            self._close([prop for prop in widening.wanted if self.obstacle(prop)])
+            self.take_turn()
             yield
         check_hidden_state(self.scenario, self.tables)  # Before another search is misled.
+
+    def take_turn(self) -> None:
+        """Search for a short while. Call it only while it `is_active`."""
+        widening = self._next_widening()
+        finished = widening.take_turn()
+        self._take_findings(widening.search)
+        self._after_turn(widening.search.attempts if finished is None else [finished])
+        if finished is not None and not self.is_full:
+            self._conclude(widening, finished)
+        self._close([prop for prop in widening.wanted if self._own_obstacle(prop)])
+
+    def _after_turn(self, attempts: Sequence[Attempt]) -> None:
+        """Give up the properties that the last turn of one of `attempts` has put out of reach."""
+
+    def _give_up(self, properties: Collection[Property], why: str) -> None:
+        self._obstacles |= dict.fromkeys(properties, why)
+        self._close(properties)
 
     def _next_widening(self) -> Widening:
         """Drop the searches that a wider one has overtaken, and return the one whose turn it is."""
@@ -293,10 +339,13 @@ class Prover(CheckedSearch):
         growth = widening.search.region.growth
         cuts = attempt.constraint.cuts
         left = [e for e in self.properties if e in attempt.open or e.sort is Sort.NO_RAISE]
-        left = [each for each in left if each not in self.decided]
+        left = [each for each in left if each not in self.decided and not self._obstacles[each]]
+        if not left and self._obstacles[self.properties[-1]]:
+            return
         if growth is None or not cuts:
             if not self._confirm(attempt, {}):
                 return
+            left = self._with_evidence_of_rest(left)
             self._is_outside = attempt.constraint.has_cut or len(self._names) < len(self.starts)
             self.proved |= {each: self._verdict_without_run(each) for each in left}
             self._close(left)
@@ -310,6 +359,14 @@ class Prover(CheckedSearch):
                 self._bounded[prop] = bounded
         self._widen(widening, left, cuts, bounded.limits)
 
+    def _with_evidence_of_rest(self, properties: Sequence[Property]) -> list[Property]:
+        """Return `properties`, but give up those of quiescent states if no run reaches one."""
+        of_rest = [prop for prop in properties if is_checked_when_idle(prop)]
+        is_known = any(prop.sort is Sort.QUIESCENT for prop in self.decided)
+        if of_rest and not (is_known or reaches_quiescence(self._real)):
+            self._give_up(of_rest, NEVER_QUIESCENT)
+        return [prop for prop in properties if not self._obstacles[prop]]
+
     def _confirm(self, attempt: Attempt, limits: Limits) -> bool:
         """Return whether real runs within `limits` stay inside the finished `attempt`.
 
@@ -317,11 +374,11 @@ class Prover(CheckedSearch):
         """
         if self.has_raised:  # Then it proves nothing.
             return True
-        work = self.work + self._reached.work
+        work = self._own_work + self.reached.work
         if limits:  # Its bounds share one part of the work.
             work -= self._work_at_confirmation
             self._work_at_confirmation += work
-        warning = disagreement(self, attempt, limits, self._reached, work)
+        warning = disagreement(self._real, self._extent_of(attempt), limits, self.reached, work)
         if warning is None:
             return True
         self.warnings = (warning,)
@@ -344,9 +401,9 @@ class Prover(CheckedSearch):
         self._widenings.insert(self._widenings.index(widening) + 1, behind)
         widening.wanted = [prop for prop in widening.wanted if prop in proved or prop not in main]
         evidence = self._evidence
-        if self.work >= _WORK_BEFORE_EVIDENCE:
+        if self._own_work >= _WORK_BEFORE_EVIDENCE:
             self._update_evidence()
-        work_max = _WORK_FOR_SAMPLES + _PART_FOR_SAMPLES * self.work
+        work_max = _WORK_FOR_SAMPLES + _PART_FOR_SAMPLES * self._own_work
         widening.widen(cuts, evidence.needed(widening.wanted, limits, work_max), evidence.ceilings)
 
     def _update_evidence(self) -> None:
@@ -371,6 +428,8 @@ class Prover(CheckedSearch):
             unused = symmetry_notes(self.scenario, self.bounds, "by the search over sets of states")
             assert self._graph is not None
             notes = coverage_note(self._graph), *unused
+            if is_checked_when_idle(prop):
+                notes += (IDLE_NOTE,)
             return Holds(prop, bounds=bounds, reduction=reduction, notes=notes)
         if bounds:
             return Unknown(prop, reason=f"not reached within {bounds}")
@@ -400,6 +459,9 @@ class Prover(CheckedSearch):
 
     def obstacle(self, prop: Property) -> str:
         """Return why `prop` cannot be decided, or "" if it still may be."""
+        return self._own_obstacle(prop)
+
+    def _own_obstacle(self, prop: Property) -> str:
         if self._obstacles[prop] or self._modes is None:
             return self._obstacles[prop]
         return self._modes.obstacle(prop)
@@ -416,7 +478,7 @@ class Prover(CheckedSearch):
         """
         if self.has_raised or prop.sort in (Sort.REACHABLE, Sort.NO_RAISE):
             return ()
-        if is_companion(prop) or (self.obstacle(prop) and prop not in self._bounded):
+        if is_companion(prop) or (self._own_obstacle(prop) and prop not in self._bounded):
             return ()
         if prop not in self._bounded:
             text = f"the search over sets of local states had no proof after {self.size_text}"
@@ -437,7 +499,7 @@ class Prover(CheckedSearch):
             wider = Growth(sizes, {}, allowed={**limits, **finite})
             budget.bound_to_try = bounded_proof(self.scenario, wider, limits)
         notes = notes_on_bound(self.scenario, proof.changed(beyond=(*names,)), lacks, finite)
-        return (*notes, *self._reached.notes)
+        return (*notes, *self.reached.notes)
 
     def cut_off_warnings(self, verdicts: Mapping[Property, Verdict]) -> list[Note]:
         """Return the warnings of violations just outside `within`, unless `verdicts` has one."""

@@ -50,6 +50,11 @@ class Quantity(NamedTuple):
         return len(self.path), self.kind.__name__, self.path, self.is_length
 
 
+def is_of_waits(quantity: Quantity) -> bool:
+    """Return whether `quantity` is of the calls, the runs or the locals of handlers that wait."""
+    return quantity.path[0] not in quantity.kind.happysim_fields
+
+
 class Sizes:
     """The sizes of the quantities in the local states of `graph`.
 
@@ -101,11 +106,14 @@ class Sizes:
         from happysim.model.waiting import measures  # noqa: PLC0415 - few models need it
 
         members = measures.view_members(kind)
-        if OPEN_CALLS in members:
+        # The lowering for retries keeps the calls and the runs finite by itself.
+        counts_calls = self._graph.has_real_runs
+        if OPEN_CALLS in members and counts_calls:
             yield from self._measure(kind, (OPEN_CALLS,), view.open_calls)
         if "waiting_in" in members:
             for method, runs in measures.runs_in(view).items():
-                yield from self._measure(kind, (f"{method}.{RUNS}",), len(runs))
+                if counts_calls:
+                    yield from self._measure(kind, (f"{method}.{RUNS}",), len(runs))
                 for run in runs:
                     for name, value in vars(run).items():
                         yield from self._measure(kind, (f"{method}.{name}",), value)

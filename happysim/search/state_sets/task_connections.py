@@ -17,9 +17,9 @@ from happysim.step.process import NodeProcess, Process
 
 
 class Request(NamedTuple):
-    """The request to `callee` of the call with this `number`."""
+    """The request to `callee` of the call for which the task with this index waits."""
 
-    number: int
+    task: int
     callee: str
 
 
@@ -38,27 +38,27 @@ class TaskConnections:
     @property
     def requests(self) -> list[Request]:
         """The requests whose calls would fail with their connections."""
-        calls = [task.wait for task in self._tasks if isinstance(task.wait, Calling)]
-        return sorted(
-            Request(call.number, callee) for call in calls for callee, _ in call.connections or ()
-        )
+        requests = []
+        for index, task in enumerate(self._tasks):
+            if isinstance(task.wait, Calling):
+                requests += [Request(index, callee) for callee, _ in task.wait.connections or ()]
+        return sorted(requests)
 
     def moved(self, of_requests: Mapping[Request, int], of_origins: int = FIRST) -> NodeState:
         """Return the state with other connections. A request that is not listed gets the first."""
         if not self._tasks:
             return self._state
         fields = list(self._state.fields)
-        fields[self._index] = freeze(
-            tuple([_moved(task, of_requests, of_origins) for task in self._tasks])
-        )
+        tasks = [_moved(*pair, of_requests, of_origins) for pair in enumerate(self._tasks)]
+        fields[self._index] = freeze(tuple(tasks))
         return self._state._replace(fields=tuple(fields))
 
 
-def _moved(task: Task, of_requests: Mapping[Request, int], of_origins: int) -> Task:
+def _moved(index: int, task: Task, of_requests: Mapping[Request, int], of_origins: int) -> Task:
     wait = task.wait
     if isinstance(wait, Calling) and wait.connections:
         connections = frozenset(
-            (callee, of_requests.get(Request(wait.number, callee), FIRST))
+            (callee, of_requests.get(Request(index, callee), FIRST))
             for callee, _ in wait.connections
         )
         task = task._replace(wait=wait._replace(connections=connections))

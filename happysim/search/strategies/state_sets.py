@@ -45,11 +45,12 @@ class StateSets(TablePolicy):
         progress: Callable[[Any], None] | None = None,
     ) -> Report:
         """See `Policy`."""
-        from happysim.search.state_sets.prover import Prover  # noqa: PLC0415 - for a quick start
+        # For a quick start.
+        from happysim.search.state_sets.provers import prover_for  # noqa: PLC0415
 
         if has_liveness(properties):
             return explore_in_jobs(self, scenario, properties, bounds, progress)
-        prover = Prover(scenario, properties, bounds)
+        prover = prover_for(scenario, properties, bounds)
         try:
             with (
                 rare_collection(OBJECTS_PER_COLLECTION),

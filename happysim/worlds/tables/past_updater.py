@@ -41,6 +41,8 @@ class PastUpdater:
         self._results: dict[tuple[Any, ...], Frozen] = {}
         # By slot: the indexes of all fields that an update has read.
         self.fields_read: list[set[int]] = [set() for _ in processes]
+        # The slots whose timers an update has read.
+        self.timers_read: set[int] = set()
         # The nodes and pasts for `notes`.
         self._uncounted: set[tuple[str, str]] = set()
 
@@ -145,6 +147,8 @@ class PastUpdater:
     def _note_reads(self, slot: int, *views: _LocalView) -> None:
         for view in views:
             self.fields_read[slot].update(index for index in view._happysim_at[2] if index >= 0)
+            if _TIMERS in view._happysim_at[2]:
+                self.timers_read.add(slot)
 
     def _kind(self, slot: int, state: NodeState) -> Any:
         process = self._processes[slot]

@@ -11,7 +11,7 @@ from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGETS, OF_NETWORK
 from happysim.model.faults import NAMED_BUDGETS, Faults, unlimited
 from happysim.model.raised import AfterRaise
-from happysim.step.process import NodeProcess
+from happysim.step.process import NodeProcess, Process
 from happysim.step.script_process import ScriptProcess
 from happysim.worlds.past import Past
 from happysim.worlds.schedule_steps import schedule_start
@@ -116,7 +116,16 @@ def with_faults(tables: Tables, faults: Faults, **of_nodes: Any) -> Tables:
         replace(each, faults=faults, **of_nodes) if isinstance(each, NodeProcess) else replace(each)
         for each in tables.processes
     ]
-    made = type(tables)(processes, tables.network, faults, tables.topology, tables.symmetric)
+    return _like(tables, processes, faults, tables.symmetric)
+
+
+def _like(
+    tables: Tables,
+    processes: Sequence[Process],
+    faults: Faults,
+    symmetric: tuple[tuple[str, ...], ...],
+) -> Tables:
+    made = type(tables)(processes, tables.network, faults, tables.topology, symmetric)
     made.in_form, made.declared = tables.in_form, tables.declared
     made.assumption = tables.assumption
     if faults == tables.faults:
@@ -126,6 +135,25 @@ def with_faults(tables: Tables, faults: Faults, **of_nodes: Any) -> Tables:
         made.fault_budgets.has_start_crashes = tables.fault_budgets.has_start_crashes
     if tables.pasts is not None:
         made.pasts = PastUpdater(tables.pasts.pasts, made.processes, made.states)
+    return made
+
+
+def with_lowering(tables: Tables, lowering: Any) -> Tables:
+    """Return new, empty tables like `tables`, whose nodes have that `Site.lowering`.
+
+    They have no symmetry, because the names of calls have none.
+    """
+    processes: list[Process] = []
+    for process in tables.processes:
+        if isinstance(process, NodeProcess):
+            site = process.site.copy()
+            site.lowering = lowering
+            processes.append(replace(process, site=site))
+        else:
+            processes.append(replace(process))
+    made = _like(tables, processes, tables.faults, symmetric=())
+    made.step_log = None  # Real coroutines repeat only real steps.
+    made.share_settings_of(tables)
     return made
 
 

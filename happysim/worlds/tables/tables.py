@@ -144,6 +144,15 @@ class Tables(LocalSteps):
         """Leave out the caches of handlers by field, which hold objects that cannot be pickled."""
         return vars(self) | {"first_states": None, "_runners": list(self.processes)}
 
+    def share_settings_of(self, other: Tables) -> None:
+        """Take over what a scenario and its searches have set in `other`, which have its shape."""
+        self.in_use = True
+        self.errors = other.errors
+        self.hidden_state = other.hidden_state
+        self.has_all_crashes = other.has_all_crashes
+        self.has_prefix = other.has_prefix
+        self.constrained = other.constrained
+
     @property
     def kernel_view(self) -> KernelView:
         """The local steps, for a kernel that manages inboxes itself."""
