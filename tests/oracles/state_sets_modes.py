@@ -70,7 +70,7 @@ def limited(
     start = Prover._start
     conclude = Prover._conclude
     is_full = Prover.is_full.fget
-    modes_of = modes._modes_of
+    modes_of = prover.modes_of
 
     def recording_start(self: Prover) -> None:
         record.provers.append(self)
@@ -100,7 +100,7 @@ def limited(
         patch.setattr(Prover, "_conclude", recording_conclude)
         patch.setattr(Prover, "is_full", property(must_stop))
         if name in (EXACT, LOOSE):
-            patch.setattr(modes, "_modes_of", some_modes)
+            patch.setattr(prover, "modes_of", some_modes)
         if name in (FREE, TRIED):
             _favour_free_mode(patch)
         if name == TRIED:

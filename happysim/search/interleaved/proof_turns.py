@@ -32,6 +32,10 @@ _SHARE_MIN, _SHARE_MAX = 1 / 2, 4
 # A small finite scenario needs a few bounds until one cuts nothing. If no other search can prove
 # it, the first of those shares applies up to this much work.
 _WORK_OF_SMALL_PROOF = SECOND // 10
+# No other search can prove a design that retries forever, and most such proofs are small. So it
+# gets this share up to this much work, although its first bounds cut something.
+_SHARE_FOR_RETRIES = 2
+_WORK_FOR_RETRIES = SECOND
 # Without `within`, the user may be after a bug. So that share then grows by one for this much work.
 _WORK_PER_SHARE = SECOND
 # After this part of the budget, it gives way to a breadth-first search that may end. With
@@ -148,6 +152,8 @@ class ProofTurns:
             due = self._due if self._is_ordered else self._due + spare
             if prover.has_resend and not self._is_ordered:
                 due = max(due, min(_SHARE_MIN * other_work, _WORK_OF_SMALL_PROOF))
+            if prover.may_prove_retries:
+                due = max(due, min(_SHARE_FOR_RETRIES * other_work, _WORK_FOR_RETRIES))
             yield from prover.advance(due)
             while prover.is_active and self._is_about_to_finish(prover, due):
                 yield from prover.advance(prover.work * (1 + _ADVANCE_STEP))

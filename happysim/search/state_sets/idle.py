@@ -19,7 +19,7 @@ NEEDS_MESSAGES = "it may be false while each node waits for a message in flight"
 NEVER_QUIESCENT = "no run has reached a quiescent state"
 IDLE_NOTE = info(
     "it holds whenever no node has a timer or an action, whatever is in flight; "
-    "whether each run becomes quiescent was not checked"
+    "runs that never become quiescent, or in which a client waits forever, were not looked for"
 )
 
 

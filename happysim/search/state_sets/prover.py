@@ -233,6 +233,11 @@ class Prover(CheckedSearch):
         return self._graph is not None and self._graph.has_resend
 
     @property
+    def may_prove_retries(self) -> bool:
+        """Whether it is looking for a proof for any number of retries; see `retries/`."""
+        return False
+
+    @property
     def has_bounded_proof(self) -> bool:
         """Whether it has finished a bound of its own."""
         return bool(self._bounded)

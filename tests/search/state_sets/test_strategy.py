@@ -16,8 +16,8 @@ from happysim import (
     eventually,
     explore,
     message,
+    no_deadlock,
     on,
-    quiescent,
     reachable,
     shrink,
     step_always,
@@ -98,7 +98,7 @@ def test_several_properties_share_a_search_and_each_has_its_own_verdict() -> Non
             {"within": lambda world: world["writer"].written <= world["disk"].value + 1},
             "not a condition on each node alone",
         ),
-        (quiescent(writer_and_disk)(confirmed_is_stored), {}, "quiescence"),
+        (no_deadlock(writer_and_disk), {}, "quiescence"),
         (always(partitioned)(confirmed_is_stored), {}, "has a partition"),
     ],
 )

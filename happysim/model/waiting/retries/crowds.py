@@ -155,12 +155,6 @@ class CrowdScheduler(NamingScheduler):
             self.release(name)
         return Locking(name, 0)
 
-    def _poll(self, index: int) -> tuple[bool, BaseException | None]:
-        wait = self._tasks[index].wait
-        if type(wait) is Locking and self._crowds.has_queued:
-            return not self._is_held(wait.name), None
-        return super()._poll(index)
-
     def _has_turn(self, index: int) -> bool:
         return self._crowds.has_ready or super()._has_turn(index)
 

@@ -96,13 +96,6 @@ class Lowering:
         self._run_numbers: dict[Frozen, int] = {}
         self._runs: list[Frozen] = []
 
-    def scheduler_class(self, kind: type) -> Any:
-        """Return the class that takes the steps of the nodes of the class `kind`."""
-        # Both modules import this one.
-        from happysim.model.waiting.retries import crowds, named_calls  # noqa: PLC0415
-
-        return crowds.CrowdScheduler if kind in self.crowds else named_calls.NamingScheduler
-
     def number_of_call(self, name: Hashable) -> int:
         """Return the number of the calls that have this `name`."""
         return self._names.setdefault(name, self._highest_call + len(self._names) + 1)

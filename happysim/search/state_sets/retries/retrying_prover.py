@@ -78,7 +78,7 @@ class RetryingProver(Prover):
     @property
     def _leader(self) -> LoweredProver | None:
         """The ladder's search, if it gets most of the work."""
-        if self._ladder is not None and self._can_climb and self._share == _SHARE:
+        if self._ladder is not None and self.may_prove_retries:
             return self._ladder.current
         return None
 
@@ -156,6 +156,10 @@ class RetryingProver(Prover):
     @property
     def has_resend(self) -> bool:
         return super().has_resend or (self._leader is not None and self._leader.has_resend)
+
+    @property
+    def may_prove_retries(self) -> bool:
+        return self._can_climb and self._share == _SHARE
 
     @property
     def has_bounded_proof(self) -> bool:

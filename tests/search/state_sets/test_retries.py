@@ -1,0 +1,246 @@
+"""Designs that retry forever are proved, and those that could tell the two lowerings apart are not."""
+
+from contextlib import suppress
+
+import pytest
+
+from happysim import (
+    Faults,
+    Node,
+    World,
+    action,
+    always,
+    check,
+    durable,
+    explore,
+    quiescent,
+    reachable,
+    remote,
+    state_sets,
+    step_always,
+)
+from happysim.faults import byzantine
+from happysim.invariants import Past
+from happysim.model.waiting.retries.crowds import CrowdScheduler
+from happysim.networks import ordered, tcp
+from tests.oracles import retries_designs as designs
+
+FAULTS = Faults(crashes=1, drops=1)
+ANY_RETRIES = "the proof covers any number of retries"
+
+
+class Database(Node):
+    owner: str | None = durable(None)
+    claims: int = durable(0)
+
+    @remote
+    def claim(self, host) -> bool:
+        self.owner = self.owner or host.sender
+        return self.owner == host.sender
+
+    @remote
+    def count(self, host) -> None:
+        self.claims += 1
+
+    @remote
+    def read(self, host) -> str | None:
+        return self.owner
+
+
+class Worker(Node):
+    has_won: bool | None = None
+
+    async def on_start(self, host):
+        self.has_won = await self.retry(host, "db", Database.claim())
+
+    async def retry(self, host, to, request):
+        while True:
+            try:
+                return await host.call(to, request, timeout=10)
+            except (TimeoutError, ConnectionError):
+                await host.sleep(1)
+
+
+class Gateway(Worker):
+    def on_start(self, host):
+        pass
+
+    @remote
+    async def forward(self, host) -> bool:
+        return await self.retry(host, "db", Database.claim())
+
+
+class Indirect(Worker):
+    async def on_start(self, host):
+        self.has_won = await self.retry(host, "gateway", Gateway.forward())
+
+
+class Rereader(Worker):
+    async def on_start(self, host):
+        await self.retry(host, "db", Database.read())
+        await self.retry(host, "db", Database.claim())
+        self.has_won = await self.retry(host, "db", Database.read()) == self.name
+
+
+class Counting(Worker):
+    async def on_start(self, host):
+        await self.retry(host, "db", Database.count())
+
+
+def workers(kind=Worker, faults=FAULTS, **options):
+    return World.of(Database("db"), kind("a"), kind("b"), faults=faults, **options)
+
+
+def behind_gateway():
+    return World.of(Database("db"), Gateway("gateway"), Indirect("a"), Worker("b"), faults=FAULTS)
+
+
+def one_winner(world):
+    return sum(bool(node.has_won) for node in world.nodes(Worker)) <= 1
+
+
+def owner_knows(world):
+    node = world["a"]
+    return node.has_won is None or node.has_won == (world["db"].owner == "a")
+
+
+def why_not(prop, **options):
+    """Return the notes of a short search for `prop`, which must have neither a proof nor a run."""
+    verdict = explore(prop.scenario, prop, by=state_sets(), max_worlds=3000, **options)[prop]
+    assert verdict.unknown
+    return " ".join((verdict.reason, *verdict.notes))
+
+
+def test_the_default_proves_a_loop_of_retries():
+    verdict = check(always(workers)(one_winner), workers=1)
+    assert verdict.holds
+    assert ANY_RETRIES in verdict.notes
+
+
+@pytest.mark.parametrize(
+    "prop",
+    [
+        always(behind_gateway)(one_winner),
+        always(workers, kind=Rereader)(owner_knows),
+        always(workers, network=ordered(), faults=Faults(crashes=1))(one_winner),
+        always(workers, network=tcp(), faults=Faults(resets=1))(one_winner),
+        step_always(behind_gateway)(lambda old, new: old["db"].owner in (None, new["db"].owner)),
+        quiescent(workers, faults=Faults())(lambda w: w["a"].has_won != w["b"].has_won),
+    ],
+    ids=["a callee that waits", "a second read", "ordered", "tcp", "steps", "quiescent"],
+)
+def test_it_proves(prop):
+    report = explore(prop.scenario, prop, by=state_sets())
+    assert report[prop].holds
+    assert ANY_RETRIES in report[prop].notes
+    assert not report.warnings
+
+
+def test_an_alarm_is_no_violation():
+    class Clock(Node):
+        is_odd: bool = False
+
+        @remote
+        def tick(self, host) -> bool:
+            self.is_odd = not self.is_odd
+            return self.is_odd
+
+    class Ticking(Node):
+        is_wrong: bool = False
+
+        async def on_start(self, host):
+            while True:
+                with suppress(TimeoutError):
+                    first = await host.call("clock", Clock.tick())
+                    self.is_wrong |= first == await host.call("clock", Clock.tick())
+                    await host.call("db", Database.read(), timeout=1)
+
+    prop = always(lambda: World.of(Clock("clock"), Database("db"), Ticking("a")))(
+        lambda world: not world["a"].is_wrong
+    )
+    assert "which attempt of a call" in why_not(prop)
+
+
+def test_a_bug_and_a_goal_have_real_runs_beside_a_proof():
+    safe = always(workers)(one_winner)
+    wrong = always(workers)(lambda world: not world["b"].has_won)
+    goal = reachable(workers)(lambda world: bool(world["a"].has_won))
+    report = explore(workers, safe, wrong, goal, by=state_sets())
+    assert report[safe].holds
+    assert workers().after(*report[wrong].schedule)["b"].has_won
+    assert workers().after(*report[goal].schedule)["a"].has_won
+
+
+def test_a_growing_counter_gets_a_bound_that_does_not_limit_the_calls():
+    prop = always(workers, kind=Counting, faults=Faults())(lambda world: world["db"].claims >= 0)
+    notes = why_not(prop)
+    assert "every `claims` of Database is at most" in notes
+    assert "open call" not in notes
+    assert check(prop, by=state_sets(), within=lambda world: world["db"].claims <= 3).holds
+
+
+def test_a_down_node_counts_as_quiescent():
+    prop = quiescent(workers)(lambda world: world["a"].has_won is not None)
+    assert not check(prop, by=state_sets(), max_worlds=3000).holds
+    assert check(prop, workers=1).broken
+
+
+def test_a_design_that_never_becomes_quiescent_is_not_proved():
+    class Polling(Worker):
+        async def on_start(self, host):
+            while True:
+                await self.retry(host, "db", Database.read())
+
+    prop = quiescent(workers, kind=Polling, faults=Faults())(one_winner)
+    assert "no run has reached a quiescent state" in why_not(prop)
+
+
+def has_log(world):
+    return world["server"].log is not None
+
+
+class Peeking(Worker):
+    @action(when=lambda self: len(self.awaiting) > 5)
+    def give_up(self, host):
+        self.has_won = True
+
+
+def with_liar():
+    return World.of(byzantine(Database)("db"), Worker("a"))
+
+
+timers = Past(0, lambda most, node: max(most, len(node.timers)), of=Worker)
+
+
+@pytest.mark.parametrize(
+    ("prop", "why"),
+    [
+        (always(workers)(lambda w: w["a"].open_calls < 1000), "it reads the timers, the open"),
+        (always(workers)(lambda w: len(w["a"].timers) < 9), "it reads the timers"),
+        (always(workers)(lambda w: len(w["a"].waiting_in("retry")) < 9), "the waiting runs"),
+        (always(workers)(timers.reader(lambda w: timers.of(w, "a") < 9)), "a history variable"),
+        (always(workers, kind=Peeking)(one_winner), "Peeking reads its own waits"),
+        (always(with_liar)(one_winner), "a Byzantine node"),
+        (always(designs.numbers)(has_log), "host.operation"),
+        (always(designs.cancelling)(has_log), "host.cancel"),
+        (always(designs.consuming)(has_log), "changes a field"),
+        (always(designs.two_sleeps, network=tcp(), faults=Faults(resets=1))(has_log), "pile up"),
+    ],
+)
+def test_it_declines(prop, why):
+    notes = why_not(prop)
+    assert "there is no proof for any number of retries" in notes
+    assert why in notes
+
+
+def test_it_declines_a_constraint_on_timers():
+    prop = always(workers)(one_winner)
+    why_not(prop, within=lambda world: len(world["a"].timers) < 9)
+
+
+def test_real_runs_withhold_an_unsound_proof(monkeypatch):
+    monkeypatch.setattr(CrowdScheduler, "_join_crowd", lambda self, number: None)
+    prop = always(designs.two_sleeps)(has_log)
+    report = explore(prop.scenario, prop, by=state_sets(), max_worlds=3000)
+    assert report[prop].unknown
+    assert any("This is a bug of happysim" in warning for warning in report.warnings)
