@@ -119,6 +119,12 @@ class DrawsTokenFirst(Lease):
         return True
 
 
+class LetsCounterExpire(Fenced):
+    async def free(self):
+        await self.ask("EXPIRE", "token", 365 * 24 * 3600)
+        await super().free()
+
+
 class SavesTokenLate(Lease):
     async def take(self):
         self.token = await super().take() and int(await self.ask("GET", "token") or 0) + 1

@@ -109,13 +109,14 @@ def test_without_expiry_only_the_scenarios_of_dead_holders_need_a_successor() ->
 
 def test_planned_runs_come_before_the_search_and_the_random_runs() -> None:
     suite = on_redis.CORRECT["token_from_incr"]()
-    assert [*dict.fromkeys(member.scenario.function.__name__ for member in suite)][:7] == [
+    assert [*dict.fromkeys(member.scenario.function.__name__ for member in suite)][:8] == [
         "simultaneous_start",
         "cut_off_holder",
         "killed_holder",
         "paused_holder",
         "late_release",
         "release_at_expiry",
+        "idle_lock",
         "two_clients",
     ]
 

@@ -49,6 +49,7 @@ PLANNED = [
     Canary("mutual_exclusion", "late_release", locks.FreesAnyLock, LOCKS, run=1),
     Canary("mutual_exclusion", "release_at_expiry", locks.FreesInTwoSteps, LOCKS, run=2),
     Canary("mutual_exclusion", "release_at_expiry", locks.FreesInFourSteps, LOCKS, run=4),
+    Canary("fencing_monotonic", "idle_lock", locks.LetsCounterExpire, LOCKS, run=1),
     Canary("never_stuck", "dead_holder", locks.SleepsThroughExpiry, ALL, run=1),
     Canary("never_stuck", "dead_holder", locks.SetsExpiryLater, LOCKS, run=3),
     Canary("fencing_unique", "pauses", locks.CountsInTwoSteps, LOCKS, run=3),

@@ -379,3 +379,34 @@ def test_a_worker_may_set_its_attribute_only_after_some_leases():
     verdict = check(suite(Calls(), WORKERS, worker=Late)["mutual_exclusion[simultaneous_start]"])
     assert verdict.unknown
     assert not any("vacuous" in note for note in verdict.notes)
+
+
+class ForgetsToken(Table):
+    def acquire(self, name):
+        if time.monotonic() > self.until + 10 * LEASE:
+            self.token = 0
+        return super().acquire(name)
+
+
+class Ticks(Calls):
+    async def run(self):
+        rpc.serve(self.table)
+        while True:
+            await asyncio.sleep(1)
+
+
+@slow
+@pytest.mark.parametrize("server", [Calls, Ticks])
+@pytest.mark.parametrize("kind", [Table, ForgetsToken])
+def test_a_lock_is_left_alone_even_if_its_server_has_a_timer(server, kind):
+    async def acquire(name):
+        token = await rpc.call("locks", "acquire", name, timeout=1)
+        return token and (name, token)
+
+    async def release(grant):
+        await call_release(grant[0])
+
+    clients = {"acquire": acquire, "release": release, "token": lambda grant: grant[1]}
+    verdict = check(suite(server(kind), clients)["fencing_monotonic[idle_lock]"])
+    assert verdict.broken == (kind is ForgetsToken)
+    assert not [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]

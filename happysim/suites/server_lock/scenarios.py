@@ -23,6 +23,11 @@ _PROGRAM_STEPS = 1200
 _PLANNED_STEPS = 2000
 # The most packets of an acquire or a release that get a run each. One that polls has no last one.
 _PACKETS = 12
+# The seconds for which the lock is left alone: more than a year, which is the longest usual expiry.
+_IDLE = 400 * 24 * 3600
+# The leases of a shorter wait before that. A server's or a client's timers may use up a run's steps
+# in the long one.
+_IDLE_LEASES = 25
 
 
 @dataclass(frozen=True)
@@ -235,6 +240,8 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
     long = _LONG_HOLD * expiry if expiry else 1.25 * patience
     # c2 waits for the whole hold. c3 comes at its end, because a waiter may miss a lapse.
     outwaited = [[(0.0, long, 0.0)], [(beat, beat, 0.0)], [(long - beat / 4, beat, 0.0)]]
+    arrivals = 0.0, min(_IDLE_LEASES * unit, _IDLE / 2), _IDLE
+    left_alone = [[(wait, beat, 0.0)] for wait in arrivals]
     staged = partial(Row, checks=safety, spans=usual, needs=of_lease, follows_first=True)
     # So that `brief` holds overlap with requests. It takes 128 of those to use up a lease.
     latency = beat / 16
@@ -272,6 +279,17 @@ def _sampled_rows(rules: Rules, options: Options) -> list[Row]:
             latency=beat / 4,
             openings=[slow_release],
             runs=_PACKETS,
+            is_early=True,
+        ),
+        staged(
+            "idle_lock",
+            _PLANNED_STEPS,
+            checks=[rules.monotonic],
+            plan=left_alone,
+            spans=[_IDLE, *usual],
+            needs=of_lock or ("" if rules.has_token else "token="),
+            openings=[Opening()],
+            runs=1,
             is_early=True,
         ),
         Row(
