@@ -120,13 +120,23 @@ def is_unstable(kind: Any) -> bool:
     return not (is_in_c(kind) or issubclass(kind, type) or is_protocol or schema_walker(kind))
 
 
-def unstable_in_sets(objects: Iterable[Any], known: Container[int]) -> list[type]:
-    """Return the classes whose addresses decide the order of a set among `objects`.
+def classes_in_sets(objects: Iterable[Any], known: Container[int]) -> set[type]:
+    """Return the classes whose hashes decide the order of a set among `objects`.
 
     Elements whose `id` is in `known` existed before the run, and are ignored.
     """
     sets = (each for each in objects if type(each) in (set, frozenset) and len(each) > 1)
-    kinds = {type(each) for held in sets for each in _hashed_parts(held) if _is_new(each, known)}
+    return {type(each) for held in sets for each in _hashed_parts(held) if _is_new(each, known)}
+
+
+def stays_unstable(kind: Any) -> bool:
+    """Return whether objects of `kind` are hashed by address, and cannot be given other hashes."""
+    is_by_address = kind.__hash__ is object.__hash__ and kind is not type(None)
+    return is_by_address and kind not in _IN_C and not is_unstable(kind)
+
+
+def unstable_among(kinds: set[type]) -> list[type]:
+    """Return the classes to stabilize, so that a set of objects of `kinds` has one order."""
     mocks = {each for kind in kinds for each in kind.__mro__ if each.__name__ == _MOCK}
     unstable = {
         each for each in kinds if each in _IN_C or (is_unstable(each) and not is_mock(each))

@@ -11,11 +11,10 @@ from typing import Any
 from weakref import ref
 
 from happysim.model.note import assumption
-from happysim.programs.errors import StartAgain
 from happysim.programs.frames import logged_kinds
 from happysim.programs.heap.fingerprint import HeapEncoder, hashed, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages, values_keyed_by
-from happysim.programs.heap.stable_hashes import numbering_of, unstable_in_sets
+from happysim.programs.heap.stable_hashes import numbering_of
 from happysim.programs.loop import Future, Pending, Task
 from happysim.programs.net.connection_numbers import Numbering
 from happysim.programs.packets import End
@@ -164,9 +163,8 @@ class Fingerprinter:
         """Record the details that are not part of the fingerprint, such as the order of sets."""
         instance, loop, isolation = self.instance, self.instance.loop, self.instance.isolation
         walk.finish()
-        if walk.orders and (kinds := unstable_in_sets(walk.kept, isolation.reachable.names)):
-            isolation.stabilize(kinds)
-            raise StartAgain
+        if walk.orders:
+            isolation.stabilize_sets(walk.kept)
         self.held = walk.kept
         self.incidentals = [walk.orders, numbering_of(instance.sandbox, walk.kept)]
         if loop.hashed:

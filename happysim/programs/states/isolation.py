@@ -114,6 +114,8 @@ class Isolation:
             late_imports.preparing.pop()
         # Whether a run has found that its event loop needs a thread of its own.
         self.needs_thread = False
+        # The names of the classes that were seen in a set, and stay hashed by address.
+        self.unordered: set[str] = set()
         self.loaded: set[str] = set()
         # The modules that exist outside of runs.
         self._modules = [*sys.modules.values()]
@@ -350,6 +352,14 @@ class Isolation:
         self.extend(partial(stable_hashes.stabilize, kinds))
         for each in _ALIVE:
             each.version += 1
+
+    def stabilize_sets(self, objects: list[Any]) -> None:
+        """Fix the order of the sets among a run's `objects`. May raise `StartAgain`."""
+        kinds = stable_hashes.classes_in_sets(objects, self.reachable.names)
+        self.unordered.update(kind.__name__ for kind in filter(stable_hashes.stays_unstable, kinds))
+        if unstable := stable_hashes.unstable_among(kinds):
+            self.stabilize(unstable)
+            raise StartAgain
 
     def extend(self, load: Callable[[], Any], module: ModuleType | None = None) -> Any:
         """Call `load`, which may import modules, outside the run, and return its result.

@@ -9,16 +9,17 @@ from __future__ import annotations
 
 import gc
 import sys
+from asyncio import BaseTransport
 from contextlib import suppress
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any
 from weakref import WeakSet, ref
 
-from happysim.programs.errors import StartAgain
 from happysim.programs.heap.fingerprint import Opaque
 from happysim.programs.heap.places import Items
-from happysim.programs.heap.stable_hashes import unstable_in_sets
 from happysim.programs.loop import Future, Task
+from happysim.programs.net.endpoint import Endpoint
+from happysim.programs.net.socket_api import Socket
 from happysim.programs.states.fingerprinter import FRAGILE, NOT_MISSED
 from happysim.programs.states.instance import Instance
 from happysim.programs.threads.fingerprint import paused, read_stack
@@ -26,6 +27,8 @@ from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import sandboxed
 
 _OF_CODE = (type, ModuleType, FrameType, CodeType)
+# The classes of ours that lead to a program's objects, such as the protocol of a connection.
+_HOLDERS = (Task, Future, Endpoint, Socket, BaseTransport)
 # The runs that may have an object which only weak references reach.
 HOLD_WEAKLY: WeakSet[Instance] = WeakSet()
 # A program's objects are walked after each of its first steps.
@@ -76,9 +79,7 @@ class RunWalks:
         targets = {*map(id, keep_weak_targets(instance, found))}.difference(old)
         if targets and not self._holds_weakly:
             self._holds_weakly = not targets.issubset(map(id, found))
-        if kinds := unstable_in_sets(found, old):
-            instance.isolation.stabilize(kinds)
-            raise StartAgain
+        instance.isolation.stabilize_sets(found)
         return len(found)
 
     def has_disturbed_loop(self, instance: Instance) -> bool:
@@ -113,7 +114,7 @@ def objects_of(instance: Instance) -> list[Any]:
     loop = instance.loop
     old = instance.isolation.reachable.names
     level = _changed_globals(instance)
-    level += loop.tasks, loop._ready, loop.pending
+    level += loop.tasks, loop._ready, loop.pending, loop.network.bound, loop.network.ends
     with suppress(Opaque):
         level += [value for thread in paused(loop.threads) for value in _stack_of(thread)]
     found: dict[int, Any] = {}
@@ -129,7 +130,7 @@ def objects_of(instance: Instance) -> list[Any]:
             found[address] = value
             if kind is FunctionType:
                 holders.append(value.__closure__)
-            elif kind in (Task, Future) or not str(kind.__module__).startswith("happysim."):
+            elif issubclass(kind, _HOLDERS) or not str(kind.__module__).startswith("happysim."):
                 holders.append(value)
         level = gc.get_referents(*holders)
     return list(found.values())

@@ -42,7 +42,7 @@ from happysim.programs.states.replay import (
     recorder,
     replay,
 )
-from happysim.programs.states.run_objects import RunWalks
+from happysim.programs.states.run_objects import RunWalks, objects_of
 from happysim.programs.states.state_size import size_of_state
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.watchdog import end_if_late
@@ -317,6 +317,7 @@ class TransitionCache:
         except StartAgain:
             raise
         except Exception as error:  # `Opaque`, or an error from inspecting an object
+            self.isolation.stabilize_sets(objects_of(fingerprinter.instance))
             cause = "; ".join([str(error), *task_texts(fingerprinter.instance.loop.tasks)])
             self._note_unmerged(f"holds an object that cannot be hashed ({cause})")
             return by_history(before, step_input, answers)
@@ -350,10 +351,16 @@ class TransitionCache:
         """
         if self._merge_count:
             return WrongMerge(self.config.name, how)
+        cause = "an address, on a __del__, or on randomness or state in a C library"
+        if self.isolation.unordered:
+            names = " or ".join(sorted(self.isolation.unordered))
+            cause = (
+                f"the order of a set of {names}, which follows addresses. Use a list or a dict, "
+                'or add a __hash__, or "__weakref__" to the __slots__'
+            )
         return RunsDiffer(
             f"program {self.config.name} is not deterministic: two runs with the same inputs "
-            f"differ: {how}. It may depend on an address, on a __del__, or on randomness or state "
-            "in a C library"
+            f"differ: {how}. It may depend on {cause}"
         )
 
     def encodings(self, path: Sequence[Move], last: int = 1) -> list[bytes | None]:
@@ -387,6 +394,7 @@ class TransitionCache:
         except StartAgain:
             raise
         except Exception:  # `_name` has noted it.
+            self.isolation.stabilize_sets(objects_of(instance))
             return None
         return fingerprinter.encoding
 

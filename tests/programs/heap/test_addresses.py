@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import builtins
+import pyexpat
 import random
 import sys
 import types
+from functools import partial
 from unittest import mock
 
 import pytest
 
-from happysim import program
+from happysim import DeterminismError, program
 from happysim.programs.heap import fingerprint
 from happysim.programs.heap.fingerprint import digest
 from properties.support.sizes import sized
@@ -89,6 +91,59 @@ def test_a_set_of_objects_has_one_order(name) -> None:
     table = {old: "found"}
     assert_one_outcome(main)
     assert table[old] == "found"
+
+
+def test_a_set_has_one_order_beside_an_object_that_cannot_be_hashed() -> None:
+    kind = library_class("Member")
+
+    async def main():
+        parser = pyexpat.ParserCreate()
+        made = [kind() for _ in range(9)]
+        held = set(made)
+        await race()
+        return parser.buffer_text, *map(made.index, held)
+
+    assert len(outcomes_of(main) | outcomes_of(main)) == 1
+    assert hash_is_replaced(kind)
+
+
+def library_class(name):
+    """Return a new class that is not the user's, because those get stable hashes in advance."""
+    return type(name, (), {"__module__": "json"})
+
+
+def hash_is_replaced(kind) -> bool:
+    return kind.__hash__ is not object.__hash__
+
+
+def test_a_set_that_only_a_listening_socket_holds_has_one_order() -> None:
+    kind = library_class("Guest")
+
+    async def main():
+        parser = pyexpat.ParserCreate()
+        await asyncio.get_running_loop().create_server(partial(print, {kind(), kind()}), port=80)
+        await race()
+        return parser.buffer_text
+
+    assert verdict_on(program("main", main)).holds
+    assert hash_is_replaced(kind)
+
+
+def test_the_error_names_a_class_whose_sets_cannot_be_given_one_order() -> None:
+    class Slotted:
+        __slots__ = ()
+
+    async def main():
+        parser = pyexpat.ParserCreate()
+        made = [Slotted() for _ in range(1000)]
+        held = set(made)
+        await race()
+        await asyncio.sleep(1 + hash(tuple(map(made.index, held))) % 10_000)
+        await race()
+        return parser.buffer_text
+
+    with pytest.raises(DeterminismError, match="the order of a set of Slotted"):
+        verdict_on(program("main", main))
 
 
 @pytest.mark.slow
