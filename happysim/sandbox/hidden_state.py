@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 import gc
+import logging
 import reprlib
 import sys
 from collections import deque
@@ -18,6 +19,7 @@ from contextvars import ContextVar
 from functools import cached_property, lru_cache, partial
 from itertools import count, cycle
 from opcode import opmap
+from pathlib import PurePath
 from threading import local
 from types import (
     BuiltinFunctionType,
@@ -28,12 +30,12 @@ from types import (
     ModuleType,
     SimpleNamespace,
 )
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from happysim.errors import DeterminismError
 from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.class_cache import cache_by_node_class
-from happysim.sandbox.cpython import ATOMS, attributes_of, names_in
+from happysim.sandbox.cpython import ATOMS, attributes_of, names_in, slots_of
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
@@ -55,25 +57,51 @@ _OUR_ATTRIBUTES = {HANDLES.attribute, "__wrapped__"}
 # A dataclass's `__repr__` is wrapped by a recursion guard, which has a set of running calls.
 _WRAPPERS_OF_REPR = dataclasses.__file__, reprlib.__file__
 _OURS = "happysim."
-# For each variable, by its description: a function that reads its current value.
-_Places = dict[str, Callable[[], Any]]
+# Standard classes that write to their own attributes in a mere read, with those attributes. In a
+# user's subclass they are as opaque as in the class itself, and only the added ones are compared.
+_OF_STANDARD_BASES: dict[type, Collection[str]] = {
+    logging.Logger: vars(logging.Logger("")),
+    PurePath: slots_of(PurePath),
+}
+# In `allows=`, this and the name of a place exempt only that place.
+ONE_PLACE = "state:"
+
+
+class Place(NamedTuple):
+    """A variable outside a node's fields: its `name` for `allows=`, and its `text` for errors."""
+
+    name: str
+    text: str
+
+
+class Change(NamedTuple):
+    """A change to `place`, which the methods of the class `kind` reach."""
+
+    kind: type
+    place: Place
+
+
+# For each variable: a function that reads its current value.
+_Places = dict[Place, Callable[[], Any]]
 
 
 class HiddenState:
     """A snapshot of the globals and other non-field state that the node classes `kinds` reach.
 
     Only the user's code is followed, as `ownership` defines it: libraries keep caches of their own.
+    The places that `allows` names may change.
 
     Attributes:
         guards_steps: Whether each new step is made by `guarded`, which is slow.
     """
 
-    def __init__(self, kinds: Collection[type], ownership: Ownership) -> None:
+    def __init__(
+        self, kinds: Collection[type], ownership: Ownership, allows: Collection[str]
+    ) -> None:
         self.kinds, self._ownership = tuple(kinds), ownership
+        self._allows = allows
         self._places = {kind: places_of(kind, ownership) for kind in kinds}
-        self._before = {
-            kind: _summaries(places, ownership) for kind, places in self._places.items()
-        }
+        self._before = {kind: self._summaries(kind) for kind in self._places}
         self.guards_steps = False
         self._undo: list[Undo] | None = None
 
@@ -81,17 +109,30 @@ class HiddenState:
         """Yield the description and the present value of each global or other place."""
         for places in self._places.values():
             for place, look in places.items():
-                yield place, look()
+                yield place.text, look()
 
-    def changed(self) -> str:
-        """Describe the first change since this record was made, or return "" if there is none."""
+    def _summaries(self, kind: type) -> dict[Place, Any]:
+        left = [_PARTS_MAX]
+        values = [
+            (place, look())
+            for place, look in self._places[kind].items()
+            if ONE_PLACE + place.name not in self._allows
+        ]
+        # Functions, classes and modules are ignored, because a module may be imported lazily.
+        return {
+            place: None if type(value) in _CODE else _summary(value, left, self._ownership)
+            for place, value in values
+        }
+
+    def changed(self) -> Change | None:
+        """Return the first change since this record was made, if there is one."""
         for kind, before in self._before.items():
-            after = _summaries(self._places[kind], self._ownership)
+            after = self._summaries(kind)
             if after != before:
                 places = [*before, *after]
                 place = next(each for each in places if after.get(each) != before.get(each))
-                return f"{kind.__name__} changes {place}"
-        return ""
+                return Change(kind, place)
+        return None
 
     def save(self) -> None:
         """Prepare for `restore`, because handlers will run in states that may be unreachable."""
@@ -133,24 +174,15 @@ class HiddenState:
                 raise hidden_state_error(change)
 
 
-def hidden_state_error(change: str) -> DeterminismError:
-    """Return the error for a `change` that `HiddenState.changed` has described."""
+def hidden_state_error(change: Change) -> DeterminismError:
+    """Return the error for a `change` that `HiddenState.changed` has found."""
+    kind, place = change
     return DeterminismError(
-        f"{change}: state outside a node's fields is not saved or restored by the search, so "
-        "verdicts could be wrong. Declare a field, or for an adopted object set an attribute "
-        "in its constructor; or, if no behaviour depends on it, as with a cache, write "
-        'World.of(..., allows=["state"])'
+        f"{kind.__name__} changes {place.text}: state outside a node's fields is not saved or "
+        "restored by the search, so verdicts could be wrong. Declare a field, or for an adopted "
+        "object set an attribute in its constructor; or, if no behaviour depends on it, as with a "
+        f'cache, write World.of(..., allows=["{ONE_PLACE}{place.name}"])'
     )
-
-
-def _summaries(places: _Places, ownership: Ownership) -> dict[str, Any]:
-    left = [_PARTS_MAX]
-    values = [(place, look()) for place, look in places.items()]
-    # Functions, classes and modules are ignored, because a module may be imported lazily.
-    return {
-        place: None if type(each) in _CODE else _summary(each, left, ownership)
-        for place, each in values
-    }
 
 
 @cache_by_node_class
@@ -172,7 +204,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
             # Caching is allowed, but mutating a cached result is not.
             if _is_followed(value.__module__, ownership):
                 look = partial(_mutated_results, value, ownership)
-                found[f"the cache of `{value.__qualname__}`"] = look
+                found[Place(value.__name__, f"the cache of `{value.__qualname__}`")] = look
             pending.append(value.__wrapped__)
         elif not isinstance(value, (type, FunctionType)):
             if id(value) not in holders and len(holders) < _PARTS_MAX:
@@ -212,9 +244,11 @@ def _in_class(kind: type, found: _Places) -> list[Any]:
     """
     attributes = _attributes(kind)
     for name in attributes:
-        found[f"{kind.__name__}.{name}"] = Attribute(kind, name)
+        dotted = f"{kind.__name__}.{name}"
+        found[Place(dotted, dotted)] = Attribute(kind, name)
     # This also detects attributes that are added later.
-    found[f"the attributes of {kind.__name__}"] = lambda: list(_attributes(kind))
+    names = Place(kind.__name__, f"the attributes of {kind.__name__}")
+    found[names] = lambda: list(_attributes(kind))
     values = [each for each in vars(kind).values() if type(each) in _CODE]
     values += attributes.values()
     marked = [handles for each in values for handles in HANDLES.of(each)]
@@ -239,23 +273,25 @@ def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list
     assigns = opmap["STORE_GLOBAL"] in function.__code__.co_code[::2]
     for name in sorted(names if assigns else names & known.keys()):
         values.append(known.get(name))
-        found[f"the global `{name}` of {known.get('__name__')}"] = Global(known, name)
+        found[Place(name, f"the global `{name}` of {known.get('__name__')}")] = Global(known, name)
         if isinstance(values[-1], ModuleType) and _is_followed(values[-1].__name__, ownership):
             inside = vars(known[name])
             for each in names & inside.keys():
                 values.append(inside[each])
-                found[f"the global `{each}` of {known[name].__name__}"] = Global(inside, each)
+                place = Place(each, f"the global `{each}` of {known[name].__name__}")
+                found[place] = Global(inside, each)
     if "decimal" in sys.modules and not names.isdisjoint(("getcontext", "setcontext")):
-        found["the context of `decimal`"] = _decimal_context
+        found[Place("decimal", "the context of `decimal`")] = _decimal_context
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         look = Attribute(cell, "cell_contents")
         values.append(look())
-        found[f"`{name}` in the closure of {where}"] = look
+        found[Place(name, f"`{name}` in the closure of {where}")] = look
     if vars(function).keys() - _OUR_ATTRIBUTES:
-        found[f"the attributes of {where}"] = partial(dict, vars(function))
+        place = Place(function.__name__, f"the attributes of {where}")
+        found[place] = partial(dict, vars(function))
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     if any(type(each) not in ATOMS for each in defaults):
-        found[f"a default argument of {where}"] = partial(list, defaults)
+        found[Place(function.__name__, f"a default argument of {where}")] = partial(list, defaults)
         values += defaults
     return values
 
@@ -291,11 +327,14 @@ def _mutated_results(cached: Any, ownership: Ownership) -> list[Any]:
 
 
 def _fields(value: Any, kind: type) -> list[Any]:
-    """Return the names and values of the attributes of `value`, without cached properties."""
+    """Return the names and values of the attributes of `value`, without caches."""
     fields = attributes_of(value)
     lazy = {name for name in fields if type(getattr(kind, name, None)) is cached_property}
     if issubclass(kind, enum.Flag):
         lazy.add("_inverted_")
+    for base, names in _OF_STANDARD_BASES.items():
+        if issubclass(kind, base):
+            lazy.update(names)
     return [part for pair in fields.items() if pair[0] not in lazy for part in pair]
 
 
@@ -332,6 +371,8 @@ def _parts(value: Any, ownership: Ownership) -> list[Any] | None:
         return list(value)
     if kind in _PARTS_OF:
         return _PARTS_OF[kind](value)
+    if issubclass(kind, PurePath):  # Its text is the state that `_fields` leaves out.
+        return [PurePath.__str__(value), *_fields(value, kind)]
     if kind in (local, SimpleNamespace) or _is_followed(kind.__module__, ownership):
         return _fields(value, kind)
     is_iterator = kind.__module__ == "builtins" and hasattr(kind, "__length_hint__")

@@ -141,7 +141,8 @@ class World(WorldQueries, WorldValue):
                 several such tuples.
             allows: The kinds of side effects that handlers may have because no behaviour depends on
                 them: `"time"`, `"chance"` (randomness), `"files"`, `"network"`, `"processes"`,
-                `"threads"` and `"state"` (outside the fields). `"unconfirmed-handlers"` and
+                `"threads"` and `"state"` (outside the fields). `"state:hits"` exempts only the
+                global `hits`, and the error gives each such name. `"unconfirmed-handlers"` and
                 `"unconfirmed-proofs"` waive the second witness of handlers that wait, and of proofs
                 over sets of states. The verdict notes each of these assumptions.
             timing: Bounds on latency and clocks. With them, timers keep their delays in a search,

@@ -9,7 +9,10 @@ import enum
 import functools
 import importlib
 import itertools
+import logging
+import pathlib
 import random
+import re
 from collections.abc import Callable, Iterator
 from pkgutil import walk_packages
 from typing import Any
@@ -363,7 +366,7 @@ def test_the_constructor_that_happysim_gives_a_node_is_not_watched() -> None:
         count: int = 0
 
     places = places_of(Plain, Ownership.of(Plain))
-    assert [*places] == ["Plain.count", "the attributes of Plain"]
+    assert [place.text for place in places] == ["Plain.count", "the attributes of Plain"]
 
 
 def test_inverting_a_flag_changes_no_hidden_state() -> None:
@@ -379,3 +382,52 @@ def test_inverting_a_flag_changes_no_hidden_state() -> None:
             self.may_write = Access.WRITE in ~Access.READ
 
     assert check(always(lambda: World.of(Guard("a")))(lambda world: True)).holds
+
+
+def check_handler(handler: Callable[[], object], allows: tuple[str, ...] = ()) -> Any:
+    class Calls(Node):
+        @on(Go)
+        def go(self, host: Host, sender: str, message: Go) -> None:
+            handler()
+
+    def world() -> World:
+        return World.of(Calls("a"), Sender("s"), allows=allows)
+
+    return check(always(world)(lambda world: True))
+
+
+class CountingLogger(logging.Logger):
+    def __init__(self, name: str) -> None:
+        super().__init__(name, logging.ERROR)
+        self.traced = 0
+
+    def trace(self, text: str) -> None:
+        self.traced += 1
+
+
+def test_the_caches_of_a_standard_base_are_not_hidden_state() -> None:
+    class Folder(pathlib.PurePosixPath): ...
+
+    log = CountingLogger("server")
+    folder = Folder("a", "b")
+    assert check_handler(lambda: log.info("%s %s", str(folder), hash(folder))).holds
+
+
+def test_what_a_subclass_adds_to_a_logger_is_hidden_state() -> None:
+    log = CountingLogger("server")
+    with pytest.raises(DeterminismError, match="changes `log`"):
+        check_handler(lambda: log.trace("a step"))
+
+
+def test_the_advice_allows_one_variable_and_keeps_the_others_guarded() -> None:
+    hits: list[int] = []
+    votes: list[int] = []
+    with pytest.raises(DeterminismError, match=re.escape('allows=["state:hits"]')):
+        check_handler(lambda: hits.append(1))
+
+    verdict = check_handler(lambda: hits.append(1), ("state:hits",))
+    assert verdict.holds
+    assert verdict.notes == ("assuming that no handler depends on state:hits",)
+
+    with pytest.raises(DeterminismError, match="changes `votes`"):
+        check_handler(lambda: (hits.append(1), votes.append(1)), ("state:hits",))

@@ -14,7 +14,7 @@ from weakref import WeakKeyDictionary
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
-from happysim.sandbox.hidden_state import HiddenState, hidden_state_error
+from happysim.sandbox.hidden_state import Change, HiddenState, hidden_state_error
 from happysim.sandbox.older_threads import describe_sharing, footprint_of, older_threads
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
@@ -23,7 +23,9 @@ from happysim.spec.scenario import Scenario
 from happysim.worlds.tables.tables import Tables
 
 # For each scenario whose handlers changed hidden state: its node classes, and the change.
-_CHANGES: WeakKeyDictionary[Callable[..., Any], tuple[tuple[type, ...], str]] = WeakKeyDictionary()
+_CHANGES: WeakKeyDictionary[Callable[..., Any], tuple[tuple[type, ...], Change]] = (
+    WeakKeyDictionary()
+)
 
 
 def ownership_of(scenario: Scenario, tables: Tables, properties: Iterable[Property]) -> Ownership:
@@ -52,7 +54,7 @@ def record_hidden_state(
         kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in tables.nodes))
         if earlier is None or earlier.kinds != kinds:
             ownership = ownership_of(scenario, tables, properties)
-            earlier = HiddenState(kinds, ownership)
+            earlier = HiddenState(kinds, ownership, tables.allows)
             if "threads" not in tables.allows:
                 _reject_older_threads(kinds, ownership)
             guard_in_memory_databases(earlier, earlier.values())
@@ -88,7 +90,7 @@ def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
     changed = hidden.changed()
     if changed:
         _CHANGES[scenario.function] = hidden.kinds, changed
-    kinds, changed = _CHANGES.get(scenario.function, ((), ""))
+    kinds, changed = _CHANGES.get(scenario.function, ((), None))
     if changed and kinds == hidden.kinds:
         raise hidden_state_error(changed)
 
