@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from happysim.search.exhaustive.outlook import unbounded_sends
+from happysim.search.state_sets.sizes import is_of_calls
 from happysim.spec.bounded_proof import NO_PROOF, bounded_proof_of
 from happysim.spec.budget import Budget, Outlook
-from happysim.spec.missing_proof import MissingProof, Remedy
+from happysim.spec.missing_proof import Growing, MissingProof, Remedy, UnprovedRetries
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
@@ -31,7 +32,8 @@ def _main_cause(verdict: Unknown, report: Report, budget: Budget) -> MissingProo
     if budget.is_near_end and not budget.keeps_growing and not resend:
         return MissingProof("the budget ran out as the search neared its end", Remedy.LIFT_BUDGET)
     if budget.growing.text:
-        return _for_growth(budget.growing.text, resend, verdict.of.sort)
+        for_retries = _for_retries(verdict, budget.growing)
+        return for_retries or _for_growth(budget.growing.text, resend, verdict.of.sort)
     if budget.outlook is Outlook.ENDLESS:
         if resend:
             return MissingProof(resend, Remedy.LIMIT_RESENDS)
@@ -39,6 +41,23 @@ def _main_cause(verdict: Unknown, report: Report, budget: Budget) -> MissingProo
     if budget.keeps_growing is False and not resend:
         return MissingProof("the model seems finite but too large", Remedy.SHRINK)
     return MissingProof("the model is too large, and may be infinite", Remedy.SHRINK)
+
+
+def _for_retries(verdict: Unknown, growing: Growing) -> MissingProof | None:
+    """Return the cause if calls keep growing, which by itself does not prevent a proof."""
+    details = [note.detail for note in verdict.notes if isinstance(note.detail, UnprovedRetries)]
+    if not details or growing.text == growing.text_without_calls:
+        return None
+    if obstacle := details[0].obstacle:
+        return MissingProof(f"{growing.text}, and {obstacle}", Remedy.LIMIT_GROWTH)
+    if growing.text_without_calls:
+        return MissingProof(growing.text_without_calls, Remedy.LIMIT_GROWTH)
+    cause = "with any number of retries the model is too large"
+    proof = bounded_proof_of(verdict)
+    fields = [limit.field for limit in proof.limits if not is_of_calls(limit)] if proof else []
+    if fields:
+        cause += f", or {' or '.join(dict.fromkeys(fields))} keeps growing"
+    return MissingProof(cause, Remedy.SHRINK)
 
 
 def _for_growth(growth: str, resend: str, sort: Sort) -> MissingProof:

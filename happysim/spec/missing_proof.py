@@ -5,6 +5,7 @@ from __future__ import annotations
 import enum
 from typing import NamedTuple
 
+from happysim.model.note import Note, NoteKind
 from happysim.spec.bounded_proof import BoundedProof
 
 
@@ -14,10 +15,29 @@ class Growing(NamedTuple):
     Attributes:
         text: A clause that names them, such as "`term` keeps growing", or "" if there are none.
         bound: Small limits for all of them, if they have sizes. Nothing is proved within it yet.
+        text_without_calls: Like `text`, without the open calls and the runs that wait.
     """
 
     text: str = ""
     bound: BoundedProof | None = None
+    text_without_calls: str = ""
+
+
+class UnprovedRetries(NamedTuple):
+    """The `Note.detail` that says why there is no proof for any number of retries.
+
+    Attributes:
+        obstacle: That reason as a clause, or "" if the search for such a proof has not finished.
+    """
+
+    obstacle: str
+
+    @property
+    def note(self) -> Note:
+        """The note on a verdict."""
+        reason = self.obstacle or "its search has not finished"
+        text = f"there is no proof for any number of retries, because {reason}"
+        return Note(NoteKind.INFO, text, detail=self)
 
 
 class Remedy(enum.StrEnum):

@@ -194,6 +194,30 @@ def test_another_cause_is_named(scenario, cause, remedy):
     assert Row.loads(row.dumps()).missing_proof == missing
 
 
+class CountingRetrier(Retrier):
+    calls: int = 0
+
+    @action
+    def count(self, host):
+        self.calls += 1
+
+
+@pytest.mark.parametrize(
+    ("kind", "holds", "cause"),
+    [
+        (
+            Retrier,
+            lambda world: world["node"].open_calls >= 0,
+            "the open calls of Retrier keep growing, and it reads the timers, the open calls",
+        ),
+        (CountingRetrier, lambda world: True, "`calls` of CountingRetrier keeps growing$"),
+    ],
+)
+def test_retries_are_blamed_only_if_no_proof_can_cover_them(kind, holds, cause):
+    prop = always(scenario_with(kind))(holds)
+    assert re.match(cause, budget_sample_of(report_on(prop, seconds=1)[prop]).missing_proof.cause)
+
+
 def test_resends_are_named_beside_growth_if_they_too_rule_out_a_proof():
     def scenario():
         return World.of(Repeater("node"), Store("store"), Talker("talker"))

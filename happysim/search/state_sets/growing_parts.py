@@ -18,7 +18,7 @@ from happysim.search.state_sets.endless_growth import GreedyRun, region_and_star
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.modes import declining_hangs
-from happysim.search.state_sets.sizes import OPEN_CALLS, RUNS, Quantity
+from happysim.search.state_sets.sizes import Quantity, is_of_calls
 from happysim.spec.bounded_proof import Limit
 from happysim.spec.missing_proof import Growing
 from happysim.worlds.views.view import views_of
@@ -49,7 +49,8 @@ def _growing_in(search: CheckedSearch) -> Growing:
     if run.growth().may_be_finite:
         return Growing()
     if not run.growing():
-        return Growing(_changing_text(graph, run.visited))
+        text = _changing_text(graph, run.visited)
+        return Growing(text, text_without_calls=text)
     growth = Growth.uniform(run.sizes, [graph.states_of(start)])
     limits = _limits_in(run, growth)
     for _ in range(_RUNS_MAX - 1):
@@ -59,7 +60,8 @@ def _growing_in(search: CheckedSearch) -> Growing:
             break
         limits = _limits_in(run, growth) | limits
     bound = bounded_proof(search.scenario, replace(growth, allowed=limits), limits)
-    return Growing(_growing_text(bound.limits), bound)
+    others = [limit for limit in bound.limits if not is_of_calls(limit)]
+    return Growing(_growing_text(bound.limits), bound, _growing_text(others) if others else "")
 
 
 def _limits_in(run: GreedyRun, growth: Growth) -> dict[Quantity, int]:
@@ -76,8 +78,7 @@ def _growing_text(limits: Sequence[Limit]) -> str:
     names = [*dict.fromkeys(limit.field for limit in limits)]
     if not names:  # A node that is upgraded has no `Limit`.
         return "a field keeps growing"
-    root = limits[0].path[0]
-    is_plural = len(names) > 1 or root == OPEN_CALLS or root.endswith(RUNS)
+    is_plural = len(names) > 1 or is_of_calls(limits[0])
     return f"{_listed(names)} {'keep' if is_plural else 'keeps'} growing"
 
 

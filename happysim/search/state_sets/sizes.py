@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from happysim.model.node import Node
 from happysim.search.state_sets.local_graph import LocalGraph
-from happysim.spec.bounded_proof import ITEMS, VALUES
+from happysim.spec.bounded_proof import ITEMS, VALUES, Limit
 from happysim.worlds.views.view import views_of
 from happysim.worlds.world import World
 
@@ -53,6 +53,12 @@ class Quantity(NamedTuple):
 def is_of_waits(quantity: Quantity) -> bool:
     """Return whether `quantity` is of the calls, the runs or the locals of handlers that wait."""
     return quantity.path[0] not in quantity.kind.happysim_fields
+
+
+def is_of_calls(limit: Limit) -> bool:
+    """Return whether `limit` is on a number of open calls or of runs that wait."""
+    root, *inner = limit.path
+    return root == OPEN_CALLS or (root.endswith(RUNS) and not inner)
 
 
 class Sizes:

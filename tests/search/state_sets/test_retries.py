@@ -1,6 +1,7 @@
 """Designs that retry forever are proved, and those that could tell the two lowerings apart are not."""
 
 from contextlib import suppress
+from dataclasses import replace
 
 import pytest
 
@@ -23,6 +24,8 @@ from happysim.faults import byzantine
 from happysim.invariants import Past
 from happysim.model.waiting.retries.crowds import CrowdScheduler
 from happysim.networks import ordered, tcp
+from happysim.search.runs.work import SECOND
+from happysim.search.state_sets.provers import prover_for
 from tests.oracles import retries_designs as designs
 
 FAULTS = Faults(crashes=1, drops=1)
@@ -91,8 +94,9 @@ def workers(kind=Worker, faults=FAULTS, **options):
     return World.of(Database("db"), kind("a"), kind("b"), faults=faults, **options)
 
 
-def behind_gateway():
-    return World.of(Database("db"), Gateway("gateway"), Indirect("a"), Worker("b"), faults=FAULTS)
+def behind_gateway(faults=FAULTS, **options):
+    nodes = Database("db"), Gateway("gateway"), Indirect("a"), Worker("b")
+    return World.of(*nodes, faults=faults, **options)
 
 
 def one_winner(world):
@@ -104,11 +108,16 @@ def owner_knows(world):
     return node.has_won is None or node.has_won == (world["db"].owner == "a")
 
 
-def why_not(prop, **options):
-    """Return the notes of a short search for `prop`, which must have neither a proof nor a run."""
-    verdict = explore(prop.scenario, prop, by=state_sets(), max_worlds=3000, **options)[prop]
-    assert verdict.unknown
-    return " ".join((verdict.reason, *verdict.notes))
+def says(prop, text, **options):
+    """Return the notes of a search for `prop` once they contain `text`. It must decide nothing."""
+    prover = prover_for(prop.scenario, [prop], replace(prop.scenario.bounds, **options))
+    for _ in range(30):
+        for _ in prover.advance(prover.work + SECOND // 5):
+            assert prop not in prover.proved | prover.found
+        notes = " ".join((prover.obstacle(prop), *prover.notes_on(prop, {})))
+        if text in notes:
+            return notes
+    pytest.fail(f"{text!r} is not in {notes!r}")
 
 
 def test_the_default_proves_a_loop_of_retries():
@@ -145,20 +154,21 @@ def test_an_alarm_is_no_violation():
             self.is_odd = not self.is_odd
             return self.is_odd
 
+        @remote
+        def read(self, host) -> bool:
+            return self.is_odd
+
     class Ticking(Node):
         is_wrong: bool = False
 
         async def on_start(self, host):
             while True:
+                is_odd = await host.call("clock", Clock.tick())
                 with suppress(TimeoutError):
-                    first = await host.call("clock", Clock.tick())
-                    self.is_wrong |= first == await host.call("clock", Clock.tick())
-                    await host.call("db", Database.read(), timeout=1)
+                    self.is_wrong |= is_odd != await host.call("clock", Clock.read(), timeout=1)
 
-    prop = always(lambda: World.of(Clock("clock"), Database("db"), Ticking("a")))(
-        lambda world: not world["a"].is_wrong
-    )
-    assert "which attempt of a call" in why_not(prop)
+    prop = always(lambda: World.of(Clock("clock"), Ticking("a")))(lambda w: not w["a"].is_wrong)
+    assert says(prop, "which attempt of a call")
 
 
 def test_a_bug_and_a_goal_have_real_runs_beside_a_proof():
@@ -173,8 +183,7 @@ def test_a_bug_and_a_goal_have_real_runs_beside_a_proof():
 
 def test_a_growing_counter_gets_a_bound_that_does_not_limit_the_calls():
     prop = always(workers, kind=Counting, faults=Faults())(lambda world: world["db"].claims >= 0)
-    notes = why_not(prop)
-    assert "every `claims` of Database is at most" in notes
+    notes = says(prop, "`claims` of Database is at most 3")
     assert "open call" not in notes
     assert check(prop, by=state_sets(), within=lambda world: world["db"].claims <= 3).holds
 
@@ -192,7 +201,7 @@ def test_a_design_that_never_becomes_quiescent_is_not_proved():
                 await self.retry(host, "db", Database.read())
 
     prop = quiescent(workers, kind=Polling, faults=Faults())(one_winner)
-    assert "no run has reached a quiescent state" in why_not(prop)
+    assert says(prop, "no run has reached a quiescent state")
 
 
 def has_log(world):
@@ -206,7 +215,7 @@ class Peeking(Worker):
 
 
 def with_liar():
-    return World.of(byzantine(Database)("db"), Worker("a"))
+    return World.of(byzantine(Database, silent=1)("db"), Worker("a"))
 
 
 timers = Past(0, lambda most, node: max(most, len(node.timers)), of=Worker)
@@ -224,18 +233,17 @@ timers = Past(0, lambda most, node: max(most, len(node.timers)), of=Worker)
         (always(designs.numbers)(has_log), "host.operation"),
         (always(designs.cancelling)(has_log), "host.cancel"),
         (always(designs.consuming)(has_log), "changes a field"),
-        (always(designs.two_sleeps, network=tcp(), faults=Faults(resets=1))(has_log), "pile up"),
+        (always(behind_gateway, network=tcp(), faults=Faults(resets=1))(one_winner), "pile up"),
     ],
 )
 def test_it_declines(prop, why):
-    notes = why_not(prop)
-    assert "there is no proof for any number of retries" in notes
-    assert why in notes
+    assert "there is no proof for any number of retries" in says(prop, why)
 
 
 def test_it_declines_a_constraint_on_timers():
     prop = always(workers)(one_winner)
-    why_not(prop, within=lambda world: len(world["a"].timers) < 9)
+    why = "the state constraint reads the timers"
+    assert says(prop, why, within=lambda world: len(world["a"].timers) < 9)
 
 
 def test_real_runs_withhold_an_unsound_proof(monkeypatch):

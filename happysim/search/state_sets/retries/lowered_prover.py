@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 
 from happysim.model.waiting.retries.lowering import Naming
 from happysim.model.waiting.retries.runs import Place
-from happysim.search.state_sets.attempt import Attempt
+from happysim.search.state_sets.attempt import Attempt, is_alarm
 from happysim.search.state_sets.extent import Extent
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.model import Mode
@@ -58,6 +58,14 @@ class LoweredProver(Prover):
 
     def _obstacle_of(self, prop: Property) -> str:
         return difference_for(prop) or super()._obstacle_of(prop)
+
+    def obstacle(self, prop: Property) -> str:
+        obstacle = super().obstacle(prop)
+        if not obstacle or self._modes is None:
+            return obstacle
+        # An alarm says more than the limit at which another mode has given up after it.
+        reasons = (given_up.get(prop, "") for given_up in self._modes.given_up.values())
+        return next(filter(is_alarm, reasons), obstacle)
 
     def _after_turn(self, attempts: Sequence[Attempt]) -> None:
         assert isinstance(self._graph, LoweredGraph)

@@ -17,6 +17,7 @@ from happysim.search.state_sets.retries.ladder import Ladder
 from happysim.search.state_sets.retries.lowered_prover import LoweredProver
 from happysim.search.state_sets.widening import Widening
 from happysim.search.vacuity.reached import Reached
+from happysim.spec.missing_proof import UnprovedRetries
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -184,15 +185,17 @@ class RetryingProver(Prover):
         return own
 
     def notes_on(self, prop: Property, verdicts: Mapping[Property, Verdict]) -> tuple[Note, ...]:
-        # Its bound is the better one, because it does not limit the calls.
-        for search in reversed(self._lowered):
-            if search.can_offer_bound(prop):
-                return search.notes_on(prop, verdicts)
+        # A bound of the ladder is the better one, because it does not limit the calls.
+        with_bound = [search for search in self._lowered if search.can_offer_bound(prop)]
+        if with_bound:
+            return (*with_bound[-1].notes_on(prop, verdicts), UnprovedRetries("").note)
         notes = super().notes_on(prop, verdicts)
-        why = self._difference or (self._ladder.obstacle(prop) if self._ladder else "")
-        if notes and why:
-            return (*notes, info(f"there is no proof for any number of retries, because {why}"))
-        return notes
+        if self.has_raised or expects_run(prop) or (self.obstacle(prop) and not notes):
+            return notes
+        if self._ladder is None and not self._difference:
+            return notes
+        obstacle = self._ladder.obstacle(prop) if self._ladder else self._difference
+        return (*notes, UnprovedRetries(obstacle).note)
 
     def check_stateless(self) -> None:
         super().check_stateless()
