@@ -113,7 +113,7 @@ def quiescent(
 
     The verdict reports the states in which a client waits forever, but does not fail on them: use
     `no_deadlock` for that. It also says if the first thousand states contain a run that never
-    becomes quiescent.
+    becomes quiescent. A proof over sets of states looks for neither, and says so.
 
     Args:
         scenario: The scenario, as for `always`.

@@ -134,7 +134,7 @@ if __name__ == "__main__":
         try:
             total += compare(fresh)
         except Unsound as error:
-            print(f"seed {fresh}: {error}")
+            print(f"seed {fresh}: {error}")  # noqa: T201
             total["unsound"] += 1
-    print(f"{number} designs, each with two namings: {dict(total)}")
+    print(f"{number} designs, each with two namings: {dict(total)}")  # noqa: T201
     sys.exit(bool(total["unsound"]))

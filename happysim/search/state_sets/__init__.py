@@ -24,7 +24,8 @@ second *mode* lets every message of a node repeat. That allows more runs than th
 proofs stand, and a violation counts only if it replays. Neither mode is always faster. A third
 one, in `free_messages.py`, assumes that some kinds of message are always in flight.
 
-`weaker_network.py` extends it to ordered links, and `convergence.py` to `converges`.
+`weaker_network.py` extends it to ordered links, `convergence.py` to `converges`, `idle.py` to
+`quiescent`, and `retries/` to calls that are retried forever.
 
 `within` must be a condition on each node alone. The search cuts the local states that fail it
 beside the other nodes' initial states. It then evaluates `within` on every combination that it has

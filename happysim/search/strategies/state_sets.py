@@ -116,7 +116,10 @@ def state_sets() -> StateSets:
 
     It checks properties of the nodes' fields, timers and history, and of steps. On `ordered()` and
     `tcp()` it proves those that do not need the order of messages. On an unordered or duplicating
-    network it also proves `converges`. `within` must be a condition on each node alone, such as
+    network it also proves `converges`. It proves a `quiescent` property if that holds whenever no
+    node has a timer or an action. A proof covers any number of retries of a call.
+
+    `within` must be a condition on each node alone, such as
     `all(node.term <= 2 for node in world.nodes())`. Anything else is `Unknown`, with the reason.
     Liveness properties and monitors are searched as by `bfs`.
 

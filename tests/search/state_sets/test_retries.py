@@ -1,4 +1,4 @@
-"""Designs that retry forever are proved, and those that could tell the two lowerings apart are not."""
+"""Designs that retry forever are proved, unless they could tell the two lowerings apart."""
 
 from contextlib import suppress
 from dataclasses import replace
