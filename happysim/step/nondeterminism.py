@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
-from happysim.content.snapshots.snapshot import differences
+from happysim.content.snapshots.snapshot import Snapshot, differences
+from happysim.content.snapshots.tree import constants_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node, own_fields
 from happysim.model.program_node import is_program
@@ -48,6 +49,11 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
     if first.raised or second.raised:
         raised = first.raised or second.raised
         return f"{where}: {raised} in only one of two identical runs; {advice}"
+    if remade := _remade_class(first, second):
+        return (
+            f"{handler} makes a new class `{remade.__name__}` inside a function each time that it "
+            "runs, so equal states would differ. Define that class once, at the top of its module"
+        )
     for field, one, two in zip(
         kind.happysim_fields, first.state.fields, second.state.fields, strict=True
     ):
@@ -65,6 +71,24 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
     if first._replace(progress=None) == second._replace(progress=None):
         part = "the data it synced"
     return f"{where}: {part} differed in two identical runs; {advice}"
+
+
+def _remade_class(first: Outcome, second: Outcome) -> type | None:
+    """Return a class in `first` for which `second` has another of the same name, if any."""
+    others = list(_classes_in(second))
+    names = {(other.__module__, other.__qualname__) for other in others}
+    for kind in _classes_in(first):
+        if kind not in others and (kind.__module__, kind.__qualname__) in names:
+            return kind
+    return None
+
+
+def _classes_in(value: object) -> Iterator[type]:
+    if isinstance(value, type):
+        yield value
+    elif isinstance(value, tuple | Snapshot):
+        for part in value if isinstance(value, tuple) else constants_in(value.tree):
+            yield from _classes_in(part)
 
 
 def _difference_in_waits(kind: type[Node], first: Outcome, second: Outcome) -> str:

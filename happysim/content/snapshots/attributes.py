@@ -96,7 +96,7 @@ class _Walk:
             return _CONTAINERS[tag], *self._values(part[1:])
         if tag == tree.TUPLE:
             return part[1].value, *self._values(part[2:])
-        if tag == tree.INSTANCE:
+        if tag in (tree.INSTANCE, tree.CLASS):
             return part[1].value, *self._values(part[3::2])
         if tag in (tree.BOOL, tree.FLOAT):
             return (bool, bool(part[1])) if tag == tree.BOOL else (float, part[1])

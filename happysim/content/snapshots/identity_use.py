@@ -60,6 +60,11 @@ def _use_by(definition: Any) -> IdentityUse:
     return IdentityUse(depends, tuple(sorted(sentinels, key=repr)))
 
 
+def functions_of(kind: type) -> list[FunctionType]:
+    """Return the methods of `kind`, and the user's functions that they name."""
+    return ReachableCode(member for member in _members(kind) if not is_trusted(member)).functions
+
+
 def _members(kind: type) -> Iterator[Any]:
     """Yield the methods and the class attributes of `kind`."""
     for base in kind.__mro__:

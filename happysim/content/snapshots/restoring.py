@@ -7,12 +7,13 @@ import types
 import weakref
 from collections.abc import Callable
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from queue import SimpleQueue
 from typing import Any
 
 from happysim.content.codec import native_part
 from happysim.content.snapshots import tree
+from happysim.content.snapshots.local_classes import CLASS_ATTRIBUTE, empty_copy, is_template
 from happysim.content.snapshots.tree import Constant, Tree, pairs
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.sandbox import itertools_state
@@ -99,13 +100,23 @@ class Restorer:
 
     def instance(self, kind: Constant, *flat: Tree) -> Any:
         made = self._enter(object.__new__(kind.value))
-        slots = slots_of(kind.value)
+        if flat[:1] == (CLASS_ATTRIBUTE,) and is_template(kind.value):
+            object.__setattr__(made, CLASS_ATTRIBUTE, self.make(flat[1]))
+            flat = flat[2:]
+        real: type = type(made)
+        slots = slots_of(real)
         own = object.__getattribute__(made, "__dict__") if kind.value.__dictoffset__ else {}
         for name, held in pairs(flat):
             if name in slots:
                 slots[name].__set__(made, self.make(held))
             else:
                 own[name] = self.make(held)
+        return made
+
+    def local_class(self, template: Constant, *flat: Tree) -> Any:
+        made = self._enter(empty_copy(template.value))
+        for name, held in pairs(flat):
+            setattr(made, name, self.make(held))
         return made
 
     def reduced(self, kind: Constant, maker: Tree, arguments: Tree, *rest: Tree) -> Any:
@@ -169,8 +180,14 @@ class _NativeRestorer(Restorer):
         return _MAKER.make(self, part)
 
 
+@lru_cache(maxsize=4096)
+def _needs_python(kind: type) -> bool:
+    """Return whether an instance of `kind` takes more than filling its `__dict__`."""
+    return bool(slots_of(kind)) or is_template(kind)
+
+
 _MAKER = native_part("TreeMaker")
-_MAKER = _MAKER and _MAKER(Constant, StableSet, slots_of, (object.__new__, tuple.__new__))
+_MAKER = _MAKER and _MAKER(Constant, StableSet, _needs_python, (object.__new__, tuple.__new__))
 
 
 def _numbered_in(part: Tree) -> int:
@@ -191,6 +208,7 @@ _CLASSES: dict[str, type] = {
     tree.DICT: dict,
     tree.SET: StableSet,
     tree.FUNCTION: types.FunctionType,
+    tree.CLASS: type,
     tree.CELL: types.CellType,
     tree.SUSPENDED: types.GeneratorType,
     **{kind.__name__: kind for kind in tree.VIEWS},
@@ -210,6 +228,8 @@ _RULES: dict[str, Callable[..., Any]] = {
     tree.INSTANCE: Restorer.instance,
     tree.REDUCED: Restorer.reduced,
     tree.FUNCTION: Restorer.function,
+    tree.CLASS: Restorer.local_class,
+    tree.WRAPPER: lambda walk, kind, *functions: kind.value(*map(walk.make, functions)),
     tree.CELL: Restorer.cell,
     **{kind.__name__: partial(Restorer.view, kind=kind) for kind in tree.VIEWS},
 }

@@ -10,6 +10,7 @@ from typing import Any
 
 from happysim.content.snapshots import tree
 from happysim.content.snapshots.interning import Format
+from happysim.content.snapshots.local_classes import CLASS_ATTRIBUTE, has_closure
 from happysim.content.snapshots.tree import Tree, pairs
 from happysim.content.value_diff import SHORT, UNSET, Edit, How
 
@@ -64,6 +65,9 @@ class Texts:
                 rest[1:] = [it for each in pairs(rest[1:]) if each not in omitted for it in each]
             held = zip(_short(rest[1::2]), rest[2::2], strict=True)
             named = [(name, write(each, f"{path}.{name}")) for name, each in held]
+            if rest[1:2] == [CLASS_ATTRIBUTE] and not has_closure(rest[2]):
+                del named[0]  # The name of such a class says enough.
+                self.by_path.pop(f"{path}.{CLASS_ATTRIBUTE}", None)
             text = self._instance(rest[0], named, path)
         else:
             inner = [self._text(each, f"{path}[{at}]") for at, each in enumerate(rest)]
@@ -202,6 +206,11 @@ def _tuple(parts: list[Tree], texts: list[str]) -> str:
     return f"{name}({', '.join(texts[1:])}{',' if len(texts) == 2 else ''})"
 
 
+def _class(parts: list[Tree], texts: list[str]) -> str:
+    members = (f"{name}={text}" for name, text in zip(parts[1::2], texts[2::2], strict=True))
+    return f"<class {texts[0]}: {', '.join(members)}>"
+
+
 def _reduced(parts: list[Tree], texts: list[str]) -> str:
     kind, _, arguments, state, *items = texts
     inner = [each[1:-1].rstrip(",") for each in (arguments, *items)]
@@ -227,6 +236,7 @@ _WRITERS: dict[str, Any] = {
     tree.DICT: lambda _, texts: f"{{{', '.join(map(': '.join, pairs(texts)))}}}",
     tree.SET: lambda _, texts: f"{{{', '.join(texts)}}}" if texts else "set()",
     tree.REDUCED: _reduced,
+    tree.CLASS: _class,
     tree.SUSPENDED: _suspended,
     tree.OPAQUE: lambda _, texts: f"<{texts[0]}>",
 }

@@ -28,6 +28,8 @@ SET = "set"  # elements
 INSTANCE = "instance"  # class, alternating names and values of attributes
 REDUCED = "reduced"  # class, then as from `__reduce__`: maker, arguments, state, items, pairs
 FUNCTION = "function"  # code, globals, cells, defaults, keyword defaults, attributes
+CLASS = "class"  # its template in `local_classes`, alternating names and values of attributes
+WRAPPER = "wrapper"  # `property`, `classmethod` or `staticmethod`, and the functions in it
 CELL = "cell"  # its content, if it has any
 # The classes of views, each with the function that makes one. A view's tag is the name of its
 # class, and its only part is the mapping. It has no number, so that the mapping may refer to it.
@@ -40,7 +42,7 @@ VIEWS: dict[type, Callable[[Any], Any]] = {
 SUSPENDED = "suspended"  # a generator or coroutine: code, position, names of locals, frame contents
 OPAQUE = "opaque"  # class
 
-NUMBERED = frozenset({LIST, DICT, SET, INSTANCE, REDUCED, FUNCTION, CELL, SUSPENDED, OPAQUE})
+NUMBERED = frozenset({LIST, DICT, SET, INSTANCE, REDUCED, FUNCTION, CLASS, CELL, SUSPENDED, OPAQUE})
 # Unique among live objects. `id` would call the audit hooks, and the determinism check replaces it.
 address_of = object.__hash__
 _CONSTANTS: WeakValueDictionary[tuple[int, str], Constant] = WeakValueDictionary()

@@ -13,6 +13,7 @@ import struct
 import types
 import warnings
 import weakref
+from abc import ABCMeta
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext
@@ -22,7 +23,7 @@ from queue import SimpleQueue
 from typing import Any
 
 from happysim.content.codec import native_part
-from happysim.content.snapshots import restoring, tree
+from happysim.content.snapshots import local_classes, restoring, tree
 from happysim.content.snapshots.constants import Scope
 from happysim.content.snapshots.identity_use import IdentityUse, identity_use
 from happysim.content.snapshots.interning import Format, copies_among, is_immutable
@@ -109,7 +110,10 @@ class TreeBuilder:
     _by_id: Mapping[int, Any] = types.MappingProxyType({})
     _originals: Mapping[int, Any] = types.MappingProxyType({})
     _is_sorting = False
+    _is_in_class = False
     _functions: tuple[Any, ...] = ()
+    # The classes from functions that the walk has seen, with their templates if they are copied.
+    _local: Mapping[type, type | None] = types.MappingProxyType({})
     interns = True
 
     def __init__(
@@ -130,9 +134,13 @@ class TreeBuilder:
     def whole(self, value: Any) -> Tree:
         """Return the snapshot tree of `value`. Raises `ExternalResource` for a socket, say."""
         found = self.take(value)
+        while self._local and self._finds_definitions():
+            self.restart()
+            found = self.take(value)
         if self._weakly:
             strongly = type(self)(self._own, self._leaves, checks_constants=False)
             strongly._weakly = None
+            strongly._local = self._local
             strongly.take(value)
             # A target that is only weakly reachable would die at once in a copy.
             if (self._seen.keys() & map(address_of, self._weakly)) - strongly._seen.keys():
@@ -174,6 +182,30 @@ class TreeBuilder:
         self._constants = self._constants | dict.fromkeys(self._originals)  # type: ignore[assignment]
         return True
 
+    def _template(self, kind: type) -> type | None:
+        """Return the template of `kind`, or None if that class is shared and not copied."""
+        if kind is type(self._own) or not local_classes.is_local(kind):
+            return None
+        if kind not in self._local:
+            self._local = {**self._local, kind: local_classes.template_of(kind, self._classes)}
+        return self._local[kind]
+
+    def _finds_definitions(self) -> bool:
+        """Return whether a later object defines a shared class, which the next walk copies."""
+        found = {
+            kind: template
+            for kind, known in self._local.items()
+            if known is None and (template := local_classes.template_of(kind, self._classes))
+        }
+        if found:
+            self._local = {**self._local, **found}
+            # The members of such a class were taken for globals.
+            self._scope = _NO_GLOBALS
+            self._constants = _NO_GLOBALS.constants
+            self._classes.clear()
+            self.plans.clear()
+        return bool(found)
+
     def numbered(self) -> list[Any]:
         """Return the objects that have a number in the tree, in the order of their numbers."""
         return [each for _, each in self._seen.values()]
@@ -210,9 +242,9 @@ class TreeBuilder:
             self._classes[kind], self._constants = known, self._scope.constants
         return known
 
-    def _named(self, value: Any) -> Constant | None:
+    def _named(self, value: Any, template: type | None = None) -> Constant | None:
         """Return `value` as a constant if it has a global name, and otherwise None."""
-        self._class(type(value))
+        self._class(template or type(value))
         found = None if value is self._own else self._constants.get(address_of(value))
         if found is not None and self._checks_constants:
             now = type(self)(value, self._leaves, checks_constants=False).whole(value)
@@ -226,6 +258,29 @@ class TreeBuilder:
     def shared(self, value: Any) -> Tree:
         names = (getattr(value, each, None) for each in ("__name__", "co_name", "name"))
         return Constant(value, next(filter(None, names), type(value).__name__))
+
+    def of_class(self, kind: type) -> Tree:
+        template = self._template(kind)
+        if template is None:
+            return self.shared(kind)
+        self._enter(kind)
+        found = [tree.CLASS, self._class(template)]
+        was_in_class = self._is_in_class
+        self._is_in_class = True
+        for name, member in local_classes.members_of(kind, template).items():
+            found += name, self._class_member(member)
+        self._is_in_class = was_in_class
+        return tuple(found)
+
+    def _class_member(self, member: Any) -> Tree:
+        kind = type(member)
+        if kind is property:
+            functions = [member.fget, member.fset, member.fdel]
+        elif kind in (classmethod, staticmethod):
+            functions = [member.__func__]
+        else:
+            return self.take(member)
+        return tree.WRAPPER, self.shared(kind), *map(self.take, functions)
 
     def member(self, value: enum.Enum) -> Tree:
         return Constant(value, f"{type(value).__name__}.{value.name or value.value}")
@@ -269,10 +324,14 @@ class TreeBuilder:
         return text
 
     def instance(self, value: Any) -> Tree:
-        if (named := self._named(value)) is not None:
+        template = self._template(type(value))
+        if (named := self._named(value, template)) is not None:
             return named
         self._enter(value)
-        found = [tree.INSTANCE, self._class(type(value))]
+        found = [tree.INSTANCE, self._class(template or type(value))]
+        if template:
+            # It comes first, because a set may hash the instance while its attributes are restored.
+            found += local_classes.CLASS_ATTRIBUTE, self.take(type(value))
         for name, held in attributes_of(value).items():
             try:
                 found += name, self.take(held)
@@ -308,7 +367,11 @@ class TreeBuilder:
             self._note_function(value)
             return named
         self._enter(value)
-        parts = value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value) or None
+        # A copy has () for no cells, and its original None. Saved traces hold both, but no class.
+        cells = value.__closure__
+        if cells is None and self._is_in_class:
+            cells = ()
+        parts = cells, value.__defaults__, value.__kwdefaults__, vars(value) or None
         home = Constant(value.__globals__, "globals")
         self._note_function(_without_state(code, home))
         return tree.FUNCTION, self.shared(code), home, *map(self.take, parts)
@@ -432,6 +495,8 @@ def _without_deprecations() -> Any:
 
 _Rule = Callable[[TreeBuilder, Any], Tree]
 _RULES: dict[type, _Rule] = {
+    type: TreeBuilder.of_class,
+    ABCMeta: TreeBuilder.of_class,
     bool: lambda _, value: (tree.BOOL, int(value)),
     float: lambda _, value: (tree.FLOAT, value.hex()),
     tuple: TreeBuilder.of_tuple,
@@ -488,6 +553,8 @@ class NativeTreeBuilder(TreeBuilder):
     def plan(self, kind: type) -> tuple[int, Constant | None]:
         """Return how the library takes the instances of `kind`, and the constant if it needs it."""
         how = 0 if self._leaves and issubclass(kind, self._leaves) else _native_rule(kind)
+        if how == 1 and self._template(kind):
+            how = 0
         plan = self.plans[kind] = how, self._class(kind) if how in (1, 2) else None
         return plan
 
