@@ -15,6 +15,7 @@ from itertools import islice
 from typing import Any
 
 from happysim.content.overriding import overriding
+from happysim.content.snapshots.snapshot import are_equal_but_for_copying
 from happysim.model.choice import Kind
 from happysim.sandbox.cpython import attributes_of
 from happysim.sandbox.intercept import here
@@ -281,7 +282,7 @@ class StepChecker:
             for name, one, other in zip(
                 live.kind.happysim_fields, fields, live.fields(), strict=True
             ):
-                if one != other:
+                if not are_equal_but_for_copying(one, other):
                     raise PropertyError(
                         f"property {prop.name} changes {live.name}.{name}, which it is given to "
                         "read; let it work on a copy, such as sorted(...) or list(...)"

@@ -12,7 +12,7 @@ from happysim.content.snapshots.aliases import Aliases, AliasRestorer, with_alia
 from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.text import DisplayedTexts, Texts
-from happysim.content.snapshots.tree import OPAQUE, Tree, constants_in
+from happysim.content.snapshots.tree import FUNCTION, OPAQUE, Tree, constants_in
 from happysim.content.snapshots.tree_builder import ExternalResource, built
 from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
@@ -169,6 +169,24 @@ def snapshots_in(frozen: Frozen) -> Iterator[Snapshot]:
     elif type(frozen) is tuple:
         for part in frozen:
             yield from snapshots_in(part)
+
+
+def are_equal_but_for_copying(one: Frozen, other: Frozen) -> bool:
+    """Return whether two frozen values are equal, although a snapshot may have been restored.
+
+    A function without a closure has None for its cells, and its copy an empty tuple.
+    """
+    return one == other or _without_empty_cells(one) == _without_empty_cells(other)
+
+
+def _without_empty_cells(part: Any) -> object:
+    if type(part) is Snapshot:
+        return _without_empty_cells(part.tree)
+    if type(part) is not tuple:
+        return part
+    if part[:1] == (FUNCTION,) and type(part[3]) is tuple and not part[3][2:]:
+        part = *part[:3], None, *part[4:]
+    return tuple(map(_without_empty_cells, part))
 
 
 def displayed(text: str, frozen: Frozen, room: int = _BEGINNING) -> str:

@@ -604,3 +604,16 @@ def test_only_the_tasks_that_were_drained_are_marked_as_done(own, left):
 
     world = World.of(*map(greeter(emit, queue.Queue, outbox="box"), "ab")).follow("fire a")
     assert world["a"].impl.box.unfinished_tasks == left
+
+
+def test_reading_an_object_that_holds_a_lambda_does_not_count_as_changing_it():
+    class Sorter:
+        def __init__(self, name):
+            self.key = lambda entry: entry
+            self.entries = []
+
+    def world():
+        return World.of(connect(Sorter)("a"))
+
+    is_empty = always(world)(lambda world: not world["a"].impl.entries)
+    assert not check(is_empty, by=simulated(runs=1)).broken
