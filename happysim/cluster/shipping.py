@@ -7,7 +7,7 @@ in `sys.modules` only while it runs.
 from __future__ import annotations
 
 import io
-import linecache
+import linecache  # noqa: TID251 - it fills the cache
 import marshal
 import pickle
 import sys

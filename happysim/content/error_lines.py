@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import linecache
 from pathlib import Path
 from types import CodeType
 from typing import TypeVar
 
 from happysim.errors import HappysimError
+from happysim.sandbox.source_files import source_line
 
 _Error = TypeVar("_Error", bound=HappysimError)
 
@@ -18,7 +18,7 @@ def at_line(error: _Error, code: CodeType, line: int) -> _Error:
     if path.is_relative_to(Path.cwd()):
         path = path.relative_to(Path.cwd())
     note = f"at {path.as_posix()}:{line}, in {code.co_name}"
-    if text := linecache.getline(code.co_filename, line).strip():
+    if text := source_line(code.co_filename, line).strip():
         note += f"\n      {text}"
     error.add_note(note)
     return error

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import ast
 import enum
-import linecache
 import re
 import traceback
 from collections.abc import Callable
@@ -18,6 +17,7 @@ from types import FrameType
 from happysim.model.note import CAUGHT_ASSERTION, Note, NoteKind
 from happysim.sandbox.cpython import is_in_c, set_special_method
 from happysim.sandbox.ownership import Owner, Ownership, package_of
+from happysim.sandbox.source_files import nodes_in, source_of
 
 # A frame, and its line that has raised.
 Raiser = tuple[FrameType, int]
@@ -76,30 +76,22 @@ def fate_of(error: AssertionError, ownership: Ownership) -> tuple[Fate, Raiser |
     catcher, line = lines[0]
     owner, package = ownership.of_frame(catcher), package_of(catcher)
     if owner is Owner.USER:
-        fate = _fate_in(_source(catcher.f_code.co_filename), line)
+        fate = _fate_in(source_of(catcher.f_code.co_filename), line)
     elif package in ("_pytest", "unittest"):
         fate = Fate.EXPECTED
     elif owner is Owner.ENGINE or package in ("asyncio", "concurrent"):
         fate = Fate.STORED
     else:
         fate = Fate.CAUGHT
-    if fate is Fate.STORED and _INSPECTS.search(_source(raisers[-1][0].f_code.co_filename)):
+    if fate is Fate.STORED and _INSPECTS.search(source_of(raisers[-1][0].f_code.co_filename)):
         fate = Fate.EXPECTED
     return fate, raisers[-1]
-
-
-def _source(file: str) -> str:
-    return "".join(linecache.getlines(file))
 
 
 @lru_cache(maxsize=256)
 def _fate_in(source: str, line: int) -> Fate:
     """Return what the innermost `try` or `with` around `line` does with a failed assertion."""
-    try:
-        nodes = [*ast.walk(ast.parse(source))]
-    except SyntaxError:  # The file has changed since its import.
-        return Fate.STORED
-    for node in reversed(nodes):
+    for node in reversed(nodes_in(source)):
         if isinstance(node, ast.Try | ast.TryStar):
             kinds = [ast.unparse(each.type) if each.type else "Exception" for each in node.handlers]
         elif isinstance(node, ast.With | ast.AsyncWith):

@@ -18,7 +18,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache
 from math import isfinite
-from textwrap import dedent
 from types import CodeType
 from typing import Any, ClassVar, TypeVarTuple
 
@@ -38,6 +37,7 @@ from happysim.model.caught_errors import (
 )
 from happysim.model.latency import NS_PER_S
 from happysim.model.site import Site
+from happysim.sandbox.source_files import definitions_of
 
 _CLOSINGS_MAX = 16
 # The name of the action in which a script only chooses, and the most choices of one step. A loop
@@ -360,16 +360,11 @@ def _not_yielded(code: CodeType, makers: frozenset[str]) -> str:
     `makers` are the names of the functions that create requests, such as `call`. Return "" if there
     is no such line, or no source.
     """
-    try:
-        tree = ast.parse(dedent(inspect.getsource(code)))
-    except (OSError, SyntaxError):
-        return ""
-    for each in ast.walk(tree):
+    for each in (node for definition in definitions_of(code) for node in ast.walk(definition)):
         if isinstance(each, ast.Expr) and isinstance(each.value, ast.Call):
             made = each.value.func
             if isinstance(made, ast.Name) and made.id in makers:
-                line = code.co_firstlineno + each.lineno - 1
-                return f"line {line}: `{ast.unparse(each)}`"
+                return f"line {each.lineno}: `{ast.unparse(each)}`"
     return ""
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import linecache
 import sysconfig
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -10,6 +9,7 @@ from itertools import groupby
 from pathlib import Path
 
 from happysim.model.raised import Line, Stack
+from happysim.sandbox.source_files import source_line
 
 _STACKS_MAX = 12
 # The middle of a longer sequence of frames is omitted. An exception explains much by itself,
@@ -59,7 +59,7 @@ def _times(count: int) -> str:
 
 
 def _frame_text(line: Line, count: int) -> str:
-    source = linecache.getline(line.file, line.number).strip() if line.is_own else ""
+    source = source_line(line.file, line.number).strip() if line.is_own else ""
     place = f"{_short(line.file)}:{line.number}, in {line.function}"
     return f"{place}{_times(count)}\n    {source}".rstrip()
 

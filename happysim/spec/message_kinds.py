@@ -6,15 +6,14 @@ old traces, external nodes, built-in properties and goals, and the messages that
 
 from __future__ import annotations
 
-import linecache
 import re
 from collections.abc import Collection, Iterable
 from functools import lru_cache
 from types import CodeType
 
 from happysim.sandbox.cpython import nested_code
-from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.ownership import is_installed
+from happysim.sandbox.source_files import source_of
 from happysim.spec.assertions.helper_calls import BEFORE_CALL
 from happysim.spec.identity.phrases import PROSE, literals_of, scopes_named_by
 
@@ -104,7 +103,7 @@ def _asserted(assertion: re.Match[str], functions: Iterable[CodeType]) -> str:
 @lru_cache(1024)
 def _is_in_source(test: str, code: CodeType) -> bool:
     """Return whether the file of `code` asserts `test`."""
-    source = "".join(sandboxed(None, linecache.getlines, code.co_filename))
+    source = source_of(code.co_filename)
     return bool(re.search(rf"assert {re.escape(test)}\s*[,#\n]", source + "\n"))
 
 

@@ -6,11 +6,11 @@ line of text, and the code has changed since: lines have moved, and functions ma
 
 from __future__ import annotations
 
-import linecache
 import re
 from pathlib import Path
 
 from happysim.model.raised import Raised, raised_in, stacks_of
+from happysim.sandbox.source_files import source_of
 from happysim.spec.failure_kinds import kind_of_failure, waiting_functions
 from happysim.spec.identity.failed_check import FailedCheck, check_in, short_digest
 from happysim.spec.identity.observation import digests_in
@@ -128,4 +128,4 @@ def _is_in_saved_function(raised: Raised, file: str, function: str) -> bool:
     line = raised.line
     if line is None or Path(line.file).name != file:
         return False
-    return f"def {function}(" not in "".join(linecache.getlines(line.file))
+    return f"def {function}(" not in source_of(line.file)

@@ -102,7 +102,7 @@ ORDERS = {
         "older_threads",
         "patching waits",
         "intercept internal_errors",
-        "debugger finalizers sqlite_guard",
+        "debugger finalizers source_files sqlite_guard",
         "log_files open_files",
         "real_files saved_values",
         "current_handler early_bindings hidden_state output reachable_code stacks",

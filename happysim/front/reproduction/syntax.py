@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import ast
+import copy
 import inspect
 import keyword
-import linecache
 import sys
 from collections.abc import Callable, Iterator
 from copy import deepcopy
@@ -15,9 +15,9 @@ from types import CodeType, ModuleType
 from typing import Any
 
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.source_files import Function, definitions_of, first_line, source_of
 from happysim.trace.file.format import TraceError
 
-Function = ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
 _COMPREHENSIONS = (ast.ListComp, ast.SetComp, ast.DictComp, ast.GeneratorExp)
 # `dataclass` acts on annotations with these names.
 _MARKERS = {"ClassVar", "InitVar", "KW_ONLY"}
@@ -47,12 +47,8 @@ def parsed(expression: str) -> ast.expr:
 
 
 def tree_of(file: str) -> ast.Module:
-    """Return the syntax tree of `file`, which is empty if it has no source."""
-    return ast.parse(_source_of(file))
-
-
-def _source_of(file: str) -> str:
-    return "".join(linecache.getlines(file))
+    """Return a new syntax tree of `file`, which is empty if it has no source."""
+    return ast.parse(source_of(file))
 
 
 def needs_happysim(module: ModuleType | None, seen: set[str]) -> bool:
@@ -67,7 +63,7 @@ def needs_happysim(module: ModuleType | None, seen: set[str]) -> bool:
         return False
     seen.add(name)
     package = getattr(module, "__package__", "")
-    imported = (name.rpartition(".")[0], *_imports_of(_source_of(file), package))
+    imported = (name.rpartition(".")[0], *_imports_of(source_of(file), package))
     is_library = owner_of_file(file) is Owner.LIBRARY
     return any(
         each.partition(".")[0] == "happysim"
@@ -105,17 +101,10 @@ def function_source(code: CodeType) -> Function | None:
     places = [(line, column) for line, _, column, end in code.co_positions() if column or end]
     found = [
         node
-        for node in ast.walk(tree_of(code.co_filename))
-        if isinstance(node, Function)
-        and getattr(node, "name", "<lambda>") == code.co_name
-        and _first_line(node) == code.co_firstlineno
-        and (not isinstance(node, ast.Lambda) or all(holds(node.body, at) for at in places))
+        for node in definitions_of(code)
+        if not isinstance(node, ast.Lambda) or all(holds(node.body, at) for at in places)
     ]
-    return found[-1] if found else None
-
-
-def _first_line(node: Function | ast.ClassDef) -> int:
-    return int(min(each.lineno for each in (node, *getattr(node, "decorator_list", ()))))
+    return copy.deepcopy(found[-1]) if found else None
 
 
 def holds(node: ast.expr | ast.stmt, place: Any) -> bool:
@@ -130,7 +119,7 @@ def class_source(kind: type) -> ast.ClassDef | None:
     except (OSError, TypeError):
         return None
     classes = (node for node in ast.walk(tree_of(file or "")) if isinstance(node, ast.ClassDef))
-    return next((it for it in classes if _first_line(it) == line), None)
+    return next((it for it in classes if first_line(it) == line), None)
 
 
 def names_in(tree: ast.AST) -> list[str]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import inspect
-import linecache
 from collections.abc import Iterator, MappingView
 from functools import lru_cache
 from itertools import chain
@@ -16,6 +15,7 @@ from happysim.model.waiting.requests import RemoteRequest
 from happysim.model.waiting.waits import Lock, Wait
 from happysim.sandbox.cpython import instructions
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.source_files import nodes_in, source_of
 
 RESULT_OF_START = (
     "it returns no task; to stop the method, write `host.cancel(self.method)`, and to wait for it, "
@@ -44,17 +44,12 @@ class SourceLine(NamedTuple):
 
     def is_in_await(self) -> bool:
         """Return whether this line is a part of an `await` expression."""
-        source = "".join(linecache.getlines(self.code.co_filename))
-        return self.line in _lines_of_awaits(source)
+        return self.line in _lines_of_awaits(source_of(self.code.co_filename))
 
 
 @lru_cache(maxsize=8)
 def _lines_of_awaits(source: str) -> frozenset[int]:
-    try:
-        tree = ast.parse(source)
-    except SyntaxError:  # The file is being edited.
-        return frozenset()
-    awaits = [node for node in ast.walk(tree) if isinstance(node, ast.Await)]
+    awaits = [node for node in nodes_in(source) if isinstance(node, ast.Await)]
     spans = [range(node.lineno, (node.end_lineno or node.lineno) + 1) for node in awaits]
     return frozenset(chain(*spans))
 

@@ -7,12 +7,13 @@ and any from before happysim was imported or from the body of a test.
 from __future__ import annotations
 
 import ast
-import linecache
 import re
 from collections import Counter
 from collections.abc import Iterator
 from functools import lru_cache
 from typing import NamedTuple
+
+from happysim.sandbox.source_files import parsed, source_of
 
 _DRAWING = re.compile(
     r"uuid\.uuid[1467]|os\.(urandom|getpid)|secrets\.(token|rand|choice)\w*|random\.(?!System)\w+"
@@ -51,11 +52,11 @@ def drawing_statement(file: str, holder: str, variable: str) -> Statement | None
 @lru_cache(maxsize=16)
 def _parsed(file: str) -> tuple[dict[str, str], list[tuple[str, str, str, ast.expr]]]:
     """Return the full names behind the names in `file`, and its `_assignments`."""
-    source = "".join(linecache.getlines(file))
-    try:
-        tree = ast.parse(source if _MODULES.search(source) else "")
-    except SyntaxError:  # It has been edited since its import.
+    source = source_of(file)
+    syntax = parsed(source) if _MODULES.search(source) else None
+    if syntax is None:
         return {}, []
+    tree = syntax.tree
     # The full names behind the file's imports, and behind its own functions that return a draw.
     names: dict[str, str] = {}
     statements: list[ast.AST] = [tree]

@@ -8,7 +8,6 @@ which other code holds a copy. A saved process id becomes the program's.
 
 from __future__ import annotations
 
-import linecache
 import os
 import random  # noqa: TID251 - its generators are seeded
 import re
@@ -41,6 +40,7 @@ from happysim.sandbox import entropy_log
 from happysim.sandbox.entropy_log import Draw, Line
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.ownership import Owner
+from happysim.sandbox.source_files import source_of
 
 # Code often shortens an id, so this many characters of it are enough to recognize it.
 _PREFIX = 8
@@ -278,7 +278,7 @@ class DrawnValues:
             for entry in held
             for value in self._by_source(entry, self._found)
             if value.function == "random.Random" and value.is_certain
-            if not _SEEDS.search("".join(linecache.getlines(value.draw.stack[0].file)))
+            if not _SEEDS.search(source_of(value.draw.stack[0].file))
         ]
 
     def draw_again(self, life: str, pid: int) -> None:
@@ -308,7 +308,7 @@ class DrawnValues:
 
 def _is_literal(entry: _Entry, file: str) -> bool:
     """Return whether `file` spells out the long text of `entry`, so that it need not be parsed."""
-    return len(entry.text) >= _PREFIX and entry.text in "".join(linecache.getlines(file))
+    return len(entry.text) >= _PREFIX and entry.text in source_of(file)
 
 
 def _has_pid(value: Any) -> bool:

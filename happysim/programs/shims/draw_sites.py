@@ -7,7 +7,6 @@ helper have different sites.
 
 from __future__ import annotations
 
-import linecache
 import re
 from collections import Counter
 from hashlib import shake_128
@@ -21,6 +20,7 @@ from happysim.programs.scheduler import Scheduler
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.loaded_sources import loaded_sources
 from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.source_files import source_line
 from happysim.sandbox.virtual_system import FLOAT_OUTCOMES
 
 # A step records this many draws of one site. One more is the seed of all further ones.
@@ -105,5 +105,4 @@ def _source_line(frame: FrameType) -> str:
     source = loaded_sources().get(frame.f_globals.get("__name__", ""))
     if source is not None and source.path == file:
         return b"".join(source.text.splitlines()[number - 1 : number]).decode(errors="replace")
-    linecache.checkcache(file)
-    return linecache.getline(file, number, frame.f_globals)
+    return source_line(file, number, frame.f_globals)

@@ -18,9 +18,9 @@ from happysim.model.node import Node
 from happysim.sandbox.cpython import closure_of, names_in, nested_code
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
+from happysim.sandbox.source_files import syntax_of
 from happysim.search.vacuity.absent_classes import classes_in
 from happysim.search.vacuity.sources import definition_of, is_users, value_of
-from happysim.spec.assertions.explanation import syntax_of
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS
 from happysim.step.local_step import NodeState

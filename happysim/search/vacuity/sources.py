@@ -11,7 +11,7 @@ from typing import Any, TypeGuard
 from happysim.sandbox.cpython import closure_of, nested_code
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
-from happysim.spec.assertions.explanation import syntax_of
+from happysim.sandbox.source_files import syntax_of
 
 Definition = ast.FunctionDef | ast.Lambda
 _NOT_USERS = (Owner.ENGINE, Owner.PROTOCOL, Owner.PYTHON)

@@ -17,8 +17,8 @@ from happysim.sandbox.cpython import names_in
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.reachable_code import ReachableCode
+from happysim.sandbox.source_files import syntax_of
 from happysim.search.vacuity.sources import definition_of, is_users
-from happysim.spec.assertions.explanation import syntax_of
 from happysim.spec.property import Property
 
 _ALIKE = 0.85

@@ -15,7 +15,7 @@ from happysim.sandbox.cpython import instructions, nested_code
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.reachable_code import ReachableCode
-from happysim.spec.assertions.explanation import syntax_of
+from happysim.sandbox.source_files import syntax_of
 
 
 def is_failed_assertion(error: BaseException) -> bool:

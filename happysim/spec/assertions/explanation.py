@@ -10,17 +10,17 @@ from __future__ import annotations
 
 import ast
 import copy
-import linecache
 import re
 from collections.abc import Iterator
 from functools import lru_cache
 from types import CodeType, FrameType, ModuleType
-from typing import Any, NamedTuple
+from typing import Any
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
 from happysim.sandbox.internal_errors import entries_of
+from happysim.sandbox.source_files import Syntax, syntax_of
 from happysim.sandbox.type_calls import with_redirected_calls
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.views.view import Message, NodeView
@@ -48,34 +48,6 @@ _SIGNS: dict[type, str] = {
 _EVIDENT = (ast.List, ast.Tuple, ast.Set, ast.Dict, ast.UnaryOp, ast.BoolOp, ast.Compare)
 # The position of an expression in its file.
 _Span = tuple[int, int, int, int]
-
-
-class Syntax(NamedTuple):
-    """A source file: its lines in UTF-8, in which columns are counted, and its syntax tree."""
-
-    lines: list[bytes]
-    tree: ast.Module
-
-    def text(self, node: ast.expr) -> str:
-        """Return the source of `node` on one line."""
-        lines = self.lines[node.lineno - 1 : node.end_lineno]
-        lines[-1] = lines[-1][: node.end_col_offset]
-        lines[0] = lines[0][node.col_offset :]
-        return " ".join(each.decode().strip() for each in lines)
-
-
-def syntax_of(file: str) -> Syntax | None:
-    """Return the parsed `file`, or None if its source is not available."""
-    linecache.checkcache(file)
-    return _parsed("".join(linecache.getlines(file)))
-
-
-@lru_cache(maxsize=32)
-def _parsed(source: str) -> Syntax | None:
-    try:
-        return Syntax(source.encode().splitlines(), ast.parse(source)) if source else None
-    except SyntaxError:
-        return None  # The file was edited after it was imported.
 
 
 def explain(error: BaseException) -> str:

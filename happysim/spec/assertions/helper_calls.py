@@ -13,7 +13,8 @@ from types import CodeType
 
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import is_installed
-from happysim.spec.assertions.explanation import explain, is_from_assert, syntax_of
+from happysim.sandbox.source_files import syntax_of
+from happysim.spec.assertions.explanation import explain, is_from_assert
 
 # Traces have this text, so it cannot be reworded.
 BEFORE_CALL = ", in the call "

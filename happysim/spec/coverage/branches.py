@@ -13,6 +13,8 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any, NamedTuple
 
+from happysim.sandbox.source_files import nodes_in
+
 # For each line that ran: the lines that came next in the same call.
 Arcs = dict[int, set[int]]
 # The successor of the last line of a call.
@@ -86,7 +88,7 @@ def branches(source: str, arcs: Arcs) -> Iterator[Branch]:
 
     `arcs` maps each executed line to the lines that came next.
     """
-    for node in ast.walk(ast.parse(source)):
+    for node in nodes_in(source):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and _ran(node.body, arcs):
             yield from _within(node, arcs)
 

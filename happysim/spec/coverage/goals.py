@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import linecache
 import os
 from collections.abc import Callable, Iterator
 from functools import cache
@@ -12,6 +11,7 @@ from typing import Any
 
 from happysim.model.handlers import users_name
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.sandbox.source_files import source_of
 from happysim.spec.coverage import Goal
 from happysim.spec.coverage.branches import Arcs, branches
 from happysim.step.process import NodeProcess
@@ -76,8 +76,7 @@ def traced_files(ownership: Ownership) -> Callable[[str], bool]:
 def branch_goals(traced: dict[str, Arcs]) -> Lacks:
     """Yield a coverage item for each branch of the functions that ran, according to `traced`."""
     for file, arcs in traced.items():
-        linecache.checkcache(file)
-        for branch in branches("".join(linecache.getlines(file)), arcs):
+        for branch in branches(source_of(file), arcs):
             lacks: tuple[str, ...] = () if branch.is_reached else ("",)
             if not branch.is_taken:
                 lacks += (branch.never,)

@@ -18,8 +18,7 @@ from types import CodeType
 from typing import NamedTuple
 
 from happysim.content.describe import digest
-from happysim.sandbox.intercept import sandboxed
-from happysim.spec.assertions.explanation import syntax_of
+from happysim.sandbox.source_files import syntax_of
 from happysim.spec.identity.failed_check import short_digest
 from happysim.spec.identity.operands import Operand, operands_of
 
@@ -232,7 +231,7 @@ def tree_of(file: str) -> ast.Module | None:
     """Return the syntax tree of `file`, or None if it cannot be read."""
     if file.startswith("<"):  # Only newer Pythons keep the source of `python -c`.
         return None
-    syntax = sandboxed(None, syntax_of, file)
+    syntax = syntax_of(file)
     return syntax.tree if syntax else None
 
 

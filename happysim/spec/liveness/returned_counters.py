@@ -5,10 +5,10 @@ from __future__ import annotations
 import ast
 import inspect
 from collections.abc import Collection, Iterator
-from textwrap import dedent
 from typing import Any
 
 from happysim.model.waiting.text import answer_names
+from happysim.sandbox.source_files import definitions_of
 from happysim.worlds.tables.tables import Tables
 
 # The indexes that lead to a value through nested tuples. An exception counts as its arguments.
@@ -29,10 +29,12 @@ def returned_counters(tables: Tables, names: Collection[str]) -> dict[str, set[P
 
 
 def _syntax_of(handler: Any) -> list[ast.AST]:
-    try:
-        return list(ast.walk(ast.parse(dedent(inspect.getsource(handler)))))
-    except (OSError, TypeError, SyntaxError):  # The user can still name its answers.
+    """Return the syntax nodes of `handler`. Without its source, the user can name its answers."""
+    function = inspect.unwrap(handler)
+    if not hasattr(function, "__code__"):
         return []
+    definitions = definitions_of(function.__code__, function.__globals__)
+    return [node for definition in definitions for node in ast.walk(definition)]
 
 
 def _answers_in(part: ast.AST, returns: str, raises: str) -> Iterator[tuple[str, ast.expr]]:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import ast
 import inspect
-import linecache
 from collections import ChainMap
 from collections.abc import Iterator, Mapping
 from functools import lru_cache
@@ -18,6 +17,7 @@ from happysim.model.waiting.methods import RemoteMember
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.internal_errors import entries_of, instruction_at
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.source_files import nodes_in, source_of
 
 _Error = TypeVar("_Error", bound=HappysimError)
 
@@ -119,27 +119,19 @@ def _operands_of(node: ast.AST) -> list[ast.expr]:
 
 def nodes_of(code: CodeType) -> tuple[ast.AST, ...]:
     """Return the syntax nodes in the lines of `code`. There are none if it has no source file."""
-    return _nodes_in(code, "".join(linecache.getlines(code.co_filename)))
+    return _nodes_within(code, source_of(code.co_filename))
 
 
 @lru_cache(maxsize=256)
-def _nodes_in(code: CodeType, source: str) -> tuple[ast.AST, ...]:
+def _nodes_within(code: CodeType, source: str) -> tuple[ast.AST, ...]:
     first = code.co_firstlineno
     last = max((end or first for _, end, _, _ in code.co_positions()), default=first)
     found = []
-    for node in _parsed(source):
+    for node in nodes_in(source):
         placed = node.iter if isinstance(node, ast.comprehension) else node
         if first <= getattr(placed, "lineno", 0) <= last:
             found.append(node)
     return tuple(found)
-
-
-@lru_cache(maxsize=8)
-def _parsed(source: str) -> tuple[ast.AST, ...]:
-    try:
-        return tuple(ast.walk(ast.parse(source)))
-    except SyntaxError:  # The file is being edited, or is not Python.
-        return ()
 
 
 def value_of(node: ast.expr, names: Mapping[str, Any]) -> Any:

@@ -16,6 +16,7 @@ from types import ModuleType
 from typing import Any, TextIO
 
 from happysim.sandbox.annotations import signature
+from happysim.sandbox.source_files import nodes_in, source_of
 from happysim.spec.declarations.discovery import stated_in
 from happysim.spec.property import Property
 from happysim.spec.suite import IDLE, is_of_suite
@@ -128,12 +129,9 @@ def _parametrized(key: str, argnames: Any, argvalues: Any, *_: Any, **__: Any) -
 
 def _literals(key: str, module: ModuleType) -> list[Any]:
     """Return the literals that `module` passes as `key` in calls like `prop.over(s, key="a")`."""
-    try:
-        tree = ast.parse(inspect.getsource(module))
-    except (OSError, TypeError, SyntaxError):
-        return []
+    source = source_of(getattr(module, "__file__", None) or "", vars(module))
     found = []
-    for call in ast.walk(tree):
+    for call in nodes_in(source):
         if isinstance(call, ast.Call) and getattr(call.func, "attr", "") == "over":
             for keyword in call.keywords:
                 with suppress(ValueError, TypeError):

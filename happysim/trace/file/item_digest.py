@@ -12,7 +12,6 @@ import ast
 import dataclasses
 import enum
 import inspect
-import linecache
 from collections.abc import Iterator
 from fractions import Fraction
 from functools import partial
@@ -24,6 +23,7 @@ from happysim.content.wrong_calls import unexplained
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import closure_of
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.source_files import definitions_of
 from happysim.spec.failure_kinds import GOAL
 from happysim.spec.property import Property
 from happysim.spec.property_marks import ACCESSED, PARTS
@@ -117,15 +117,10 @@ def _arguments_of_built_in(function: FunctionType) -> Iterator[object]:
 
 def _text_of_lambda(code: CodeType) -> str:
     """Return the names, constants and operators of the lambda with `code`, in their order."""
-    linecache.checkcache(code.co_filename)
-    try:
-        tree = ast.parse("".join(linecache.getlines(code.co_filename)))
-    except (SyntaxError, ValueError):  # The file has been edited since its import.
-        return "lambda"
     # A line may have several lambdas. The body of this one contains some of its instructions.
     starts = {(line, column) for line, _, column, _ in code.co_positions() if line and column}
-    for node in ast.walk(tree):
-        if isinstance(node, ast.Lambda) and node.lineno == code.co_firstlineno:
+    for node in definitions_of(code):
+        if isinstance(node, ast.Lambda):
             body = node.body
             end = body.end_lineno or 0, body.end_col_offset or 0
             if any((body.lineno, body.col_offset) <= start < end for start in starts):

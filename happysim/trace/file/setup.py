@@ -13,12 +13,10 @@ import ast
 import dataclasses
 import enum
 import inspect
-import linecache
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from fractions import Fraction
-from functools import lru_cache
 from types import FunctionType
 from typing import Any
 
@@ -26,6 +24,7 @@ from happysim.content.describe import digest
 from happysim.content.freeze import thaw
 from happysim.model.raised import Line, raised_in
 from happysim.sandbox.cpython import closure_of
+from happysim.sandbox.source_files import definitions_of, source_line, source_of
 from happysim.spec.policy import capabilities
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
@@ -101,7 +100,7 @@ def settings_of(scenario: Scenario, world: World) -> list[str]:
             for function in _with_helpers(root, seen):
                 settings += settings_in(_nodes_of(function), _outer_values(function))
     files = sorted({function.__code__.co_filename for function in seen})
-    source = "".join(line for file in files for line in linecache.getlines(file))
+    source = "".join(map(source_of, files))
     return sorted(word for setting in settings for word in words_of(setting, tables.names, source))
 
 
@@ -120,8 +119,7 @@ def digest_of_raising_line(reason: str | None) -> str:
 
 
 def _code_at(line: Line) -> str:
-    linecache.checkcache(line.file)
-    return linecache.getline(line.file, line.number).partition(" #")[0]
+    return source_line(line.file, line.number).partition(" #")[0]
 
 
 def changed_parts(saved: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
@@ -229,10 +227,8 @@ def _nodes_of(function: FunctionType) -> Iterator[ast.AST]:
     code = function.__code__
     if code.co_filename.startswith("<"):  # Only newer Pythons keep the source of `python -c`.
         raise _NoSource
-    linecache.checkcache(code.co_filename)
-    source = "".join(linecache.getlines(code.co_filename, function.__globals__))
-    definitions = _definitions(source).get((code.co_name, code.co_firstlineno))
-    if definitions is None:
+    definitions = definitions_of(code, function.__globals__)
+    if not definitions:
         raise _NoSource
     waiting: list[ast.AST] = []
     for definition in definitions:
@@ -244,20 +240,3 @@ def _nodes_of(function: FunctionType) -> Iterator[ast.AST]:
             yield node
             annotation = getattr(node, "annotation", None)
             waiting += (child for child in ast.iter_child_nodes(node) if child is not annotation)
-
-
-_Function = ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
-
-
-@lru_cache(8)
-def _definitions(source: str) -> dict[tuple[str, int], list[_Function]]:
-    """Return the functions in `source` by name and first line. A line may have several lambdas."""
-    found: dict[tuple[str, int], list[_Function]] = {}
-    with suppress(SyntaxError, ValueError):  # The file has been edited since its import.
-        for node in ast.walk(ast.parse(source)):
-            if isinstance(node, ast.Lambda):
-                found.setdefault(("<lambda>", node.lineno), []).append(node)
-            elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-                first = node.decorator_list[0] if node.decorator_list else node
-                found[node.name, first.lineno] = [node]
-    return found

@@ -5,7 +5,6 @@ The first mention of each has more detail.
 
 from __future__ import annotations
 
-import linecache
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import accumulate, groupby
@@ -14,6 +13,7 @@ from pathlib import PurePath
 from happysim.content.styled_text import clip
 from happysim.model.program_step import Actor, Role, Site
 from happysim.model.raised import Line
+from happysim.sandbox.source_files import source_line
 
 _SOURCE_MAX, _SOURCE_LINES_MAX = 110, 6
 
@@ -131,7 +131,7 @@ def _library_place(line: Line) -> str:
 
 
 def _code(file: str, number: int) -> str:
-    return linecache.getline(file, number).partition("  #")[0].strip()
+    return source_line(file, number).partition("  #")[0].strip()
 
 
 def _joined(one: str, other: str) -> str:

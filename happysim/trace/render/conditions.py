@@ -10,7 +10,7 @@ import re
 from collections.abc import Container, Iterator
 
 from happysim.model.program_step import Ending, Slice
-from happysim.spec.assertions.explanation import syntax_of
+from happysim.sandbox.source_files import syntax_of
 
 
 def condition_of(part: Slice, watched: Container[str]) -> str:

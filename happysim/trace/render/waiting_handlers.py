@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import linecache
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
@@ -20,6 +19,7 @@ from happysim.model.waiting.measures import runs_a_method, variables_of
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, SLEEP, UNTIL_TIMEOUT
 from happysim.model.waiting.text import result_of
 from happysim.model.waiting.waiters import Place, Waiter, WaitsFor, waiters_of
+from happysim.sandbox.source_files import source_line
 from happysim.search.schedule import Run
 from happysim.spec.property import Sort
 from happysim.step.process import NodeProcess
@@ -240,7 +240,7 @@ def still_waiting_lines(run: Run, ending: str) -> list[str]:
         waiters = _waiters_in(run.world, name)
         for index, waiter in enumerate(waiters):
             if runs_a_method(waiter, waiters):
-                source = linecache.getline(waiter.place.file, waiter.place.line).strip()
+                source = source_line(waiter.place.file, waiter.place.line).strip()
                 details = ", ".join(_details(index, waiters, names_callee=is_stuck))
                 entries[name, _title(waiter), source, details] += 1
     return ["still waiting:", *_table(entries)] if entries else []

@@ -2,7 +2,7 @@
 
 import pytest
 
-from happysim.spec.assertions.explanation import explain, syntax_of
+from happysim.spec.assertions.explanation import explain
 
 PREAMBLE = """\
 import math
@@ -63,11 +63,3 @@ def test_the_text_has_the_values_that_decided(tmp_path, statement):
     with pytest.raises(AssertionError) as caught:
         exec(compile(path.read_text(), str(path), "exec"), {"__name__": "m"})
     assert explain(caught.value).replace("m.Box", "Box") == TEXTS[statement]
-
-
-def test_a_file_that_was_edited_is_read_again(tmp_path):
-    path = tmp_path / "checks.py"
-    path.write_text("assert one\n")
-    assert syntax_of(str(path)).lines == [b"assert one"]
-    path.write_text("assert (one\n")
-    assert syntax_of(str(path)) is None

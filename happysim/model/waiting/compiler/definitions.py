@@ -8,7 +8,6 @@ from __future__ import annotations
 import __future__
 
 import ast
-import linecache
 import sys
 import warnings
 from collections.abc import Iterator
@@ -19,6 +18,7 @@ from typing import NamedTuple
 
 from happysim.errors import ProtocolError
 from happysim.sandbox.loaded_sources import SUBSTITUTED_TREES
+from happysim.sandbox.source_files import source_of
 from happysim.sandbox.type_calls import with_redirected_calls
 
 # A global that pytest's rewritten `assert` statements use.
@@ -82,10 +82,9 @@ def _texts_of(function: FunctionType) -> Iterator[tuple[str, str]]:
     if isinstance(own, str) and own.endswith(".py") and not files[0].startswith("<"):
         files.append(own)
     for file in dict.fromkeys(files):
-        for _ in ("cached", "present"):
-            if lines := linecache.getlines(file, function.__globals__):
-                yield file, "".join(lines)
-            linecache.checkcache(file)
+        for refreshes in (False, True):
+            if text := source_of(file, function.__globals__, refreshes=refreshes):
+                yield file, text
 
 
 @lru_cache(maxsize=8)
