@@ -22,6 +22,7 @@ from happysim.model.script import Operation
 from happysim.model.site import OLD_SEND_ORDER
 from happysim.model.tcp.notices import NOTICE_CLASSES, Disconnected
 from happysim.model.timer import ANY_TIMER
+from happysim.sandbox import error_marks
 from happysim.sandbox.intercept import sandboxed
 
 
@@ -211,7 +212,7 @@ class External(Node):
         done = last.reply.last
         if done.get("failed") is not None:
             failed = AssertionError(done["failed"])
-            failed.__dict__["happysim_place"] = "reported by its process"
+            error_marks.PLACE.put(failed, "reported by its process")
             raise failed
         self._state = _Live(last.state, last, steps) if step.is_live else last.state
         self.view = done.get("view") or {}

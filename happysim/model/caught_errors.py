@@ -26,6 +26,7 @@ from happysim.model.caught_assertions import (
     warning_of,
 )
 from happysim.model.site import Site
+from happysim.sandbox import error_marks
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
@@ -154,7 +155,7 @@ def caught_errors(log: ErrorLog, site: Site | None) -> Iterator[BaseException]:
                 site.assumed.add(warning_of(site.name, _place(*raiser)))
                 continue
             if entry.where:
-                vars(error)["happysim_where"] = entry.where
+                error_marks.WHERE.put(error, entry.where)
         yield error
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from happysim.errors import HappysimError
+from happysim.sandbox import error_marks
 
 
 class ProgramError(HappysimError):
@@ -28,13 +29,13 @@ class Stuck(Exception):
     """
 
     __module__ = "builtins"  # so that a traceback shows its name alone
-    happysim_is_deadlock = True
 
     def __init__(self, place: str, waits: str = "") -> None:
-        self.happysim_waits = f"{waits or 'it waits'}, and nothing else can happen"
-        super().__init__(f"deadlock: {self.happysim_waits}")
+        text = f"{waits or 'it waits'}, and nothing else can happen"
+        super().__init__(f"deadlock: {text}")
+        error_marks.WAITS.put(self, text)
         # The location of the wait, because no code of the program has raised this.
-        self.happysim_place = place
+        error_marks.PLACE.put(self, place)
 
 
 def is_assertion(error: BaseException | None) -> bool:

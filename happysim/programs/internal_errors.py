@@ -14,6 +14,7 @@ from types import CodeType
 
 from happysim.errors import HappysimError, InternalError
 from happysim.programs.errors import Discarded, ProgramError
+from happysim.sandbox import error_marks
 from happysim.sandbox.internal_errors import DELIBERATE, PROBES, entries_of, instruction_at
 from happysim.sandbox.ownership import is_installed
 
@@ -126,6 +127,7 @@ class own_errors_rejected:
         pass
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        is_known = isinstance(error, HappysimError) or hasattr(error, "happysim_place")
-        if isinstance(error, Exception | Discarded) and not is_known:
+        if not isinstance(error, Exception | Discarded) or isinstance(error, HappysimError):
+            return
+        if not error_marks.PLACE.is_on(error):
             raise rejection(self._name, error)

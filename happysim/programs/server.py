@@ -22,6 +22,7 @@ from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.servers.relay import guard_drivers, relay_of
 from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
+from happysim.sandbox import error_marks
 from happysim.sandbox.ownership import Ownership
 
 __all__ = ["ENGINES", "postgres_server", "redis_server", "server", "server_after_outside"]
@@ -157,7 +158,7 @@ def server(
         except HappysimError:
             raise
         except Exception as error:
-            at = getattr(error, "happysim_place", "")
+            at = error_marks.PLACE.of(error, "")
             raise ScenarioError(
                 f"the setup of server {name} raised {type(error).__name__}: {error}"
                 f"{at and f' ({at})'}"

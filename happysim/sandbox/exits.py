@@ -11,6 +11,7 @@ from traceback import walk_stack, walk_tb
 from types import FrameType
 
 from happysim.errors import ProtocolError
+from happysim.sandbox import error_marks
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 EXIT = "os._exit"
@@ -38,7 +39,7 @@ def guarding(*, may_skip: bool = False) -> Iterator[None]:
         frames = list(walk_tb(error.__traceback__))
         is_in_handler = any(frame.f_globals.get("__name__") in _OF_HANDLERS for frame, _ in frames)
         if may_skip and _skip(error) and not is_in_handler:
-            vars(error)["happysim_is_allowed"] = True  # For the blocks around this one.
+            error_marks.ALLOWED_SKIP.put(error, True)  # For the blocks around this one.
             raise
         if call and guard in _GUARDS and (place := _place_in(reversed(frames))):
             raise _error(call, place) from error
@@ -71,7 +72,7 @@ def _quiet_exit(error: BaseException) -> str:
 def _skip(error: BaseException) -> str:
     """Return the call that has raised `error` to skip a test, or "" if there is none to reject."""
     for name in ("skip", "xfail"):
-        if _is_of_pytest(error, name) and not hasattr(error, "happysim_is_allowed"):
+        if _is_of_pytest(error, name) and not error_marks.ALLOWED_SKIP.is_on(error):
             return f"pytest.{name}"
     return ""
 

@@ -14,6 +14,7 @@ from pathlib import Path
 from types import TracebackType
 
 from happysim.errors import HappysimError, InternalError
+from happysim.sandbox import error_marks
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.panics import is_panic
 
@@ -72,7 +73,7 @@ def _accident(error: BaseException, is_wrapped: bool) -> TracebackType | None:
     """Return the frame in which happysim raised `error` by accident, or None if it did not."""
     if isinstance(error, HappysimError | MemoryError | RecursionError):
         return None
-    if not (isinstance(error, Exception) or is_panic(error)) or hasattr(error, "happysim_place"):
+    if not (isinstance(error, Exception) or is_panic(error)) or error_marks.PLACE.is_on(error):
         return None
     ours: list[TracebackType] = []
     is_called = False

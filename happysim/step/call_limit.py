@@ -14,6 +14,7 @@ from typing import Any, NoReturn, TypeVar
 
 from happysim.errors import ScenarioError
 from happysim.model.raised import Place, error_stack, raised_in
+from happysim.sandbox import error_marks
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.ownership import Ownership
 
@@ -29,7 +30,7 @@ class CallTooLong(Exception):
 
     def __init__(self, seconds: float, place: Place) -> None:
         super().__init__(f"it did not return within {seconds:g} CPU seconds")
-        self.happysim_place = place
+        error_marks.PLACE.put(self, place)
 
 
 class _Interrupted(BaseException):

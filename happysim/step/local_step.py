@@ -22,6 +22,7 @@ from happysim.model.program_node import is_program
 from happysim.model.raised import Line, Place, Raised, RaisedByArgument, error_stack
 from happysim.model.script import Operation, Response
 from happysim.model.tcp.calls import ConnectionCall
+from happysim.sandbox import error_marks
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.watchdog import end_if_out_of_memory
@@ -202,27 +203,27 @@ def described(where: str, error: BaseException, handler: Any = None, advice: str
     if frame.f_globals.get("__package__") == "happysim.model.waiting" and handler is not None:
         handler = inspect.unwrap(handler)  # That package has wrapped it.
     code = getattr(handler, "__code__", None)
-    advice = advice or getattr(error, "happysim_advice", "")
+    advice = advice or error_marks.ADVICE.of(error, "")
     if frame.f_globals.get("__name__") in _RUNNERS and code is not None:
         # The call itself failed: the handler takes other arguments.
         file, line, name = code.co_filename, code.co_firstlineno, code.co_name
-    place = getattr(error, "happysim_place", None)
-    if place is None:
+    place = error_marks.PLACE.of(error, "")
+    if not error_marks.PLACE.is_on(error):
         stack = error_stack("traceback", error, _OWNERSHIP)
         # A single frame would only repeat the location.
         stacks = [stack] if stack.lines[1:] or stack.causes else []
         text = f"{Path(file).name}, line {line}, in {name}"
         place = Place.of(text, stacks, Line(file, line, name, is_own=True))
-    is_deadlock = getattr(error, "happysim_is_deadlock", False)
+    is_deadlock = error_marks.WAITS.is_on(error)
     if isinstance(error, BadArgument):
         # Saved traces name the class `LookupError`.
         kind = LookupError if isinstance(error, NoReceiver) else type(error)
-        where = getattr(error, "happysim_where", where)
+        where = error_marks.WHERE.of(error, where)
         problem = error.text_within(where)
         return RaisedByArgument(where, f"{kind.__name__}: {problem}{advice}", place)
     text = "".join(traceback.format_exception_only(error)).strip()
-    message = getattr(error, "happysim_waits", text + advice)
-    return Raised(getattr(error, "happysim_where", where), message, place, is_deadlock)
+    message = error_marks.WAITS.of(error, text + advice)
+    return Raised(error_marks.WHERE.of(error, where), message, place, is_deadlock)
 
 
 def _raising_frame(error: BaseException) -> tuple[FrameType, int]:

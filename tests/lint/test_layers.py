@@ -93,8 +93,8 @@ ARROWS = {
 # is listed apart from its sub-package, as `runs.sampler`, has that row instead.
 ORDERS = {
     "sandbox": [
-        "annotations function_marks installation itertools_state own_definitions panics "
-        "windows_handles",
+        "annotations error_marks function_marks installation itertools_state own_definitions "
+        "panics windows_handles",
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
         "log_text other_tools ownership poll_listeners today uninterrupted",
         "exits lazy_imports loaded_sources name_uses",

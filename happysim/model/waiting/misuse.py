@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 
 from happysim.model.waiting.requests import RemoteRequest
 from happysim.model.waiting.waits import Lock, Wait
+from happysim.sandbox import error_marks
 from happysim.sandbox.cpython import instructions
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.source_files import nodes_in, source_of
@@ -67,7 +68,7 @@ def advise_await(error: BaseException, problems: list[tuple[str, SourceLine]]) -
     """Add to `error` the first of `problems`, each of which is a missing `await` with its line."""
     if problems:
         problem, line = problems[0]
-        vars(error)["happysim_advice"] = f"; {problem} ({line})"
+        error_marks.ADVICE.put(error, f"; {problem} ({line})")
 
 
 def unsaved_local(name: str, value: object, error: Exception) -> str:

@@ -11,6 +11,7 @@ from happysim.programs.errors import Stuck
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.transition_cache import TransitionCache
 from happysim.programs.states.views.program_view import ProgramView
+from happysim.sandbox import error_marks
 
 
 class _AnyMessage(dict[type, str]):
@@ -54,8 +55,8 @@ class Member(ProgramNode, Node):
         error = self.happysim_local().deadlock
         if error is None:
             return None
-        at = vars(error)["happysim_place"]
-        message = getattr(error, "happysim_waits", f"{type(error).__name__}: {error}")
+        at = error_marks.PLACE.of(error, "")
+        message = error_marks.WAITS.of(error, f"{type(error).__name__}: {error}")
         return Raised(f"program {self.name}", message, at, isinstance(error, Stuck))
 
     @classmethod

@@ -20,6 +20,7 @@ from happysim.programs.threads.fingerprint import (
     paused,
 )
 from happysim.programs.threads.thread import Wait
+from happysim.sandbox import error_marks
 
 # The waits in which a server's main task is idle. "" is a bare future, or `gather`.
 _IDLE = (
@@ -65,7 +66,7 @@ def deadlock_of(instance: Instance) -> Exception | None:
     frames = (*map(own_frame, tasks), *(at for _, at, _ in blocked))
     frame = own_frame(instance.main) or next(filter(None, frames), None)
     error = Stuck(with_waits(place(frame), loop, instance.sandbox.locks), ", ".join(sorted(texts)))
-    vars(error)["happysim_where"] = f"program {config.name}"
+    error_marks.WHERE.put(error, f"program {config.name}")
     return error
 
 

@@ -8,6 +8,7 @@ from typing import Any
 from happysim.programs.errors import ProgramError
 from happysim.programs.frames import place_of_error, with_traceback
 from happysim.programs.loop import OWN_LOOP
+from happysim.sandbox import error_marks
 from happysim.sandbox.finalizers import FINALIZERS
 
 
@@ -22,7 +23,8 @@ def with_location(loop: Any, error: BaseException, task: str = "") -> Exception:
     if hasattr(error, "pytrace"):
         error = AssertionError(str(error))
     found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
-    vars(found).update(happysim_place=at, happysim_where=f"program {name}")
+    error_marks.PLACE.put(found, at)
+    error_marks.WHERE.put(found, f"program {name}")
     FINALIZERS.anchor(found)
     return found
 

@@ -20,6 +20,7 @@ from happysim.programs.states.error_location import with_location
 from happysim.programs.states.instance import DUE, Instance
 from happysim.programs.states.local_state import LocalState, Move
 from happysim.programs.states.recording_scheduler import Answer, RecordingScheduler
+from happysim.sandbox import error_marks
 
 _CONTEXT_BYTES = 40
 
@@ -162,7 +163,7 @@ def _described(error: Exception | None) -> str:
     """Describe `error` by type and location. Its message may contain an address."""
     if error is None:
         return "nothing"
-    return f"{type(error).__name__} ({vars(error)['happysim_place']})"
+    return f"{type(error).__name__} ({error_marks.PLACE.of(error, '')})"
 
 
 def _compare(instance: Instance, verb: str, recorded: Sequence[Any], found: Sequence[Any]) -> None:

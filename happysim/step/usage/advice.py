@@ -15,6 +15,7 @@ from happysim.content.wrong_names import misspelled
 from happysim.errors import HappysimError
 from happysim.model.host_arguments import takes
 from happysim.model.node import Node, own_fields
+from happysim.sandbox import error_marks
 from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.internal_errors import entries_of
@@ -38,7 +39,7 @@ def advice_for(error: BaseException, kind: type[Node] | None = None, name: str =
     """
     if not isinstance(error, AttributeError | TypeError | NameError):
         return ""
-    if isinstance(error, HappysimError) or hasattr(error, "happysim_place"):
+    if isinstance(error, HappysimError) or error_marks.PLACE.is_on(error):
         return ""
     code = FailedCode(error)
     advice = (

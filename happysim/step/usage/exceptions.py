@@ -18,6 +18,7 @@ from happysim.model.host import Host
 from happysim.model.host_arguments import takes
 from happysim.model.host_random import HostRandom
 from happysim.model.node import Node, own_fields
+from happysim.sandbox import error_marks
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import locals_of, names_in
 from happysim.sandbox.internal_errors import entries_of
@@ -61,9 +62,9 @@ def raise_if_misuse(
     """
     if not isinstance(error, AttributeError | TypeError):
         return
-    if hasattr(error, "happysim_place"):  # A program or a connected object has raised it.
+    if error_marks.PLACE.is_on(error):  # A program or a connected object has raised it.
         return
-    where = getattr(error, "happysim_where", where)
+    where = error_marks.WHERE.of(error, where)
     if kind is not None and isinstance(error, TypeError):
         _raise_if_parameters_are_wrong(where, error, kind, name)
     code = FailedCode(error)
@@ -131,7 +132,7 @@ def _was_not_entered(error: BaseException, function: FunctionType, convention: C
     if all(takes(function, count) for count in convention.counts):
         return False
     codes = [entry.tb_frame.f_code for entry in entries_of(error)]
-    if hasattr(error, "happysim_where") or function.__code__ in codes:
+    if error_marks.WHERE.is_on(error) or function.__code__ in codes:
         return False  # The first is set if a handler that waits has raised it.
     if all(owner_of_file(code.co_filename) is Owner.ENGINE for code in codes):
         return True

@@ -28,6 +28,7 @@ from happysim.programs.states.isolation import Isolation
 from happysim.programs.tasks import Task
 from happysim.programs.threads.switching import NEXT_LINE
 from happysim.programs.threads.thread import ProgramThread
+from happysim.sandbox import error_marks
 from happysim.sandbox.intercept import sandboxed
 from happysim.step.local_step import raised_by
 
@@ -107,8 +108,8 @@ class Sampler:
             except StartAgain:
                 continue
             except Exception as error:
-                # Only an exception from a program has `happysim_place`.
-                if isinstance(error, HappysimError) or not hasattr(error, "happysim_place"):
+                # Only an exception from a program has a place.
+                if isinstance(error, HappysimError) or not error_marks.PLACE.is_on(error):
                     raise
                 result, raised, failure = None, raised_by(f"program {APP}", error), error
             finally:

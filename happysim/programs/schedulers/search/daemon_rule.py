@@ -18,6 +18,7 @@ from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.picks import Mode, Picks
 from happysim.programs.schedulers.search.timeline import EPOCH
 from happysim.programs.schedulers.search.transition import Transition
+from happysim.sandbox import error_marks
 
 REPEATS = "the daemons only repeat their states"
 
@@ -142,6 +143,6 @@ def _unless_raised(steps: Callable[[], list[Successor] | None]) -> list[Successo
     try:
         return steps()
     except Exception as error:
-        if isinstance(error, HappysimError) or not hasattr(error, "happysim_place"):
+        if isinstance(error, HappysimError) or not error_marks.PLACE.is_on(error):
             raise
         return None

@@ -30,6 +30,7 @@ from happysim.programs.shims.files.virtual_disk import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import Step
+from happysim.sandbox import error_marks
 
 # A segment of at most this many bytes is cut at every position.
 CUT_EVERYWHERE_MAX = 32
@@ -119,7 +120,7 @@ class Transition(SearchScheduler):
                 take(trial)
         except Exception as error:
             # An exception of the program is raised again when it really takes the step.
-            if not hasattr(error, "happysim_place"):
+            if not error_marks.PLACE.is_on(error):
                 raise
         return trial
 
