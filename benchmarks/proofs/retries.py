@@ -19,7 +19,8 @@ from unittest.mock import patch
 from benchmarks.harness.arguments import parse
 from benchmarks.harness.table import table
 from benchmarks.models.retrying import PROPERTIES
-from happysim import check
+from happysim.runner.turns import TurnLimits, take_turn
+from happysim.runner.worker_searches import Search
 from happysim.search.state_sets.retries.retrying_prover import RetryingProver
 
 
@@ -27,9 +28,10 @@ def checked(index: int, budget: float, is_buggy: bool, is_baseline: bool) -> tup
     """Return the name of the verdict of the design at `index`, and its CPU seconds."""
     prop = PROPERTIES[index]
     prop = prop.over(prop.scenario.function, is_buggy=is_buggy)
+    search = Search(prop.scenario, [prop], None, {}, None, budget=budget)
     began = time.process_time()
     with patch.object(RetryingProver, "_can_climb", False) if is_baseline else nullcontext():
-        verdict = check(prop, budget=budget, workers=1)
+        verdict = take_turn(search, TurnLimits())[prop]
     return type(verdict).__name__, time.process_time() - began
 
 
