@@ -120,6 +120,7 @@ class _SavedTrace(NamedTuple):
     steps: int
     reason: str
     faults: InjectedFaults
+    prop: Property
 
 
 @dataclass
@@ -149,6 +150,12 @@ class Findings:
     def has_new(self) -> bool:
         """Whether some finding is not known."""
         return any(not entry.is_known for entry in self._all_entries())
+
+    def failing_traces(self, properties: Collection[Property]) -> list[Path]:
+        """Return the shortest saved trace of each kind that still violates one of `properties`."""
+        return [
+            shortest.path for shortest, *_ in self._known.values() if shortest.prop in properties
+        ]
 
     def _all_entries(self) -> list[Entry]:
         return [entry for entries in self.entries.values() for entry in entries]
@@ -215,7 +222,7 @@ class Findings:
         else:
             faults = faults_of_trace(replayed, verdict)
         known = self._known.setdefault(key, [])
-        known.append(_SavedTrace(path, len(verdict.schedule), verdict.reason, faults))
+        known.append(_SavedTrace(path, len(verdict.schedule), verdict.reason, faults, prop))
         known.sort(key=lambda saved: saved.steps)
 
     def take(self, series: Series, source: Source, seconds: float | None) -> None:

@@ -1,4 +1,4 @@
-"""Says on the line "proved while ..." that a saved run of the property leaves that bound.
+"""Finds a project's traces, and says on the line "proved while ..." if one leaves that bound.
 
 After a fix, the line would otherwise read as a proof that the saved bug is gone. This is added when
 a report is shown, so that a cached pass gets it too. Nothing is said of any other run, because a
@@ -30,22 +30,24 @@ from happysim.trace.file.storage import read
 class SavedRuns:
     """The traces of the project at `root`: in its usual folders, in `folder`, and `others`.
 
-    They are read once, and only if some property has a bounded proof.
+    New traces are saved in `folder`, by default `TRACE_FOLDER`.
     """
 
     def __init__(self, root: Path, folder: Path | None, others: Iterable[Path] = ()) -> None:
-        self._root = root
+        self.root = root
+        self.folder = root / (folder or TRACE_FOLDER)
         self._folders = [root / name for name in (KEPT_FOLDER, folder, TRACE_FOLDER) if name]
         self._others = [*others]
 
     @cached_property
-    def _traces(self) -> dict[Path, Trace]:
+    def traces(self) -> dict[Path, Trace]:
+        """The traces by their paths, with today's names. They are read once."""
         listed = [path for folder in self._folders for path in trace_files(folder)]
         unique = {path.resolve(): path for path in (*self._others, *listed)}
         traces = {}
         for path in unique.values():
             try:
-                traces[path] = renamed(read(path), self._root)
+                traces[path] = renamed(read(path), self.root)
             except HappysimError:
                 continue  # It names no property. Its replay reports the error.
         return traces
@@ -79,10 +81,10 @@ class SavedRuns:
 
     def _runs_outside(self, prop: Property, proof: BoundedProof, test: str) -> Iterator[str]:
         """Yield the path and the excess of each saved run of `prop` that leaves `proof`."""
-        if not self._traces:
+        if not self.traces:
             return
         home = home_of(prop)
-        for path, trace in self._traces.items():
+        for path, trace in self.traces.items():
             is_of_property = trace.prop == home and (not test or trace.test == test)
             if is_of_property and (excess := _excess(trace, proof)):
                 yield f"{short_path(path)}: {excess}"

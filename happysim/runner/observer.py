@@ -11,7 +11,7 @@ from happysim.search.checked_search import Progress
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken
+from happysim.spec.verdict import Broken, Verdict
 
 if TYPE_CHECKING:
     from happysim.model.note import Note
@@ -56,8 +56,8 @@ class Observer:
         """Return the `progress` of one turn of `queued`, which searches this copy `scenario`."""
         return None
 
-    def known_violations(self, queued: Any, /) -> dict[Property, Broken]:
-        """Return the violations of the properties of `queued` that need no search."""
+    def known_verdicts(self, queued: Any, /) -> dict[Property, Verdict]:
+        """Return the verdicts on the properties of `queued` that get no search."""
         return {}
 
     def report_of_turn(self, queued: Any, take_turn: Callable[[], Report], /) -> Report:

@@ -24,6 +24,7 @@ class QueuedSearch:
         error: The exception that has ended it instead.
         is_skipped: Whether the front end has no more use for it.
         is_preflighted: Whether its first steps have been tried.
+        known: The verdicts that it had before its first turn, or None until then.
         is_waiting: Whether it has gone on after its default budget, and may never end.
         overrun: The last reason to go on that the user was given.
         turns: The number of turns that it has had.
@@ -37,6 +38,7 @@ class QueuedSearch:
     error: Exception | None = field(default=None, init=False)
     is_skipped: bool = field(default=False, init=False)
     is_preflighted: bool = field(default=False, init=False)
+    known: dict[Property, Verdict] | None = field(default=None, init=False)
     is_waiting: bool = field(default=False, init=False)
     overrun: Overrun | None = field(default=None, init=False)
     turns: int = field(default=0, init=False)

@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from happysim.search.checked_search import Progress
     from happysim.spec.property import Property
     from happysim.spec.scenario import Scenario
-    from happysim.spec.verdict import Broken
+    from happysim.spec.verdict import Verdict
 
 # The wall-clock seconds of a first look, and of the second turn of a search without a budget.
 FIRST_SECONDS, TURN_SECONDS = 1.0, SECONDS
@@ -209,9 +209,9 @@ class Runner:
                     self._ahead.cancel(queued)
 
     def _report_without_search(
-        self, queued: QueuedSearch, known: dict[Property, Broken]
+        self, queued: QueuedSearch, known: dict[Property, Verdict]
     ) -> Report | None:
-        """Return the report on `queued` if its `known` violations make a search needless."""
+        """Return the report on `queued` if its `known` verdicts make a search needless."""
         if not known:
             return None
         report = Report(queued.scenario, known, 0, 0, 0, 0.0, complete=False)
@@ -323,27 +323,12 @@ class Runner:
         """Let `queued` take its next turn, and return the report."""
         observer, scenario = self.observer, queued.search.scenario_copy()
         with observer.display(queued.title) as display:
-            known = observer.known_violations(queued) if queued.log is None else {}
-            if (decided := self._report_without_search(queued, known)) is not None:
-                return decided
-            unknown = [prop for prop in queued.properties if prop not in known]
-            listener = self._listener(queued, scenario, display)
-            if announce := announcer_of(listener):
-                for prop in known:
-                    announce(prop, partial(known.__getitem__, prop))
-
-            def search() -> Report:
-                if not known and (report := self._report_of_worker(queued, display)) is not None:
-                    return report
-                rest = replace(queued.search, scenario=scenario, properties=unknown)
-                on_overrun = partial(self._tell_overrun, queued, display)
-                on_pause = partial(self._look_at_jobs, display) if self.long else None
-                limits = self._limits_of(queued)
-                if known:  # They are not looked up again after a pause.
-                    limits = limits._replace(log=None)
-                return take_turn(rest, limits, listener, on_overrun, on_pause)
-
-            report = search() if known else observer.report_of_turn(queued, search)
+            if queued.known is None:
+                queued.known = observer.known_verdicts(queued)
+            known = queued.known
+            report = self._report_without_search(queued, known)
+            if report is None:
+                report = self._search(queued, known, scenario, display)
         if isinstance(report, Paused):
             queued.log = report.log
             self._show_assertion(queued, warnings_in_log(report.log))
@@ -355,6 +340,33 @@ class Runner:
         if report.stopped not in ("turn", "interrupt") and not report.has_failure:
             self._show_assertion(queued, warnings_among(report.notes))
         return report
+
+    def _search(
+        self,
+        queued: QueuedSearch,
+        known: dict[Property, Verdict],
+        scenario: Scenario,
+        display: Display,
+    ) -> Report:
+        """Search the copy `scenario` for the properties of `queued` that are not `known`."""
+        unknown = [prop for prop in queued.properties if prop not in known]
+        listener = self._listener(queued, scenario, display)
+        if announce := announcer_of(listener):
+            for prop in known:
+                announce(prop, partial(known.__getitem__, prop))
+
+        def search() -> Report:
+            if not known and (report := self._report_of_worker(queued, display)) is not None:
+                return report
+            rest = replace(queued.search, scenario=scenario, properties=unknown)
+            on_overrun = partial(self._tell_overrun, queued, display)
+            on_pause = partial(self._look_at_jobs, display) if self.long else None
+            limits = self._limits_of(queued)
+            if known:  # A paused turn has no report, so they would wait for the turns of others.
+                limits = limits._replace(log=None)
+            return take_turn(rest, limits, listener, on_overrun, on_pause)
+
+        return search() if known else self.observer.report_of_turn(queued, search)
 
     def _listener(
         self, queued: QueuedSearch, scenario: Scenario, display: Display

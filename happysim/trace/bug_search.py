@@ -64,6 +64,8 @@ _Search = Callable[[Sequence[Property], float], list[ScenarioSearchResult]]
 class Effort(enum.Enum):
     """How much a replay searches if its schedule shows no violation."""
 
+    # For a caller that only asks whether the saved steps still fail.
+    STEPS = enum.auto()
     # For drawing a run: search nearby only if the run has diverged, and only for its property.
     MATCH = enum.auto()
     # For a caller that searches the scenario itself afterwards.
@@ -146,7 +148,9 @@ class BugSearch:
 
     @property
     def _needs_no_search(self) -> bool:
-        return self.effort is Effort.MATCH and self.exact and self.run.wrong is None
+        if self.run.wrong is not None:
+            return False
+        return self.effort is Effort.STEPS or (self.effort is Effort.MATCH and self.exact)
 
     @property
     def _has_fixed_runs(self) -> bool:

@@ -13,8 +13,9 @@ The `Effort` says how far stages 2 and 3 go:
 
     effort   used for                      searches                    to remove a doubt
     -------  ----------------------------  --------------------------  ------------------------
+    STEPS    a replay before a full check  nothing, if the steps pass  does nothing
     MATCH    drawing a saved run           nearby, if the run differs  does nothing
-    NEARBY   a replay before a full check  nearby                      does nothing
+    NEARBY   the same, for a recent trace  nearby                      does nothing
     FULL     a regression test             nearby, then the scenario   more search; hash seeds
 
 The result is a `Replayed`. It is `broken` if any stage has found a violation, and `exact` if

@@ -1,13 +1,11 @@
 """A correct model of each style passes as sampled, and says how hard it looked."""
 
 import json
-import time
 from dataclasses import dataclass
 
 import pytest
 
 from happysim import Node, ScenarioError, World, action, always, check, uniform
-from happysim.front.plugin import saved_violations
 from happysim.kernel.switch import kernel
 from happysim.runner import seeded_jobs
 from happysim.spec import budget as budgets
@@ -468,19 +466,3 @@ def test_a_strategy_with_a_seed_but_no_runs_gets_jobs(monkeypatch):
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
     prop = always(lambda: World.of(Die("die")))(lambda world: True)
     assert "the seed of the jobs was 3" in check(prop, by=FewWalks(), job=1, seed=3).notes
-
-
-def test_a_slow_replay_of_an_earlier_counterexample_is_given_up(pytester, monkeypatch):
-    def endless(*_):
-        while True:
-            time.sleep(0.01)
-
-    model = MODELS + "test_few = always(counters, most=3)(lambda w: w['a'].count < {})"
-    pytester.makepyfile(test_p=model.format(3))
-    Runner(pytester)().assert_outcomes(failed=1)
-    pytester.makepyfile(test_p=model.format("40"))
-    monkeypatch.setattr(saved_violations, "replay_with_cache", endless)
-    monkeypatch.setattr(saved_violations, "_SECONDS_MAX", 0.05)
-    result = Runner(pytester)()
-    result.assert_outcomes(passed=1)
-    assert "stopped trying its saved traces" in " ".join(result.stdout.str().split())

@@ -189,6 +189,7 @@ ORDERS = {
         "manual options reporting wrong_commands",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
         "findings long_checks reproduction saved_runs verification",
+        "saved_violations",
         "commands",
         "cli plugin",
         "pytest_plugin",

@@ -180,14 +180,15 @@ def test_a_known_violation_is_announced_and_not_searched_for(monkeypatch):
     rig = Rig(monkeypatch)
     known, other = rig.properties
     rig.queue[1] = QueuedSearch(search_of(known, other))
-    rig.observer.known_violations.return_value = {known: violation(known)}
+    rig.observer.known_verdicts.return_value = {known: violation(known)}
     rig.observer.listener.return_value = listener = mock.Mock()
     assert rig.run() == ["b"]
     assert rig.queue[0].report == report_of(violation(known))
     assert rig.queue[1].report.verdicts == {known: violation(known), other: Unknown(other)}
     ((prop, verdict),) = [call.args for call in listener.found.call_args_list]
     assert (prop, verdict()) == (known, violation(known))
-    rig.observer.on_turn.assert_called_once_with(rig.queue[1], rig.queue[1].report, known.scenario)
+    turns = [mock.call(queued, queued.report, queued.scenario) for queued in rig.queue]
+    assert rig.observer.on_turn.call_args_list == turns
 
 
 @pytest.mark.parametrize(("awaited", "is_waiting"), [(Awaited.PROOF, True), (Awaited.END, False)])
@@ -319,7 +320,7 @@ def test_in_a_long_check_a_worker_gets_its_deadline_but_no_search_with_a_known_v
     known, other = rig.properties
     rig.queue[0] = QueuedSearch(search_of(known, other))
     rig.observer.suits_workers.return_value = True
-    rig.observer.known_violations.side_effect = [{known: violation(known)}, {}]
+    rig.observer.known_verdicts.side_effect = [{known: violation(known)}, {}]
     rig.run()
     assert [call.args[0] for call in ahead.report.call_args_list] == [rig.queue[1:]]
     assert ahead.deadline == 160

@@ -35,6 +35,10 @@ class CheckFindings:
         """Whether some finding is not known."""
         return self._findings.has_new
 
+    def failing_traces(self, properties: Collection[Property]) -> list[Path]:
+        """See `Findings.failing_traces`."""
+        return self._findings.failing_traces(properties)
+
     def is_known(self, search: ScenarioSearch, prop: Property, kind: str) -> bool:
         """Return whether a saved trace still shows this `kind` of failure of `prop` in `search`."""
         return self._findings.is_known(search.group, prop, kind)

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -36,6 +36,7 @@ from happysim.front.reporting.state_growth import growth_in, needs_bound, proved
 from happysim.front.reporting.suite_errors import error_of_property
 from happysim.front.reporting.totals import Outcome
 from happysim.front.saved_runs import SavedRuns
+from happysim.front.saved_violations import SavedViolations
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.model.note import Note
 from happysim.runner.observer import Observer
@@ -99,6 +100,7 @@ class CheckResults(Observer):
     def __post_init__(self) -> None:
         options = self.options
         self.saved_runs = SavedRuns(Path.cwd(), options.save)
+        self._saved_violations = SavedViolations(self.saved_runs)
         self.runner = Runner(
             self,
             options.workers,
@@ -136,6 +138,34 @@ class CheckResults(Observer):
     ) -> SearchListener:
         """Return the listener that prints violations during one turn; see `Observer`."""
         return SearchListener(display, _Turn(self, queued, scenario), self.began)
+
+    def known_verdicts(self, queued: ScenarioSearch) -> dict[Property, Verdict]:
+        """Return the verdicts of the saved traces; see `Observer`."""
+        if self.findings is not None and not self.options.exitfirst:
+            return {}  # They have replayed the traces, and a long check looks for further bugs.
+        return self._saved_violations.on_saved_steps(queued.search, self.runner.seconds_left)
+
+    def _search_near_saved_runs(self, search: ScenarioSearch, report: Report) -> Report:
+        """Return `report` with the violations near saved runs, of what it passes without a proof.
+
+        This follows the search, which gives a shorter run or makes it needless.
+        """
+        decided = [
+            prop
+            for prop in search.properties
+            if result_of(prop, report).status is not ResultStatus.PASSED or _is_proof(report[prop])
+        ]
+        say = partial(self.on_overrun, search)
+        try:
+            with self.display(search.title):
+                found = self._saved_violations.near_recent_runs(search.search, decided, say)
+        except KeyboardInterrupt:
+            self.reporter.interrupt()
+            return report
+        if found:
+            report = search.take(replace(report, verdicts={**report.verdicts, **found}))
+            self.on_turn(search, report, search.scenario)
+        return report
 
     def may_fail(self, queued: ScenarioSearch, prop: Property) -> bool:
         """See `Observer`."""
@@ -234,6 +264,8 @@ class CheckResults(Observer):
     def on_end(self, search: ScenarioSearch, /) -> None:
         """Add notes to the report of `search`. Log its verdicts at once, if the check is slow."""
         assert search.report is not None
+        if self.findings is None and not self.runner.is_interrupted:
+            search.report = self._search_near_saved_runs(search, search.report)
         noted = self.chosen.noted(search.report, search.search)
         search.report = self._unused_code.applied(noted)
         is_last = not any(each.report is None and not each.is_skipped for each in self.searches)
@@ -274,7 +306,7 @@ class CheckResults(Observer):
             return
         if not isinstance(verdict, Broken) or verdict.schedule is None:
             return
-        # If a random run came first, the shortest run of a later search replaces it.
+        # If a random run came first, the shortest run of a later search may replace it.
         if key in self.shown and (self.shown[key][1] or not verdict.shortest):
             return
         concerned = search.properties if has_raised else [prop]
@@ -347,8 +379,9 @@ class CheckResults(Observer):
         others, has_error = [], False
         for key, shown in group.shown(failures):
             found = failures[key].verdict
+            is_printed = key in self.shown and self.shown[key][0].text == shown.text
             self.shown[key] = shown, found.shortest or shown.verdict.shortest
-            if shown.is_repeat:
+            if shown.is_repeat or is_printed:
                 continue
             if group.is_suite and not shown.is_drawn:
                 others.append(shown)
@@ -415,6 +448,10 @@ class _Turn:
         if self.search.may_pass_as_sample:
             return ""
         return self.results.growth(self.search, self.scenario_copy)
+
+
+def _is_proof(verdict: Verdict) -> bool:
+    return isinstance(verdict, Holds) and verdict.exhaustive and not verdict.bounds
 
 
 def log(text: str) -> None:

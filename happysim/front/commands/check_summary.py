@@ -62,6 +62,7 @@ class CheckSummary:
             ended, with_inconclusive([e for _, e in ended]), strict=True
         ):
             search.report = report
+        passed: list[Property] = []
         for search in searches:
             self.results.show_failures(search)
             if search.report is None:
@@ -75,6 +76,8 @@ class CheckSummary:
             self._add_to_document(report, results)
             checked = [each for each in results if error_behind(each.verdict) is None]
             codes.update(each.status.value for each in checked if not self._is_excused(each))
+            unmarked = (each for each in checked if not each.is_marked)
+            passed += (each.prop for each in unmarked if each.status is ResultStatus.PASSED)
             summary.add([(self.results.row(each.prop, report), each) for each in checked], report)
         for prop in skipped:
             mark, home = self.results.expected[prop], self.results.homes[prop]
@@ -86,8 +89,14 @@ class CheckSummary:
         summary.show(self.reporter)
         self.reporter.write(self._skipped_lines())
         if self.results.findings is not None:
-            self._report_long_check(self.results.findings.summary(), summary.rows)
-            if self.options.new_only and self.results.findings.has_new:
+            long_summary = self.results.findings.summary()
+            missed = self.results.findings.failing_traces(passed)
+            long_summary.notes += [
+                f"{path} still fails, but no run found it again" for path in missed
+            ]
+            self._report_long_check(long_summary, summary.rows)
+            has_failed = self.results.findings.has_new if self.options.new_only else bool(missed)
+            if has_failed:
                 codes.add(ResultStatus.FAILED.value)
         interrupted = self.reporter.is_interrupted or any(each.is_interrupted for each in searches)
         self._report_rest(summary.rows, reports, interrupted)

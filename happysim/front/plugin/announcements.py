@@ -1,8 +1,9 @@
-"""Prints violations while their tests still wait for a search, and counts them for `--maxfail`."""
+"""Prints violations and errors before pytest does, and counts violations for `--maxfail`."""
 
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
+from itertools import dropwhile
 
 import pytest
 
@@ -11,7 +12,8 @@ from happysim.front.plugin.property_host import origin_of
 from happysim.front.plugin.searched_tests import PropertyTest, may_fail
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.plugin.tests_search import TestsSearch
-from happysim.front.reporting.results import result_of
+from happysim.front.reporting.results import error_behind, result_of
+from happysim.front.reporting.suite_errors import error_of_property
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken
@@ -39,6 +41,7 @@ class Announcements:
         self._failures = failures
         self._maxfail = maxfail
         self._announced: set[Property] = set()
+        self._errors: set[str] = set()
         self._announced_suites: set[Hashable] = set()
         self._drawn_suites: set[Hashable] = set()
         self._pending: dict[Property, Broken] = {}
@@ -84,6 +87,43 @@ class Announcements:
                 shown = self._failures.shown(verdict, (item, None), [(item, None)])
                 if self._failures.findings is None:  # Else it has been printed.
                     reporter.write([shown.text])
+
+    def announce_errors(self, queued: TestsSearch, report: Report) -> None:
+        """Announce each error that a run in `report`, the report of `queued`, leads to."""
+        is_slow = reporter_of(self._session.config).is_slow
+        for prop, verdict in report.verdicts.items():
+            concerned = queued.properties if prop.sort is Sort.NO_RAISE else [prop]
+            # In a slow session, the announcement of a run has its message.
+            is_printed = is_slow and self._announced.issuperset(concerned)
+            if (error := error_behind(verdict)) is not None and not is_printed:
+                self.announce_error(queued, error)
+
+    def announce_error(self, queued: TestsSearch, error: Exception) -> None:
+        """Print the `error` of `queued` if other tests run before pytest would print it.
+
+        A mistake in the set-up often ends many searches, so each text is printed once.
+        """
+        config = self._session.config
+        failing = [
+            item for item in queued.items if not (may_fail(item) or item.has_borrowed_values)
+        ]
+        if not (failing and has_terminal(config) and self._others_run_first(queued)):
+            return
+        item = failing[0]
+        text = error_of_property(error, item.prop, item.path)
+        if text not in self._errors:
+            self._errors.add(text)
+            reporter_of(config).write([f"{item.name}: {text}"])
+
+    def _others_run_first(self, queued: TestsSearch) -> bool:
+        """Return whether any test of another search, or of none, runs before the session ends."""
+        if queued is not self.awaited:
+            return True
+        if 0 < self._maxfail <= self._session.testsfailed + len(queued.items):
+            return False
+        own = {id(item) for item in queued.items}
+        later = dropwhile(lambda item: id(item) not in own, self._session.items)
+        return any(id(item) not in own for item in later)
 
     def early_diagram(self, item: PropertyTest, report: Report) -> str:
         """Return the diagram of the failure of `item` in `report`, if it should not wait.

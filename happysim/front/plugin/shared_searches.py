@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -15,12 +16,12 @@ from happysim.errors import ExternalError
 from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.plugin.announcements import Announcements
 from happysim.front.plugin.argument_warnings import showing_argument_warnings
+from happysim.front.plugin.cache.replays import replay_with_cache
 from happysim.front.plugin.cache.switch import entries_of
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
 from happysim.front.plugin.failure_reports import FailureReports, Searched, key_of
 from happysim.front.plugin.keys import STOPPED_SUITES
 from happysim.front.plugin.property_host import origin_of
-from happysim.front.plugin.saved_violations import SavedViolations, saved_runs_of
 from happysim.front.plugin.searched_tests import (
     PropertyTest,
     fixtures_of,
@@ -40,6 +41,8 @@ from happysim.front.reporting.results import ResultStatus, is_cut_by_failure, re
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
 from happysim.front.reporting.trace_commands import quoted
+from happysim.front.saved_runs import SavedRuns
+from happysim.front.saved_violations import SavedViolations
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.model.note import Note
 from happysim.runner.observer import Observer
@@ -52,7 +55,7 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Broken
+from happysim.spec.verdict import Broken, Verdict
 
 if TYPE_CHECKING:
     from happysim.front.findings import Findings
@@ -115,9 +118,10 @@ class SharedSearches(Observer):
         # Different properties inside tests often have one name, such as that of a lambda.
         calls = {origin_of(each).test for each in of_call}
         self._entries = entries_of(config)
-        folder = config.getoption("happysim_save")
-        self._saved = SavedViolations(config.rootpath, folder, calls, self._entries)
-        self.saved_runs = saved_runs_of(self.session)
+        self.saved_runs = _saved_runs_of(session)
+        self._saved = SavedViolations(
+            self.saved_runs, calls, lambda *given: replay_with_cache(self._entries, *given).replayed
+        )
         self._is_unshared = has_coverage_by_test(config) and not (of_call or self._is_long)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
         self._first_to_fail: dict[ExternalError, PropertyTest] = {}
@@ -294,7 +298,7 @@ class SharedSearches(Observer):
             groups = [(each.search, key_of(each.items[0])) for each in queue]
             with showing_argument_warnings(config):
                 findings.replay_saved(
-                    config.rootpath, self._saved.folder, groups, long.seconds_left
+                    config.rootpath, self.saved_runs.folder, groups, long.seconds_left
                 )
         limit = self.failures.seconds
         runner.series = []
@@ -325,11 +329,12 @@ class SharedSearches(Observer):
         """Return the listener that prints violations during one turn; see `Observer`."""
         return SearchListener(display, _Turn(self, queued, scenario))
 
-    def known_violations(self, queued: TestsSearch) -> dict[Property, Broken]:
-        """Return the violations that saved traces still show."""
-        on_timeout = partial(self.on_overrun, queued)
+    def known_verdicts(self, queued: TestsSearch) -> dict[Property, Verdict]:
+        """Return the verdicts of the saved traces; see `Observer`."""
+        say = partial(self.on_overrun, queued)
         with showing_argument_warnings(self.session.config):
-            return self._saved.still_violated(queued.scenario, queued.properties, on_timeout)
+            known = self._saved.on_saved_steps(queued.search, self.runner.seconds_left)
+            return known | self._saved.near_recent_runs(queued.search, known, say)
 
     def report_of_turn(self, queued: TestsSearch, take_turn: Callable[[], Report]) -> Report:
         """See `Observer`."""
@@ -399,14 +404,18 @@ class SharedSearches(Observer):
         queued.report = self._unused_code.applied(self.chosen.noted(report, search, unused))
         if queued is not self.announcements.awaited:
             self.announcements.announce_all(queued.properties, report)
+        if not self._is_of_call:  # Its test may expect the error.
+            self.announcements.announce_errors(queued, report)
 
     def on_error(self, queued: TestsSearch, error: Exception) -> None:
-        """Keep `error` for the tests of `queued`."""
+        """Keep `error` for the tests of `queued`, and announce it."""
         if isinstance(error, pytest.exit.Exception):
             raise error
         self._tracebacks[queued] = error.__traceback__
         if queued.cached is not None:
             queued.cached.remove_pass()
+        if not self._is_of_call:
+            self.announcements.announce_error(queued, error)
 
     def on_jobs(self, queued: TestsSearch, series: Series, job: Job | None) -> None:
         """Print the new failures of `series`, and the command that repeats their `job`."""
@@ -588,6 +597,17 @@ def _exit_with_verdicts(queue: Sequence[TestsSearch]) -> NoReturn:
 
 
 _searches = pytest.StashKey[SharedSearches]()
+_saved_runs = pytest.StashKey[SavedRuns]()
+
+
+def _saved_runs_of(session: pytest.Session) -> SavedRuns:
+    """Return the traces in the project's usual folders, and those that `session` has collected."""
+    if _saved_runs not in session.stash:
+        config = session.config
+        collected = (item.path for item in session.items if item.path.suffix == ".trace")
+        folder = Path(config.getoption("happysim_save"))
+        session.stash[_saved_runs] = SavedRuns(config.rootpath, folder, collected)
+    return session.stash[_saved_runs]
 
 
 def searches_of(session: pytest.Session) -> SharedSearches:

@@ -120,7 +120,10 @@ class FailureGroup:
         self._failures += len(failures)
         self._invariants |= {invariant_of(each.verdict.of.name) for each in failures.values()}
         order = sorted(failures, key=lambda key: len(failures[key].verdict.schedule))
-        shrunk = self._candidates({key: failures[key] for key in order}) if self.is_suite else {}
+        new = {
+            key: failures[key] for key in order if not self._drawn_as_short(failures[key].verdict)
+        }
+        shrunk = self._candidates(new) if self.is_suite else {}
         order.sort(key=lambda key: len(shrunk.get(key, failures[key].verdict).schedule))
         for key in order:
             yield key, self._shown(failures[key], shrunk.get(key))
@@ -145,7 +148,9 @@ class FailureGroup:
     def _shown(self, failure: Failure, shrunk: Broken | None) -> Shown:
         """Point to an earlier diagram for `failure`, or draw it, or else describe it in a line."""
         found, is_full = failure.verdict if shrunk is None else shrunk, self.reporter.is_full
-        # The shortest run of a later search replaces a random run that came first.
+        if earlier := self._drawn_as_short(found):
+            return earlier
+        # A shorter run of a later search replaces a random run that came first.
         self._drawn = [each for each in self._drawn if name_of(each.verdict) != name_of(found)]
         if not is_full and (pointer := self._pointer(found, failure.origin)):
             return pointer
@@ -178,6 +183,20 @@ class FailureGroup:
                     self.findings.add(found, shown.text)
                 return shown
         return self._line(found, with_reason("on another run", found), failure.origin)
+
+    def _drawn_as_short(self, found: Broken) -> Shown | None:
+        """Return the diagram of the failure of `found`, if there is one whose run is no longer."""
+        if self.findings is not None:  # They know what a long check has drawn.
+            return None
+        for shown in self._drawn:
+            drawn = shown.verdict
+            assert isinstance(drawn, Broken)
+            if _is_same_failure(drawn, found) and _length(drawn) <= _length(found):
+                is_alike = _length(drawn) == _length(found) and drawn.rules.kind is found.rules.kind
+                if is_alike and found.shortest:
+                    return shown._replace(verdict=replace(drawn, shortest=True))
+                return shown
+        return None
 
     def _pointer(self, found: Broken, origin: Origin | None) -> Shown | None:
         """Return a line that points to a drawn run on which the property of `found` fails too."""
@@ -232,6 +251,21 @@ def run_key(verdict: Broken, length: int | None = None) -> tuple[object, ...]:
     steps = [(choice, choice.at) for choice in verdict.schedule[:length]]
     cycle = verdict.cycle if length is None else None
     return verdict.of.scenario.arguments, verdict.start, steps, cycle
+
+
+def _is_same_failure(one: Broken, other: Broken) -> bool:
+    """Return whether two verdicts of a group are of one property, and show one kind of failure."""
+    is_same_property = (
+        name_of(one) == name_of(other)
+        and one.of.module == other.of.module
+        and one.of.function is other.of.function
+    )
+    return is_same_property and kind_of_verdict(one) == kind_of_verdict(other)
+
+
+def _length(verdict: Broken) -> int:
+    """Return the number of steps that the heading of `verdict` gives."""
+    return len(verdict.schedule) - verdict.continuation
 
 
 def _has_raised(verdict: Verdict) -> bool:

@@ -257,3 +257,15 @@ def test_known_findings_do_not_crowd_out_a_new_one(project, monkeypatch):
     assert [finding["known"] for finding in document["findings"]] == [False, True]
     assert "more kinds" not in said.err
     assert night(project, "--new-only")[0].code == 0
+
+
+@pytest.mark.usefixtures("one_job_here")
+def test_a_night_that_misses_a_saved_bug_does_not_pass(project):
+    verdict = "a < 3 or 'a overflows'"
+    [saved] = night(project, verdict=verdict)[1]["findings"]
+    model = MODEL.replace("VERDICT", verdict).replace("HOOK", "pass")
+    project.write("dials.py", model.replace("steps=6", "steps=1"))
+    said = project.run("check", "dials.py", "--for", "1h")
+    assert said.code == 1
+    assert f"{saved['trace']} still fails, but no run found it again" in said.flat
+    assert project.run("check", "dials.py", "--for", "1h", "--new-only").code == 0

@@ -3,6 +3,7 @@
 import json
 import re
 import shlex
+import shutil
 import signal
 import subprocess
 import sys
@@ -62,11 +63,10 @@ def test_each_failure_is_saved_and_found_again_while_the_others_go_on(project, m
 def test_a_suite_has_the_same_output_for_any_workers_and_a_short_command(project, monkeypatch):
     monkeypatch.setattr(worker_searches, "_STEPS_ALONE", 0)
     project.write("mine.py", SUITE)
-    one, three = (
-        project.run("check", "mine.py", "--for", "1h", "-x", "--seed", "3", "--workers", each)
-        for each in "13"
-    )
-    assert one == three
+    check = "check", "mine.py", "--for", "1h", "-x", "--seed", "3", "--workers"
+    one = project.run(*check, "1")
+    shutil.rmtree(project.root / ".happysim")
+    assert project.run(*check, "3") == one
     (words,) = repeats_in(one.out)
     assert words[1] in ("mine.py::mine[rare]", "mine.py::mine[other]")
     assert words[2:4] == ["--seed", "3"]

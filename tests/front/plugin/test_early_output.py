@@ -147,3 +147,19 @@ def test_a_slow_suite_shows_its_failure_before_it_searches_its_other_scenarios(
     project.write("dials.py", DIALS.partition("@always")[0] + SUITE)
     early = run("dials.py", "-o", "happysim_workers=1").stdout.str().partition("= FAILURES =")[0]
     assert early.count("violated in") == early.count("overflows") == 1
+
+
+WRONG_SCENARIO = "always(lambda: World.of(Counter('a'), Counter('a')))(lambda world: True)"
+WRONG_PROPERTY = "always(counting)(lambda world: world['a'].n < 2 or 1 / 0)"
+
+
+@pytest.mark.parametrize(
+    ("wrong", "text"), [(WRONG_SCENARIO, "in <lambda>"), (WRONG_PROPERTY, "ZeroDivisionError")]
+)
+def test_an_error_is_printed_before_the_next_test_runs(project: Project, run: Runner, wrong, text):
+    project.count("test_p.py", f"test_wrong = {wrong}\ndef test_next():\n    print('NEXT')")
+    early = run("-s").stdout.str().partition("NEXT")[0]
+    assert early.count(text) == 1
+    for options in (["-x"], ["-k", "wrong"]):
+        early, _, late = run(*options).stdout.str().partition("= FAILURES =")
+        assert (text in early, text in late) == (False, True)

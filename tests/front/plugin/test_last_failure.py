@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.front.plugin.conftest import Runner
@@ -31,7 +33,7 @@ def test_a_saved_counterexample_replaces_the_search(
         each.stdout.str().partition("FAILURES")[2].partition("short test")[0]
         for each in (first, again)
     ]
-    assert said[0] == said[1]
+    assert said[0] == re.sub(r"note: found by replaying .*\n", "", said[1]) != said[1]
     assert searches == [("counting()", ["two", "small"]), ("counting()", ["small"])]
 
 

@@ -5,11 +5,18 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from dataclasses import replace
+from functools import partial
 
 import pytest
 
+from happysim import Node, World, action, always, bfs, check
 from happysim.front.commands import check_results
 from happysim.front.reporting import reporter, search_listener
+from happysim.front.reporting.failure_group import Failure, FailureGroup
+from happysim.front.reporting.progress import ProgressLog
+from happysim.front.reporting.screen import Screen
+from happysim.model.choice import Choice, Kind
 from tests.support.tables import slow_case
 
 DIALS = """
@@ -304,3 +311,36 @@ def test_a_slow_suite_announces_a_violation_before_it_draws_an_exception(project
     said = project.run("check", "p.py", "--by", "bfs")
     assert said.out.startswith("mine.tiny[one]: violated in 3 steps; its report comes later\n")
     assert said.out.index("KeyError") < said.out.index("mine.tiny[one]: Broken")
+
+
+class Stairs(Node):
+    height: int = 0
+
+    @action
+    def step(self, host):
+        self.height += 1
+
+    @action
+    def jump(self, host):
+        self.height += 2
+
+
+def stairs():
+    return World.of(Stairs("a"))
+
+
+@always(stairs)
+def stays_low(world):
+    return world["a"].height < 4
+
+
+@pytest.mark.parametrize(("first", "diagrams"), [(["jump"] * 2, 1), (["step"] * 4, 2)])
+def test_a_failure_is_drawn_again_only_with_a_shorter_run(tmp_path, first, diagrams):
+    screen = Screen(print, partial(ProgressLog, write=print))
+    group = FailureGroup(reporter.Reporter(screen, tmp_path), False, 1)
+    shortest = check(stays_low, by=bfs())
+    schedule = tuple(Choice(Kind.ACT, "a", what=name) for name in first)
+    by_chance = replace(shortest, schedule=schedule, shortest=False, minimal=True)
+    shown = [dict(group.shown({0: Failure(each)}))[0] for each in (by_chance, shortest)]
+    assert len({each.text for each in shown}) == len([*tmp_path.rglob("*.trace")]) == diagrams
+    assert str(shown[1].verdict) == "Broken (in 2 steps, shortest)"

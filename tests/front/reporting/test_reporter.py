@@ -193,8 +193,9 @@ def test_the_totals_say_that_they_count_approximations():
 
 def test_only_verbose_output_says_which_search_has_found_a_run(project):
     project.count("p.py", BREAKS)
-    assert "found in guided run" not in project.run("check", "p.py", "--by", "guided").out
-    assert "found in guided run" in project.run("check", "p.py", "--by", "guided", "-v").out
+    check = "check", "p.py", "--by", "guided"
+    assert "found in guided run" not in project.run(*check, "--save", "elsewhere").out
+    assert "found in guided run" in project.run(*check, "-v").out
 
 
 def test_the_description_of_a_run_is_not_claimed_for_its_shrunk_form(project):

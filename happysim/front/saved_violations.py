@@ -1,0 +1,219 @@
+"""Replays the saved traces of a scenario before its search, for the command and for pytest.
+
+A search may miss a bug that an earlier one has found. So a property whose saved run still fails is
+not searched, and neither is one whose replay is too slow to show whether it does.
+
+1. The steps of all traces are taken again. That may take as long as the search might.
+2. The bug of a recent trace may only have moved, so the runs near it are searched. That is given
+   up early. Older traces get this search as regression tests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import replace
+from math import inf
+from pathlib import Path
+from typing import NamedTuple
+
+from happysim.errors import HappysimError
+from happysim.front.reporting.errors_as_text import short_path
+from happysim.front.reporting.replay_text import verdict_of
+from happysim.front.reporting.trace_commands import quoted
+from happysim.front.saved_runs import SavedRuns
+from happysim.model.note import info
+from happysim.runner.worker_searches import Search
+from happysim.sandbox.watchdog import Watchdog, interruptible
+from happysim.spec.budget import Budget
+from happysim.spec.property import Property, Sort, no_handler_raises
+from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.witness import INCONCLUSIVE
+from happysim.trace.bug_search import Effort
+from happysim.trace.file.format import Trace
+from happysim.trace.file.record import home_of, own_arguments
+from happysim.trace.file.storage import newest_first, read
+from happysim.trace.replay import replay
+from happysim.trace.replayed import Replayed
+from happysim.trace.shared_search import SharedSearch
+
+# The least wall-clock seconds for the saved steps of one scenario. A replay compares each state
+# with the recorded one, so it can take longer than a search with a short limit.
+_STEPS_SECONDS_MIN = 5.0
+# The wall-clock seconds for the runs near them. With slow handlers, those would take minutes.
+_NEARBY_SECONDS = 15.0
+
+Replay = Callable[[Trace, Path, Effort, SharedSearch], Replayed]
+
+
+class _SavedRun(NamedTuple):
+    """The trace at `path`, which names `prop` as `home`."""
+
+    prop: Property
+    home: str
+    path: Path
+
+
+class SavedViolations:
+    """Replays the traces among `saved` for the properties of a search.
+
+    If `tests` are given, only the traces that name one of them count. `replay` may add a cache.
+    """
+
+    def __init__(
+        self, saved: SavedRuns, tests: Collection[str] = (), replay: Replay = replay
+    ) -> None:
+        self._saved = saved
+        self._tests = tests
+        self._replay = replay
+
+    def on_saved_steps(self, search: Search, seconds_left: float) -> dict[Property, Verdict]:
+        """Return the verdicts that the saved steps give on properties of `search`.
+
+        `seconds_left` are those of a long check.
+        """
+        runs = [*self._runs_of(search)]
+        verdicts: dict[Property, Verdict] = {}
+        seconds = max(_STEPS_SECONDS_MIN, min(_seconds_of(search), seconds_left))
+        for run in self._replay_all(runs, Effort.STEPS, seconds, verdicts):
+            is_of_all = run.prop.sort is Sort.NO_RAISE
+            for prop in _meant_to_pass(search) if is_of_all else [run.prop]:
+                verdicts.setdefault(prop, _unfinished(prop, run.path, seconds))
+        return _with_rest_if_raised(verdicts, search)
+
+    def near_recent_runs(
+        self, search: Search, decided: Collection[Property], say: Callable[[str], None]
+    ) -> dict[Property, Verdict]:
+        """Return the violations near recent traces, of properties of `search` not yet `decided`.
+
+        `say` gets a line for the user if that takes too long.
+        """
+        folder = self._saved.folder
+        search = replace(search, properties=[e for e in search.properties if e not in decided])
+        runs = [run for run in self._runs_of(search) if run.path.is_relative_to(folder)]
+        verdicts: dict[Property, Verdict] = {}
+        if self._replay_all(runs, Effort.NEARBY, _NEARBY_SECONDS, verdicts):
+            say(
+                f"its saved steps pass, but the search near them was stopped after "
+                f"{_NEARBY_SECONDS:g} s; `{_replay_command(folder)}` finishes that"
+            )
+        return _with_rest_if_raised(verdicts, search)
+
+    def _runs_of(self, search: Search) -> Iterator[_SavedRun]:
+        """Yield the saved runs of the properties of `search`, the newest of each first."""
+        traces = {
+            path: trace
+            for path, trace in self._saved.traces.items()
+            if trace.scenario == search.scenario.name
+            and (not self._tests or trace.test in self._tests)
+        }
+        properties = _meant_to_pass(search)
+        if not traces or not properties:  # `home_of` scans all loaded modules.
+            return
+        for prop in (no_handler_raises(search.scenario), *properties):
+            home = home_of(prop)
+            for path in newest_first(traces):
+                if traces[path].prop == home and _is_of(traces[path], prop):
+                    yield _SavedRun(prop, home, path)
+
+    def _replay_all(
+        self,
+        runs: list[_SavedRun],
+        effort: Effort,
+        seconds: float,
+        verdicts: dict[Property, Verdict],
+    ) -> list[_SavedRun]:
+        """Add the violations of `runs` to `verdicts`. Return the runs for which time ran out."""
+        if not runs:
+            return []
+        left = runs
+        shared = SharedSearch(self._saved.root, [run.path for run in left])
+        watchdog = Watchdog(None if seconds == inf else seconds, None)
+        try:
+            with watchdog, interruptible():
+                while left:
+                    verdict = self._violation(left[0], effort, shared)
+                    if verdict is not None and verdict.of.sort is not Sort.NO_RAISE:
+                        verdicts[left[0].prop] = verdict
+                    elif verdict is not None and not _has_raised(verdicts):
+                        verdicts[verdict.of] = verdict
+                    left = [run for run in left[1:] if not _is_decided(run.prop, verdicts)]
+        except KeyboardInterrupt:
+            if watchdog.ended is None:
+                raise
+        return left
+
+    def _violation(self, run: _SavedRun, effort: Effort, shared: SharedSearch) -> Broken | None:
+        """Return the counterexample that a replay of `run` finds, or None."""
+        try:
+            # The fixtures of the running test are those of the property.
+            bound = replace(read(run.path), bound=run.prop)
+            replayed = self._replay(bound, self._saved.root, effort, shared)
+        except HappysimError:
+            return None  # The trace is stale, and the search that follows does not need it.
+        # In a list, the trace may be of the item that had the place of the property.
+        failed = replayed.prop
+        is_own = failed.function is run.prop.function or failed.sort is Sort.NO_RAISE
+        if not replayed.broken or not (is_own or failed.name == run.home.partition(":")[2]):
+            return None
+        verdict = verdict_of(replayed)
+        assert isinstance(verdict, Broken)
+        note = info(f"found near the saved run in {short_path(run.path)}")
+        if effort is Effort.STEPS:
+            note = info(f"found by replaying {short_path(run.path)}, without a new search")
+        return replace(verdict, notes=(*verdict.notes, note))
+
+
+def _meant_to_pass(search: Search) -> list[Property]:
+    """Return the properties of `search` that a saved run can fail."""
+    return [
+        prop
+        for prop in search.properties
+        if not prop.must_break and prop.sort is not Sort.REACHABLE
+    ]
+
+
+def _seconds_of(search: Search) -> float:
+    """Return the limit on the time of `search`: the user's, or the cap of its budget."""
+    if seconds := search.limit("seconds"):
+        return float(seconds)
+    return inf if search.budget is None else Budget(search.budget).cap_seconds
+
+
+def _has_raised(verdicts: dict[Property, Verdict]) -> bool:
+    return any(prop.sort is Sort.NO_RAISE for prop in verdicts)
+
+
+def _with_rest_if_raised(
+    verdicts: dict[Property, Verdict], search: Search
+) -> dict[Property, Verdict]:
+    """Add the other properties of `search` to `verdicts` if a handler raises, which fails them."""
+    rest = _meant_to_pass(search) if _has_raised(verdicts) else []
+    unknown = {prop: Unknown(prop, reason="a handler raises in a saved run") for prop in rest}
+    return unknown | verdicts
+
+
+def _is_decided(prop: Property, verdicts: dict[Property, Verdict]) -> bool:
+    return _has_raised(verdicts) if prop.sort is Sort.NO_RAISE else prop in verdicts
+
+
+def _unfinished(prop: Property, path: Path, seconds: float) -> Unknown:
+    """Return the verdict on `prop` if the replay of its trace at `path` was stopped."""
+    reason = (
+        f"its saved run may still fail: the replay was stopped after {seconds:.0f} s; "
+        f"finish it with `{_replay_command(path)}`, and delete the trace if it passes"
+    )
+    return Unknown(prop, reason=reason, notes=(info("it was not searched", detail=INCONCLUSIVE),))
+
+
+def _replay_command(path: Path) -> str:
+    return quoted(["happysim", "replay", short_path(path)])
+
+
+def _is_of(trace: Trace, prop: Property) -> bool:
+    """Return True if `trace` has the arguments of `prop`. A simulation may add drawn arguments."""
+    if trace.raises_caught_assertions:
+        return False  # It belongs to a warning.
+    wanted, given = own_arguments(prop.scenario), trace.arguments
+    if len(wanted) < len(prop.scenario.arguments) and not trace.test:
+        return False  # It would be replayed without the arguments that the test supplies.
+    return all(each in given for each in wanted) if trace.loose else wanted == given
