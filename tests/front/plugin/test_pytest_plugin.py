@@ -229,6 +229,7 @@ def test_an_error_in_a_search_is_reported_with_its_location(project: Project, ru
     said = result.stdout.str()
     # Drop the warnings, and the short summary in which pytest repeats each failure under CI.
     said = said.partition("warnings summary")[0].partition("short test summary info")[0]
+    said = said.partition("= FAILURES =")[2]
     assert said.count("ZeroDivisionError: division by zero\n  at properties/p.py:") == 2
     assert said.count("      return 1 / 0\n") == 2
     assert "property seven returned 7; return True, False or a message" in said
