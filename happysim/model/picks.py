@@ -38,6 +38,12 @@ def distinct_options(options: Iterable[_T], where: str) -> tuple[list[_T], list[
     return list(distinct.values()), list(distinct)
 
 
+def may_lead_to(choosing: str, options: Sequence[Sequence[Frozen]], picks: Sequence[int]) -> bool:
+    """Return whether a handler whose first picks are `picks` may have the text `choosing`."""
+    text = picks_text(options, picks)
+    return text in ("", choosing) or choosing.startswith(f"{text}, ")
+
+
 def picks_text(options: Sequence[Sequence[Frozen]], picks: Sequence[int]) -> str:
     """Format the results of a handler's `choose` calls. `picks` indexes each of `options`."""
     results = map(getitem, options, picks)

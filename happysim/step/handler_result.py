@@ -15,6 +15,7 @@ from happysim.content.error_lines import at_line
 from happysim.content.freeze import Frozen
 from happysim.errors import ProtocolError
 from happysim.model.host import UNNAMED
+from happysim.model.picks import may_lead_to
 from happysim.model.waiting.methods import REPLACED
 from happysim.step.local_step import Outcome
 from happysim.step.usage.declarations import users_function
@@ -37,17 +38,22 @@ class HandlerResult(NamedTuple):
         return tuple(value for value in values if value != UNNAMED)
 
 
-def other_picks(options: list[list[Frozen]], picks: Picks, fixed: int) -> list[Picks]:
+def other_picks(
+    options: list[list[Frozen]], picks: Picks, fixed: int, choosing: str = ""
+) -> list[Picks]:
     """Return the picks that remain to be tried after a run that took `picks` among `options`.
 
     That run was given its first `fixed` picks. Each result repeats at least so many of `picks`, and
-    then takes another option.
+    then takes another option. If `choosing` is given, only picks that may have that text remain.
     """
-    return [
+    others = [
         (*picks[:position], other)
         for position in range(fixed, len(options))
         for other in range(1, len(options[position]))
     ]
+    if choosing:
+        return [other for other in others if may_lead_to(choosing, options, other)]
+    return others
 
 
 def reject_result(result: object, where: str, handler: object = None) -> NoReturn:

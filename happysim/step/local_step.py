@@ -49,6 +49,7 @@ class Event(NamedTuple):
     message, a timer, an action or `BoundAction`, a disk fault, or the class to restart as.
     `readings` has the result of each clock read by the handler, in nanoseconds, and "full" for each
     sync of a full disk. `stamp` is as in an `Envelope`. `drawing` is as in a `Choice`.
+    A replay may give its `choosing` too, so that a node can omit the outcomes of other picks.
     """
 
     kind: str
@@ -58,6 +59,7 @@ class Event(NamedTuple):
     readings: tuple[int | str, ...] = ()
     stamp: Any = None
     drawing: str = ""
+    choosing: str = ""
 
     @property
     def text(self) -> str:

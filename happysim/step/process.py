@@ -90,6 +90,7 @@ class NodeProcess(NodeFaults):
     ) -> list[Outcome]:
         """Return every outcome of `event` in `state`, one for each sequence of `choose` results.
 
+        If `event` has a `choosing`, the outcomes with another one may be missing.
         If the caller wants those results too, it passes `chosen`, which gets them under their text.
         """
         # Three kinds of steps are taken elsewhere: those of a newer class, programs and faults.
@@ -151,14 +152,15 @@ class NodeProcess(NodeFaults):
 
         A run's *picks* are the indexes of the options that it takes. After a run with the picks
         (0, 0) among two options each, (1,) and (0, 1) remain. Each may lead to further choices.
+        If `event` names its picks, those that cannot lead to them are skipped.
         """
         runs = [first]
-        pending = other_picks(first.options, first.picks, fixed=0)
+        pending = other_picks(first.options, first.picks, 0, event.choosing)
         while pending:
             picks = pending.pop()
             run = self._run_checked(state, event, name, picks)
             runs.append(run)
-            pending += other_picks(run.options, run.picks, fixed=len(picks))
+            pending += other_picks(run.options, run.picks, len(picks), event.choosing)
         runs.sort(key=attrgetter("picks"))
         return runs
 

@@ -26,11 +26,13 @@ def repeat_handler(
     event: Event,
     choosing: str,
     observed: Callable[[], AbstractContextManager[object]],
+    may_raise: bool = True,
 ) -> None:
     """Call the handler for `event` once inside the context `observed()`, such as a debugger's.
 
     `choosing` is the text of the results that `host.choose` must return. The handler is first
-    called outside that context, to find their indexes. Raises `ProtocolError`.
+    called outside that context, to find their indexes. Without a text, that is only needed if the
+    step `may_raise`, because an error has none. Raises `ProtocolError`.
     """
     if isinstance(event.what, Version):
         with observed():
@@ -39,7 +41,10 @@ def repeat_handler(
     if isinstance(event.what, DiskFault):
         state = process.disk.restarted(state, event.what)
     name = process.handler_for(event, state)
-    if name is not None and (picks := _picks(process, state, event, name, choosing)) is not None:
+    if name is None:
+        return
+    picks = _picks(process, state, event, name, choosing) if choosing or may_raise else ()
+    if picks is not None:
         with observed():
             process._run_once(state, event, name, picks)
 
@@ -56,5 +61,5 @@ def _picks(
             return picks
         if run.outcome.choosing == choosing and (run.outcome.state or run.outcome.raised):
             return run.picks
-        pending += other_picks(run.options, run.picks, len(picks))
+        pending += other_picks(run.options, run.picks, len(picks), choosing)
     return None

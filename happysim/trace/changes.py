@@ -6,6 +6,7 @@ fault budgets and the history do not belong to a node, and are not listed.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import zip_longest
 from typing import NamedTuple
 
@@ -137,13 +138,14 @@ def reset_timers(world: World, choice: Choice) -> tuple[str, ...]:
     process, state = tables.processes[slot], tables.states[slot].values[world.state_number(slot)]
     if not (isinstance(process, NodeProcess) and isinstance(state, NodeState) and state.timers):
         return ()
-    return tuple(
-        timer
-        for outcome in process.run(state, event_in(world, choice))
-        if outcome.choosing == choice.choosing
-        for timer, _, _ in outcome.delays
-        if timer in state.timers
-    )
+    event = event_in(world, choice)._replace(choosing=choice.choosing)
+    if choice.reading and not (choice.crashing or tables.has_programs):
+        bare = Choice(choice.kind, choice.node, choice.source, choice.what)
+        effects = tables.replayed_effects(slot, world.state_number(slot), event, bare)
+        taken = [e.delays for e in effects if e.choice == replace(bare, choosing=choice.choosing)]
+    else:
+        taken = [e.delays for e in process.run(state, event) if e.choosing == choice.choosing]
+    return tuple(timer for delays in taken for timer, _, _ in delays if timer in state.timers)
 
 
 def event_in(world: World, choice: Choice) -> Event:

@@ -156,7 +156,10 @@ def _find_cached(world: World, wanted: Choice) -> tuple[Choice, int, Move | int]
     slot = tables.slot_of.get(wanted.node, -1)
     if slot < 0:
         return None
-    for move in moves_wanted(tables, slot, world.cells[slot], wanted):
+    # A step with a time seldom recurs, so the outcomes of its other picks would be wasted. Real
+    # coroutines confirm a step by all its outcomes.
+    only_its_picks = wanted.at is not None and tables.step_log is None
+    for move in moves_wanted(tables, slot, world.cells[slot], wanted, only_its_picks):
         # A happysim error ends the whole handler, so its move matches any picks.
         if str(move.choice) == text or isinstance(move.raised, Misused):
             return (move.choice, slot, move) if tables.can_take(world.ledger, move, slot) else None
@@ -221,22 +224,27 @@ def why_not(world: World, choice: Choice) -> str:
     return "it is not enabled"
 
 
-def moves_wanted(tables: Tables, slot: int, cell: int, wanted: Choice) -> Sequence[Move]:
+def moves_wanted(
+    tables: Tables, slot: int, cell: int, wanted: Choice, only_its_picks: bool = False
+) -> Sequence[Move]:
     """Return the steps of process `slot` that could be the choice `wanted`.
 
-    `cell` is the number of the process's local state and inbox.
+    `cell` is the number of the process's local state and inbox. With `only_its_picks`, the steps
+    with other results of `host.choose` may be missing.
     """
     try:
-        return tuple(moves_like(tables, slot, cell, wanted))
+        return tuple(moves_like(tables, slot, cell, wanted, only_its_picks))
     except NoClock:
         # The handler reads its clock more often than the choice records, so it does not match.
         return ()
 
 
-def moves_like(tables: Tables, slot: int, cell: int, wanted: Choice) -> Iterator[Move]:
+def moves_like(
+    tables: Tables, slot: int, cell: int, wanted: Choice, only_its_picks: bool = False
+) -> Iterator[Move]:
     """Yield the steps of process `slot` that could be `wanted`, using the clock readings in it.
 
-    `cell` is the number of the process's local state and inbox.
+    The arguments are those of `moves_wanted`.
     """
     state, inbox = tables.cells[slot].values[cell]
     if wanted.kind is Kind.CRASH:
@@ -245,7 +253,8 @@ def moves_like(tables: Tables, slot: int, cell: int, wanted: Choice) -> Iterator
     elif wanted.kind in (Kind.DROP, Kind.DUPLICATE):
         yield from tables.faults_of(slot, state, inbox, [], _message(tables, slot, inbox, wanted))
     else:
-        for effects, rest, source in _effects(tables, slot, state, inbox, wanted):
+        choosing = wanted.choosing if only_its_picks else ""
+        for effects, rest, source in _effects(tables, slot, state, inbox, wanted, False, choosing):
             for effect in effects:
                 choice = effect.choice
                 if wanted.reading:
@@ -264,12 +273,19 @@ def _message(tables: Tables, slot: int, inbox: Inbox, wanted: Choice) -> tuple[i
 
 
 def _effects(
-    tables: Tables, slot: int, state: int, inbox: Inbox, wanted: Choice, uncached: bool = False
+    tables: Tables,
+    slot: int,
+    state: int,
+    inbox: Inbox,
+    wanted: Choice,
+    uncached: bool = False,
+    choosing: str = "",
 ) -> Iterator[tuple[list[Effect], Inbox, int]]:
     """Yield what the choice `wanted` can do to process `slot` in the local `state`.
 
     Each item has the handler's effects, the remaining inbox, and the sender's index (`NOWHERE`
-    unless it is a delivery). With `uncached`, the handler runs again.
+    unless it is a delivery). With `uncached`, the handler runs again. `choosing` is as in an
+    `Event`.
     """
     process, value = tables.processes[slot], tables.states[slot].values[state]
     if wanted.kind is Kind.DELIVER and tables.receives(slot, state):
@@ -282,12 +298,16 @@ def _effects(
                 rest = tables.network.drop(inbox, number, source)
                 yield tables.ignored_effects(slot, state, number), rest, source
                 continue
-            event = event_of(process, value, wanted, envelope)
-            yield tables.effects_of(slot, state, event, _bare(wanted), FREE), rest, source
+            event = event_of(process, value, wanted, envelope)._replace(choosing=choosing)
+            is_cached = not (wanted.crashing or uncached or tables.has_programs)
+            compute = tables.replayed_effects if is_cached else tables.effects_of
+            yield compute(slot, state, event, _bare(wanted), FREE), rest, source
     elif wanted.kind in (Kind.FIRE, Kind.ACT, Kind.START, Kind.INVOKE):
         event = event_of(process, value, wanted)
         if event._replace(readings=(), drawing="") not in tables.events(slot, state):
             return
+        if isinstance(process, NodeProcess) and not is_searched_program(process.kind):
+            event = event._replace(choosing=choosing)
         if wanted.crashing or uncached:
             yield tables.effects_of(slot, state, event, _bare(wanted), FREE), inbox, NOWHERE
         else:

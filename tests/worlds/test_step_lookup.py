@@ -154,3 +154,23 @@ def test_a_handler_crashes_only_at_a_point_that_it_has(point, count):
     world = World.of(Saver("n"), faults=Faults(crashes=1))
     found = find(world, f"act n save crashing {point}")
     assert (found and world.take(*found)["n"].count) == count
+
+
+class Gambler(Node):
+    total: tuple[int, ...] = ()
+
+    def on_start(self, host):
+        host.set_timer("roll", seconds=1)
+
+    @on.timer("roll")
+    def roll(self, host):
+        self.total = (host.choose(range(20)), host.choose(range(20)))
+
+
+@pytest.mark.parametrize("picks", [(0, 0), (1, 12), (12, 1), (19, 19)])
+def test_a_step_with_a_time_runs_only_its_own_picks(picks):
+    world = World.of(Gambler("a"))
+    wanted = Choice.parse(f"fire a roll choosing {picks[0]}, {picks[1]}", 10**9)
+    assert world.take(*find(world, wanted))["a"].total == picks
+    assert len(world.tables.states[0]) <= 5
+    assert len(world.choices()) == 400

@@ -144,7 +144,8 @@ class Repetition:
             with self.observer.during(step, Part.GUARD):
                 repeat_guard(process, state, choice.what)
         observed = partial(self.observer.during, step, Part.HANDLER)
-        repeat_handler(process, state, event, choice.choosing, observed)
+        has_raised = step == len(self.run.worlds)
+        repeat_handler(process, state, event, choice.choosing, observed, has_raised)
 
     def _answer(self, step: int, process: ScriptProcess, answer: Frozen) -> None:
         with self.observer.during(step, Part.HANDLER):

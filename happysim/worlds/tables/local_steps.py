@@ -141,6 +141,8 @@ class LocalSteps:
         self._own: list[dict[int, tuple[list[Effect], list[Effect]]]] = [{} for _ in slots]
         self._events: list[dict[int, tuple[Event, ...]]] = [{} for _ in slots]
         self._by_event: list[dict[tuple[int, Event], list[Effect]]] = [{} for _ in slots]
+        # The deliveries with clock readings that replays have taken.
+        self._replayed: list[dict[tuple[int, Event], list[Effect]]] = [{} for _ in slots]
         # Maps the messages that a step sends to `Effect.own` and `Effect.sends`.
         self._posted: list[dict[tuple[Any, Any], _Posted]] = [{} for _ in slots]
         # Maps an envelope to the event and the choice of its delivery.
@@ -302,6 +304,7 @@ class LocalSteps:
     def _forget_steps(self, slot: int) -> None:
         self._deliveries[slot].clear()
         self._own[slot].clear()
+        self._replayed[slot].clear()
         # Keep the stand-in for an action whose guard has failed.
         known = self._by_event[slot]
         self._by_event[slot] = {key: made for key, made in known.items() if _only_raises(made)}
@@ -395,7 +398,7 @@ class LocalSteps:
         """Return the event and the choice that deliver the message `number`."""
         envelope: Envelope = self.envelopes.values[number]
         source, target = self.names[envelope.source], self.names[envelope.target]
-        parts = "deliver", envelope.message, source, envelope.operation, (), envelope.stamp, ""
+        parts = "deliver", envelope.message, source, envelope.operation, (), envelope.stamp, "", ""
         event = _new(Event, parts)
         made = self._arrivals[number] = event, Choice(_DELIVER, target, source, envelope.text)
         return made
@@ -472,6 +475,19 @@ class LocalSteps:
             known = self._by_event[slot][key] = self.effects_of(slot, state, event, choice, FREE)
         return known
 
+    def replayed_effects(
+        self, slot: int, state: int, event: Event, choice: Choice, cost: int = FREE
+    ) -> list[Effect]:
+        """Like `effects_of`, but cached, for a delivery whose `event` has clock readings.
+
+        A search seldom repeats a reading, but a run is replayed to save it and again to draw it.
+        """
+        known = self._replayed[slot].get((state, event))
+        if known is None:
+            known = self.effects_of(slot, state, event, choice, cost)
+            self._replayed[slot][state, event] = known
+        return known
+
     def _own_choice(self, slot: int, event: Event) -> Choice:
         what = str(event.what) if event.kind in ("fire", "act") else ""
         return self._choices[event.kind, self.names[slot], "", what, ""]
@@ -517,11 +533,12 @@ class LocalSteps:
         # Runs hit a `FieldCache` with about a third of their deliveries, which does not pay. A
         # search that lists all steps of many states does far better.
         is_direct = event.kind == "deliver" and len(self._own[slot]) < MANY_STATES
+        runners = self.processes if is_direct or event.choosing else self._runners
         try:
             if self.hidden_state is not None and self.hidden_state.guards_steps:
                 outcomes = self.hidden_state.guarded(self.processes[slot].run, before, event)
             else:
-                outcomes = (self.processes if is_direct else self._runners)[slot].run(before, event)
+                outcomes = runners[slot].run(before, event)
         except ProtocolError as error:
             outcomes = [self._misused(error)]
         for outcome in outcomes:
