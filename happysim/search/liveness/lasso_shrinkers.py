@@ -175,6 +175,31 @@ class StallShrinker(_Shrinker):
         self._needs_reasons = False
 
     def run(self, effort_max: int, deadline: Deadline, searches_locally: bool) -> bool:
+        """Shrink with the quick test. The run is minimal only if the full test agrees."""
+        is_minimal = self._shrink_quickly(effort_max, deadline, searches_locally)
+        return is_minimal and self._delete_as_a_replay(effort_max, deadline)
+
+    def _delete_as_a_replay(self, effort_max: int, deadline: Deadline) -> bool:
+        """Delete single steps, with the test of a replay. Return False if a limit is reached.
+
+        The quick test makes only one trial, and another may show that an earlier state is dead.
+        """
+        index = len(self.best.schedule)
+        while index:
+            if self.effort >= effort_max or deadline.has_passed():
+                return False
+            index -= 1
+            prefix = self._root
+            for choice in (*self.best.schedule[:index], *self.best.schedule[index + 1 :]):
+                prefix = prefix.then(choice) or prefix
+            stalls = Stalls(self.space)
+            found = stalls.replayed(prefix)
+            self.effort += len(prefix.schedule) + _EFFORT_PER_TIMED_STEP * stalls.dead.steps_taken
+            if found and found[0].stall and self._is_same(found[0]) and self._keeps(found[0]):
+                index = len(self.best.schedule)
+        return True
+
+    def _shrink_quickly(self, effort_max: int, deadline: Deadline, searches_locally: bool) -> bool:
         confirmed = self.best
         for attempt in range(_ATTEMPTS):
             is_minimal = super().run(effort_max, deadline, searches_locally and not attempt)

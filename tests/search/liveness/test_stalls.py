@@ -22,6 +22,7 @@ from happysim import (
     unfair,
 )
 from happysim.errors import NotReproduced
+from happysim.search.liveness.lasso_shrinkers import StallShrinker
 from happysim.search.liveness.lassos import follow_lasso, follow_stall, lasso_of
 from happysim.search.liveness.stalls import Stalls, Violation, shortest
 from happysim.search.liveness.validation import lasso_flaw
@@ -288,6 +289,14 @@ def test_shrinking_a_dead_state_keeps_only_the_steps_that_kill():
     assert not unfinished.minimal
     with pytest.raises(NotReproduced):
         shrink(replace(verdict, schedule=verdict.schedule[:3]))
+
+
+def test_a_minimal_run_to_a_dead_state_has_no_step_that_only_the_quick_test_needs(monkeypatch):
+    stall = probed(prefix_of(ticking())).stall
+    verdict = claimed(ticking(), [TICK, TICK], hot=9, stall=stall)
+    monkeypatch.setattr(StallShrinker, "_evaluated", lambda *_: None)
+    short = shrink(verdict)
+    assert (texts(short.schedule), short.minimal) == ([], True)
 
 
 def test_shrinking_does_not_take_a_slow_recovery_for_a_dead_state():
