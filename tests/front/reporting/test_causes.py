@@ -6,6 +6,7 @@ import asyncio
 import re
 import time
 from concurrent.futures import ProcessPoolExecutor
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -314,3 +315,20 @@ def test_a_crash_names_the_files_that_were_not_synced(tmp_path) -> None:
     by = simulated(runs=1, until=4, faults=[at(1, Crash("saver"), lasting=1)])
     text = show(check(prop, by=by), width=200)
     assert "count was not synced" in text, text
+
+
+class Napper:
+    async def run(self):
+        self.naps = 0
+        for _ in range(4):
+            await asyncio.sleep(1)
+            self.naps += 1
+        await asyncio.sleep(1000)
+
+
+@pytest.mark.slow
+def test_a_stuck_run_of_programs_is_drawn_until_it_falls_silent():
+    prop = eventually(lambda: World.of(program("a", Napper())))(lambda world: False)
+    found = check(prop, by=simulated(runs=1, until=60))
+    short = replace(found, schedule=found.schedule[:2])
+    assert "waits at `await asyncio.sleep(1000)`" in " ".join(show(short).split())
