@@ -104,7 +104,10 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
     write = partial(print, file=sys.stderr)
     is_ascii = not is_unicode(getattr(sys.stderr, "encoding", None))
     screen = Screen(write, partial(ProgressLog, write=write), is_ascii=is_ascii)
-    reporter, reports = Reporter(screen, Path(TRACE_FOLDER)), _reports_on(properties, options)
+    reporter = Reporter(screen, Path(TRACE_FOLDER))
+    observer = Observer()
+    observer.time_shares = reporter.time_shares
+    reports = _reports_on(properties, options, observer)
     violations: dict[int, Failure] = {}
     rows = []
     for prop, report in reports.items():
@@ -137,7 +140,9 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
     return Verified([verdict_with_notes(*each) for each in reports.items()], joined(texts))
 
 
-def _reports_on(properties: list[Property], options: Mapping[str, Any]) -> dict[Property, Report]:
+def _reports_on(
+    properties: list[Property], options: Mapping[str, Any], observer: Observer
+) -> dict[Property, Report]:
     limits = dict(options)
     by = limits.pop("by", None)
     budget = PolicyOptions(None, {}, budget=limits.pop("budget", None)).default_budget
@@ -145,7 +150,7 @@ def _reports_on(properties: list[Property], options: Mapping[str, Any]) -> dict[
     for scenario, group, policy in group_by_policy(properties, lambda own: by or own):
         recording, home = scenario.collecting_errors(), sys.modules.get(group[0].module)
         queue.append(QueuedSearch(Search(recording, group, policy, limits, home, budget=budget)))
-    with closing(Runner(Observer())) as runner:
+    with closing(Runner(observer)) as runner:
         runner.run(queue)
     if runner.is_interrupted:
         raise KeyboardInterrupt

@@ -33,7 +33,11 @@ def with_tried_bound(report: Report, search: Search, budget: Budget) -> Report:
     options = {
         **search.options,
         "within": _compiled(bound.condition, search),
-        "budget": FinalBudget(_PART * budget.seconds, on_pause=budget.on_pause),
+        "budget": FinalBudget(
+            _PART * budget.seconds,
+            on_pause=budget.on_pause,
+            cpu_seconds=2 * _PART * budget.cap_seconds,
+        ),
         "beyond_bound": False,
     }
     trial = explore(search.scenario.with_new_tables(), *properties, by=search.policy, **options)

@@ -15,8 +15,10 @@ from happysim.spec.verdict import Broken, Verdict
 
 if TYPE_CHECKING:
     from happysim.model.note import Note
+    from happysim.runner.queued_search import QueuedSearch
     from happysim.runner.seeded_jobs import Job
     from happysim.runner.series import Series
+    from happysim.runner.time_shares import TimeShares
 
 
 class Display(Protocol):
@@ -41,7 +43,12 @@ class Observer:
     """The base class of a front end. It shows nothing, and raises the error of a search.
 
     Each event is about one search, which is of the front end's own subclass of `QueuedSearch`.
+
+    Attributes:
+        time_shares: If the front end shows failures, it gets the time of each search here.
     """
+
+    time_shares: TimeShares | None = None
 
     @property
     def is_interrupted(self) -> bool:
@@ -51,6 +58,13 @@ class Observer:
     def display(self, title: str) -> AbstractContextManager[Display]:
         """Return a context that shows the progress of the work that is called `title`."""
         return nullcontext(_NoDisplay())
+
+    def timed(self, queued: QueuedSearch) -> AbstractContextManager[None]:
+        """Return a context for one part of the search `queued`, which opens its account."""
+        if self.time_shares is None:
+            return nullcontext()
+        search = queued.search
+        return self.time_shares.searching(search.scenario, search.budget, search.has_budget)
 
     def listener(self, queued: Any, scenario: Scenario, display: Any, /) -> Progress | None:
         """Return the `progress` of one turn of `queued`, which searches this copy `scenario`."""

@@ -144,7 +144,7 @@ class Runner:
             return
         queued.is_preflighted, search = True, queued.search
         try:
-            with self.observer.display(queued.title):
+            with self.observer.timed(queued), self.observer.display(queued.title):
                 scenario = search.scenario_copy()
                 report = with_stack_room(preflight, scenario, search.properties, search.options)
         except KeyboardInterrupt:
@@ -322,7 +322,7 @@ class Runner:
     def _turn_of(self, queued: QueuedSearch) -> Report:
         """Let `queued` take its next turn, and return the report."""
         observer, scenario = self.observer, queued.search.scenario_copy()
-        with observer.display(queued.title) as display:
+        with observer.timed(queued), observer.display(queued.title) as display:
             if queued.known is None:
                 queued.known = observer.known_verdicts(queued)
             known = queued.known

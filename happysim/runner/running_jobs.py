@@ -145,7 +145,8 @@ class RunningJobs:
         if series not in self._awaiting:
             queued.report = series.report
         with display.paused():
-            self._observer.on_jobs(queued, series, None if self._long.job else job)
+            with self._observer.timed(queued):
+                self._observer.on_jobs(queued, series, None if self._long.job else job)
             if series.error is not None:
                 queued.error = self._failed_commands.first_like(series.error)
                 self._observer.on_error(queued, queued.error)

@@ -6,6 +6,9 @@ call of a handler or property keeps running after a budget is used up, so that a
 by itself can still assemble its report. Code that checks no budget, such as a simulation, asks to
 be interrupted sooner. With `call_seconds`, the time is also up once one call has run that long.
 
+A `Cap` is enforced in the same way: that of a search's budget, which also ends one step of many
+short calls, and that of a `capped` block, such as the shrinking or the drawing of a run.
+
 Memory also counts as used up near a limit of the system, whatever the budget. Polls become more
 frequent as it runs out, and code that goes on allocating gets no more time. A `MemoryError` ends a
 search in the same way.
@@ -20,7 +23,9 @@ raised again at each poll until the code stops, and is hidden from `sys.unraisab
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
+import inspect
 import logging
 import math
 import mmap
@@ -41,6 +46,7 @@ from happysim.kernel.memory import (
     spare_mib,
     used_mib,
 )
+from happysim.sandbox.cap import WALL_CLOCK_SHARE, Cap, CutShort
 from happysim.sandbox.current_handler import CurrentHandler, raiser_of, running_in
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.intercept import sandboxed
@@ -50,6 +56,8 @@ from happysim.sandbox.uninterrupted import is_uninterrupted
 # In seconds: the polling interval, and the duration after which a call counts as hanging.
 _POLL_SECONDS = 0.2
 _HANG_SECONDS = 0.5
+# At a cap, slow calls are ordinary. One counts as hanging after this part of `call_seconds`.
+_HANG_SHARE = 0.25
 # If polls are further apart, and no CPU time explains that, the process was not running.
 _GAP_SECONDS_MAX = 0.3
 # The shortest polling interval, and the fastest allocation that polling is meant to keep up with.
@@ -127,15 +135,20 @@ class Watchdog:
     Without `memory_mib`, the default budget applies. `call_seconds` limits each call of a handler,
     a property or a scenario's function, and each step of a program.
 
-    `ended` is the cause that stopped the code, "seconds", "memory" or "worker", or None. `during`
-    describes the call that did not return, or else the progress of the run. It may be empty.
-    `warnings` are for the report of the search; see `warn_in_report`.
+    `ended` is the cause that stopped the code, or None: "seconds", "memory", "worker", or "budget"
+    for the `cap`. `during` describes the call that did not return, or else the progress of the run.
+    It may be empty. `warnings` are for the report of the search; see `warn_in_report`.
     """
 
     def __init__(
-        self, seconds: float | None, memory_mib: float | None, call_seconds: float | None = None
+        self,
+        seconds: float | None,
+        memory_mib: float | None,
+        call_seconds: float | None = None,
+        cap: Cap | None = None,
     ) -> None:
         self.call_seconds = call_seconds
+        self.cap = cap
         self.began = time.perf_counter()
         self.deadline = None if seconds is None else self.began + seconds
         self.memory_mib = memory_mib
@@ -173,7 +186,7 @@ class Watchdog:
         if _HERE.watch is None:
             self._prepare_memory()
             _HERE.watch = self
-            self._home = sys._getframe(1)
+            self._home = _lasting_frame(sys._getframe(1))
             _UNRAISABLE_FILTER.begin()
             self._timer = _SystemTimer(self) if _SystemTimer.is_free() else _ThreadTimer(self)
         return self
@@ -239,6 +252,8 @@ class Watchdog:
         if self._grace_seconds < math.inf:  # A slow set-up must not use up a later grace period.
             self._over_since = min(now, self._over_since)
         goes_on = call is not None and lasted >= _HANG_SECONDS
+        if goes_on and over == "budget" and lasted < _HANG_SHARE * (self.call_seconds or 0):
+            return False  # It may only be slow, and then the next call is interrupted.
         if not goes_on and not is_urgent and now - self._over_since < self._grace_seconds:
             return False
         self.ended, self.during = over, self._place()
@@ -275,7 +290,18 @@ class Watchdog:
     def _over(self, now: float) -> str | None:
         if self.deadline is not None and now >= self.deadline:
             return "seconds"
-        return "memory" if self._room_mib < 0 else None
+        if self._room_mib < 0:
+            return "memory"
+        return "budget" if self.cap is not None and self.cap.left < 0 else None
+
+
+def _lasting_frame(frame: FrameType) -> FrameType:
+    """Return the frame with the `with` block, if `frame` is that of a `contextmanager`."""
+    while frame.f_back is not None and (
+        frame.f_code.co_flags & inspect.CO_GENERATOR or frame.f_globals is vars(contextlib)
+    ):
+        frame = frame.f_back
+    return frame
 
 
 @contextmanager
@@ -297,6 +323,48 @@ def interruptible(patience: float = 0.0, place: Callable[[], str] = str) -> Iter
         raise
     finally:
         watch._grace_seconds, watch._place, watch._is_interruptible = before
+
+
+@contextmanager
+def capped(cap: Cap) -> Iterator[None]:
+    """Raise `CutShort` from the block once `cap` is reached, wherever its code is then.
+
+    Inside a search or another such block, `cap` replaces the outer one, and other limits stay.
+    """
+    with Watchdog(None, math.inf) as own:
+        watch = _HERE.watch
+        assert watch is not None
+        outer = watch.cap
+        try:
+            with interruptible():
+                watch.cap = cap
+                try:
+                    yield
+                finally:
+                    watch.cap = outer
+        except OutOfBudget:
+            if watch is own and watch.ended == "memory":
+                raise CutShort(lacks_memory=True) from None
+            if watch.ended != "budget":
+                raise
+            raise CutShort from None
+        finally:
+            if watch.ended == "budget":
+                watch.ended = None
+
+
+@contextmanager
+def within_half_the_time() -> Iterator[None]:
+    """Like `capped`, with half of the time that this thread has left, if that is limited."""
+    watch = _HERE.watch
+    if watch is None:
+        yield
+        return
+    left = math.inf if watch.cap is None else watch.cap.left
+    if watch.deadline is not None:
+        left = min(left, WALL_CLOCK_SHARE * (watch.deadline - time.perf_counter()))
+    with capped(Cap(left / 2)):
+        yield
 
 
 @contextmanager
@@ -379,9 +447,11 @@ def warn_in_report(text: str) -> None:
 
 def end_if_late() -> None:
     """End a search whose time is up, at a point where no user code can swallow the exception."""
-    if (watch := _HERE.watch) is None or watch.deadline is None or watch._grace_seconds == math.inf:
+    if (watch := _HERE.watch) is None or watch._grace_seconds == math.inf:
         return
-    if time.perf_counter() >= watch.deadline:
+    if watch.ended == "budget":
+        raise OutOfBudget
+    if watch.deadline is not None and time.perf_counter() >= watch.deadline:
         end_with("seconds", watch._place())
 
 

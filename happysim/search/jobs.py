@@ -254,8 +254,13 @@ def _spending(
             for prop in properties:
                 for recovery in recoveries_in(prop):
                     stack.enter_context(recovery.within(budget))
-            budget.begin(SLOW_MODELS if _is_slow_model(scenario) else 1)
+            budget.begin(budget_factor(scenario), properties)
         yield
+
+
+def budget_factor(scenario: Scenario) -> int:
+    """Return how many times the given budget a search of `scenario` gets."""
+    return SLOW_MODELS if _is_slow_model(scenario) else 1
 
 
 def _is_slow_model(scenario: Scenario) -> bool:

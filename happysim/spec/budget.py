@@ -2,19 +2,20 @@
 
 An engine counts its work (`search/runs/work.py`), and calls `Budget.decide` between small turns.
 All rules for stopping and going on are in that method, so they are the same for every engine.
+If a turn outlasts the cap on time, the watchdog ends it; see `Budget.hard_cap`.
 """
 
 from __future__ import annotations
 
 import enum
 import math
-import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from happysim.kernel import reference
 from happysim.kernel.switch import kernel
+from happysim.sandbox.cap import WALL_CLOCK_SHARE, Cap
 from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.missing_proof import Growing, MissingProof
 from happysim.spec.property import Property, Sort
@@ -31,9 +32,8 @@ SLOW_MODELS = 2
 BUDGETS_FOR_EVIDENCE = 4
 # A budget is also used up after this many times its nominal CPU time, but not before the least.
 CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
-# A search that waits for workers or child processes uses no CPU time itself. So this part of the
-# wall-clock time counts as well. The workers' own time would make the result depend on them.
-_WALL_CLOCK_SHARE = 0.5
+# A turn gets this part of a cap more to end by itself, before the watchdog interrupts it.
+_CAP_GRACE = 1 / 16
 # The work between two readings of the clocks, which are slow while they are intercepted.
 _WORK_PER_READING = SECOND // 500
 
@@ -41,6 +41,11 @@ _WORK_PER_READING = SECOND // 500
 def default_seconds() -> float:
     """Return the default budget, which takes about the same time on either kernel."""
     return SECONDS / _slowdown()
+
+
+def cap_seconds_of(seconds: float) -> float:
+    """Return the CPU seconds at which a budget of so many nominal `seconds` is capped."""
+    return max(_CAP_SECONDS_MIN, CAP_FACTOR * seconds * _slowdown())
 
 
 def _slowdown() -> int:
@@ -137,6 +142,7 @@ class Budget:
         has_yielded: Whether it has stopped only because of `must_yield`.
         earlier_work: The work of searches that have filled the memory, and that this one continues.
         faults: The names of the faults in the runs whose steps are not cached in the tables.
+        hard_cap: When the watchdog ends a search that has not come to ask `decide`.
     """
 
     seconds: float = SECONDS
@@ -156,6 +162,7 @@ class Budget:
     has_yielded: bool = field(default=False, init=False)
     earlier_work: int = field(default=0, init=False)
     faults: set[str] = field(default_factory=set, init=False)
+    hard_cap: Cap = field(default_factory=Cap, init=False)
 
     def __post_init__(self) -> None:
         self.begin()
@@ -164,18 +171,19 @@ class Budget:
         """Pickle as None, because a worker only makes runs, and the search counts their work."""
         return type(None), ()
 
-    def begin(self, factor: int = 1) -> None:
-        """Start to count the work of an engine that gets `factor` times the budget."""
+    def begin(self, factor: int = 1, properties: Iterable[Property] = ()) -> None:
+        """Start to count the work of a search of `properties` with `factor` times the budget."""
         self.limit = max(1, round(factor * self.seconds * SECOND) - self.earlier_work)
-        self.cap_seconds = max(_CAP_SECONDS_MIN, CAP_FACTOR * factor * self.seconds * _slowdown())
-        self._began = time.process_time(), time.perf_counter()
+        self.cap_seconds = cap_seconds_of(factor * self.seconds)
+        self.hard_cap.restart()
+        self._allow_first_cap(properties)
         self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
         self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False
 
     @property
     def cap_wall_seconds(self) -> float:
         """The wall-clock time that uses up a budget, however little CPU time it had."""
-        return self.cap_seconds / _WALL_CLOCK_SHARE
+        return self.cap_seconds / WALL_CLOCK_SHARE
 
     @property
     def used(self) -> float:
@@ -191,7 +199,7 @@ class Budget:
 
     def is_out_of_time(self) -> bool:
         """Return whether the current turn has reached the cap on time, or a multiple of it."""
-        return max(self._seconds()) / self.cap_seconds >= math.floor(self._time_used) + 1
+        return self.hard_cap.used / self.cap_seconds >= math.floor(self._time_used) + 1
 
     def decide(
         self, work: int, undecided: Callable[[], Iterable[Property]], outlook: Callable[[], Outlook]
@@ -205,10 +213,27 @@ class Budget:
             return Decision.STOP
         self._count(work)
         if self.used < 1:
+            if self._awaits_run:
+                self._allow_first_cap(undecided())
             return Decision.GO_ON
         decision = self._after_budget([*undecided()], outlook)
         self._is_stopped = decision is Decision.STOP
         return decision
+
+    def stop_at_cap(self) -> None:
+        """Record that the watchdog has ended the search at `hard_cap`."""
+        cpu, wall = self.hard_cap.readings()
+        self.is_by_wall_clock = wall > cpu
+        self.is_capped = True
+        self._is_stopped = True
+
+    def _allow_first_cap(self, undecided: Iterable[Property]) -> None:
+        self._awaits_run = any(map(_needs_run, undecided))
+        self._allow(math.inf if self._awaits_run or self.wants_proof else 1)
+
+    def _allow(self, caps: float) -> None:
+        """Let the watchdog end the search after so many `caps`."""
+        self.hard_cap.seconds = (caps + _CAP_GRACE) * self.cap_seconds
 
     def accepts_sample(self, undecided: Iterable[Property]) -> bool:
         """Return whether the `undecided` properties pass if no search finds anything."""
@@ -218,16 +243,16 @@ class Budget:
     def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
         used = self.used
         if sought := [each for each in properties if _needs_run(each)]:
-            return self._go_on(Awaited.RUN, sought)
+            return self._go_on(Awaited.RUN, sought, math.inf)
         if used >= self._next_outlook:
             self.outlook, self._next_outlook = outlook(), math.floor(used) + 1
         if self.wants_proof and self.outlook is not Outlook.ENDLESS:
-            return self._go_on(Awaited.PROOF, properties)
+            return self._go_on(Awaited.PROOF, properties, math.inf)
         if used < BUDGETS_TO_END.get(self.outlook, 1):
-            return self._go_on(Awaited.END, properties)
+            return self._go_on(Awaited.END, properties, BUDGETS_TO_END[self.outlook])
         untested = [each for each in properties if is_required(each)]
         if untested and not self.wants_proof and used < BUDGETS_FOR_EVIDENCE:
-            return self._go_on(Awaited.EVIDENCE, untested)
+            return self._go_on(Awaited.EVIDENCE, untested, BUDGETS_FOR_EVIDENCE)
         self.is_capped = self._time_used > self.work / self.limit
         return Decision.STOP
 
@@ -235,17 +260,11 @@ class Budget:
         self.work = work
         if work >= self._next_reading:
             self._next_reading = work + _WORK_PER_READING
-            cpu, wall = self._seconds()
+            cpu, wall = self.hard_cap.readings()
             self._time_used = max(cpu, wall) / self.cap_seconds
             self.is_by_wall_clock = wall > cpu
             if self.on_pause is not None:
                 self.on_pause()
-
-    def _seconds(self) -> tuple[float, float]:
-        """Return the CPU time so far, and the part of the wall-clock time that counts."""
-        cpu = time.process_time() - self._began[0]
-        wall = time.perf_counter() - self._began[1]
-        return cpu, _WALL_CLOCK_SHARE * wall
 
     def report_overrun(self, awaited: Awaited, properties: Iterable[Property]) -> None:
         """Call `on_overrun`, unless the search has last gone on for the same reason."""
@@ -255,10 +274,12 @@ class Budget:
             if self.on_overrun is not None:
                 self.on_overrun(self.overrun)
 
-    def _go_on(self, awaited: Awaited, properties: list[Property]) -> Decision:
+    def _go_on(self, awaited: Awaited, properties: list[Property], budgets: float) -> Decision:
+        """Go on for what is `awaited` of `properties`, for at most so many `budgets` in all."""
         if self.must_yield:
             self.has_yielded = True
             return Decision.STOP
+        self._allow(budgets)
         self.report_overrun(awaited, properties)
         return Decision.FINISH if awaited is Awaited.END else Decision.GO_ON
 
@@ -276,7 +297,13 @@ class FinalBudget(Budget):
     @property
     def used(self) -> float:
         """See `Budget.used`."""
+        if self.cpu_seconds == math.inf:
+            return super().used
         return max(super().used, self._time_used * self.cap_seconds / self.cpu_seconds)
+
+    def _allow(self, caps: float) -> None:
+        allowed = min(self.cap_seconds, self.cpu_seconds)
+        self.hard_cap.seconds = allowed + _CAP_GRACE * self.cap_seconds
 
     def _after_budget(self, properties: list[Property], outlook: Callable[[], Outlook]) -> Decision:
         return Decision.STOP

@@ -107,6 +107,7 @@ ORDERS = {
         "real_files saved_values",
         "current_handler early_bindings hidden_state output reachable_code stacks",
         "logged_imports outside_reads rejecting_sandbox virtual_system",
+        "cap",
         "type_calls watchdog signals",
     ],
     "programs": [

@@ -11,10 +11,13 @@ from pathlib import Path
 import pytest
 
 from happysim.kernel.memory import used_mib
-from happysim.sandbox.watchdog import Watchdog, interruptible
+from happysim.sandbox.cap import Cap, CutShort
+from happysim.sandbox.watchdog import OutOfBudget, Watchdog, capped, interruptible, limit_reached
 
 _LATE = """
 import os, signal
+from happysim.sandbox.cap import Cap, CutShort
+from happysim.sandbox.watchdog import capped, limit_reached, OutOfBudget, Watchdog
 from happysim.sandbox.watchdog import Watchdog
 
 with Watchdog(60, None):
@@ -86,3 +89,20 @@ def test_memory_is_read_without_an_encoding(monkeypatch: pytest.MonkeyPatch) -> 
     """A signal may read it while Python is still importing a codec, which then cannot be found."""
     monkeypatch.setattr(Path, "read_text", None)
     assert used_mib() > 0
+
+
+def spin():
+    while True:
+        pass
+
+
+def test_an_inner_cap_ends_only_its_own_block():
+    with capped(Cap()):
+        with pytest.raises(CutShort), capped(Cap(0.0)):
+            spin()
+        assert limit_reached() is None
+
+
+def test_a_capped_block_keeps_the_time_limit_around_it():
+    with pytest.raises(OutOfBudget), Watchdog(0.01, None), capped(Cap()):
+        spin()

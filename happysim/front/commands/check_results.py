@@ -101,6 +101,7 @@ class CheckResults(Observer):
         options = self.options
         self.saved_runs = SavedRuns(Path.cwd(), options.save)
         self._saved_violations = SavedViolations(self.saved_runs)
+        self.time_shares = self.reporter.time_shares
         self.runner = Runner(
             self,
             options.workers,

@@ -225,7 +225,7 @@ class CheckSummary:
             runs = (shown for shown, _ in self.results.shown.values())
             shown = next((each for each in runs if each.verdict is result.verdict), None)
             home, mark = self.results.homes[result.prop], self.results.expected.get(result.prop)
-            run = self.reporter.attempt(partial(run_of_verdict, result.verdict))
+            run = self.reporter.attempt(partial(run_of_verdict, result.verdict), result.verdict)
             add_result(self.options.document, result, report, home, mark, shown, run)
 
 

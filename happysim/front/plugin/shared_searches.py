@@ -114,6 +114,7 @@ class SharedSearches(Observer):
         self.chosen, self.limits = search_settings(config)
         if "budget" in self._options:
             self.chosen = replace(self.chosen, budget=self._options.pop("budget"))
+        self.time_shares = reporter_of(config).time_shares
         self.failures = FailureReports(config, (self.limits | self._options)["seconds"])
         # Different properties inside tests often have one name, such as that of a lambda.
         calls = {origin_of(each).test for each in of_call}

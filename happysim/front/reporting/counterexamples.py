@@ -24,6 +24,7 @@ from happysim.content.styled_text import clip
 from happysim.front.reporting.aftermath import with_aftermath
 from happysim.front.reporting.explanations import explanation_of
 from happysim.front.reporting.results import error_behind, verdict_text
+from happysim.model.choice import Kind
 from happysim.model.external_control import children_stopped
 from happysim.model.message_class import unwrapped
 from happysim.model.raised import raised_in
@@ -55,6 +56,8 @@ _SHORT_MAX = 40
 # The most steps that are drawn of a run that is not minimal, and the least of any run.
 _STEPS_MAX = 30
 _STEPS_MIN = 5
+# The title of a timed run with more steps says how many are timers.
+_LONG_STEPS = 100
 # More routine steps than this are folded if time passes in them.
 _ROUTINE_MAX = 5
 # A diagram may exceed its lines, up to so many for each step that is never folded.
@@ -207,7 +210,14 @@ class _Picture:
         # The reason is printed in full below the run.
         heading = verdict_text(verdict, has_reason=False)
         start = f", from the initial state {verdict.start!r}" if verdict.start else ""
-        return f"{verdict.of.name}: {heading}{start}"
+        return f"{verdict.of.name}: {heading}{self._timers()}{start}"
+
+    def _timers(self) -> str:
+        """Say how many steps of a long timed run are timers, which no shrinker can remove."""
+        if self.length <= _LONG_STEPS or self.has_programs or not self.run.kind.has_times:
+            return ""
+        timers = sum(choice.kind is Kind.FIRE for choice in self.run.schedule[: self.length])
+        return f", {timers:,} of them timers" if timers > 1 else ""
 
     def _below_steps(self, shown: Container[int] | None) -> dict[int, list[str]]:
         """Return the lines below each step, by its number, for a diagram of the steps `shown`."""

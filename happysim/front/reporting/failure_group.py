@@ -206,7 +206,7 @@ class FailureGroup:
                 continue
             is_known = run_key(found) == run_key(drawn)
             evaluate = partial(violation_on, drawn, found.of)
-            same = found if is_known else self.reporter.attempt(evaluate)
+            same = found if is_known else self.reporter.attempt(evaluate, found)
             if same is None or len(same.schedule) > len(found.schedule):
                 continue
             # In a suite, one bug breaks an invariant in many ways.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -24,25 +25,35 @@ from happysim.front.reporting.trace_commands import Origin, Saved, is_long, save
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import FOUND_IN, ORIGIN, Note, NoteKind
+from happysim.runner.time_shares import TimeShares
+from happysim.sandbox.cap import CutShort
 from happysim.sandbox.signals import deferred_interrupt
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
 from happysim.search.programs.run_script import RunScript
-from happysim.search.shrinking.deadline import heartbeat
+from happysim.search.shrinking.deadline import NO_MEMORY, heartbeat
 from happysim.search.timing.early_timers import without_timer_note
 from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.run_rules import RunKind
 from happysim.spec.suite import invariant_of
-from happysim.spec.verdict import Broken, Course, Holds
+from happysim.spec.verdict import Broken, Course, Holds, Verdict
 from happysim.trace.file.storage import NOT_SHRUNK
 from happysim.trace.minimize import shrink_and_prove
 
 _INTERRUPTED = Note(NoteKind.STOPPED, "interrupted; this is the shortest counterexample so far")
+_CAPPED = Note(
+    NoteKind.STOPPED,
+    "shrinking was cut short by the cap on time, so there may be a shorter run; "
+    "`happysim shrink TRACE` goes on",
+)
+# A shrinker is asked to stop after this part of its time, because it must still check its result.
+_SHRINKING_PART = 0.75
 # The seconds after Ctrl-C at which shrinking ends, and at which saving and drawing end. The time of
 # each is linear in the length of a run, and a CI server kills a process soon after SIGTERM.
 _SHRINKING_SECONDS, _GRACE_SECONDS = 2.0, 5.0
 # At a terminal, one diagram gets longer, because the user can press Ctrl-C again.
 _TERMINAL_GRACE_SECONDS = 60.0
 _UNSAVED = "not saved: interrupted; check the property again to get its trace"
+_SLOW_TO_SAVE = "not saved: cut short by the cap on time; a larger budget has a larger cap"
 # An announcement has at most so many lines and characters of its message. The diagram has all.
 _MESSAGE_LINES_MAX = 6
 _MESSAGE_MAX = 600
@@ -79,6 +90,7 @@ class Reporter:
 
     With `is_full`, every failure gets a diagram, and every diagram has all its steps.
     `is_interrupted` is set by Ctrl-C outside a search. Nothing is shrunk after that.
+    `time_shares` limits the time for saving, shrinking and drawing a counterexample.
     """
 
     screen: Screen
@@ -87,6 +99,7 @@ class Reporter:
     is_full: bool = False
     is_interrupted: bool = False
     has_written: bool = False
+    time_shares: TimeShares = field(default_factory=TimeShares)
     _hurries_since: float | None = None
     # Whether a diagram has had `_TERMINAL_GRACE_SECONDS`.
     _has_waited: bool = False
@@ -136,15 +149,21 @@ class Reporter:
             with Watchdog(left, None), interruptible():
                 yield
 
-    def attempt(self, work: Callable[[], _T]) -> _T | None:
-        """Return `work()`, or None if it does not end soon after Ctrl-C, or gets a second one."""
+    def attempt(self, work: Callable[[], _T], verdict: Verdict | None = None) -> _T | None:
+        """Return `work()`, or None if it does not end soon after Ctrl-C, or gets a second one.
+
+        Work on the run of a `verdict` also ends at its share of the cap on time.
+        """
+        scenario = verdict.of.scenario if isinstance(verdict, Broken) else None
         is_last_try = self._hurries_since is not None
         try:
-            with self._limited(_GRACE_SECONDS):
+            with self._limited(_GRACE_SECONDS), self.time_shares.phase(scenario):
                 return work()
+        except CutShort:
+            return None
         except KeyboardInterrupt:
             self.interrupt()
-        return None if is_last_try else self.attempt(work)
+        return None if is_last_try else self.attempt(work, verdict)
 
     def write(self, lines: Iterable[str]) -> None:
         """Print `lines`, with an empty line between them and the earlier output."""
@@ -217,23 +236,28 @@ class Reporter:
         quick: bool = True,
         announces: bool = False,
     ) -> Broken:
-        """Return `verdict` shrunk for at most `seconds`, or as far as it got before Ctrl-C.
+        """Return `verdict` shrunk for at most `seconds`, or as far as it got otherwise.
 
+        Ctrl-C and the cap on time end it early, and a note says so.
         If it `announces` and shrinking takes long, the failure is printed meanwhile.
         """
         best: list[tuple[Choice, ...]] = [verdict.schedule or ()]
+        is_late = False
+        # A shrinker looks at `seconds` itself, but only between two candidates.
+        seconds_max = math.inf if seconds is None else 2 * seconds + _SHRINKING_SECONDS
 
         def describe(lasted: float) -> str:
             return f"{count_of(len(best[-1]), 'step')} so far, {lasted:.0f} s"
 
         def beat() -> bool:
-            nonlocal announces
+            nonlocal announces, is_late
             if announces and time.perf_counter() - progress.began >= search_listener.PATIENCE:
                 announces = False
                 with progress.paused():
                     self._announce_once(verdict, SHRINKING)
             progress.update(describe)
-            return asked.is_set()
+            is_late = cap.used > _SHRINKING_PART * cap.seconds
+            return is_late or asked.is_set()
 
         try:
             if not self.is_interrupted:
@@ -242,22 +266,20 @@ class Reporter:
                     self.screen.progress(f"shrinking {verdict.of.name}") as progress,
                     deferred_interrupt(_SHRINKING_SECONDS) as asked,
                     heartbeat(beat),
+                    self.time_shares.phase(verdict.of.scenario, seconds_max) as cap,
                 ):
                     shrunk = shrink_and_prove(verdict, best.append, seconds, quick)
-                if not asked.is_set():
-                    return shrunk
-                self.interrupt()
-                return replace(shrunk, notes=(*shrunk.notes, _INTERRUPTED))
+                if asked.is_set():
+                    self.interrupt()
+                    return replace(shrunk, notes=(*shrunk.notes, _INTERRUPTED))
+                return replace(shrunk, notes=(*shrunk.notes, _CAPPED)) if is_late else shrunk
+        except CutShort as cut:
+            if not asked.is_set():
+                return _as_far_as(verdict, best, NO_MEMORY if cut.lacks_memory else _CAPPED)
+            self.interrupt()
         except KeyboardInterrupt:
             self.interrupt()
-        # Shrinking moves faults, so the original run's continuation does not fit a shorter one.
-        course = None if best[1:] else verdict.course
-        if best[1:] and best[-1] and verdict.rules.kind is RunKind.TIMED:
-            course = Course(best[-1][-1].at or 0)
-        notes = without_timer_note(verdict.notes) if best[1:] else verdict.notes
-        if best[1:]:
-            verdict = replace(verdict, continuation=0)
-        return replace(verdict, schedule=best[-1], course=course, notes=(*notes, _INTERRUPTED))
+        return _as_far_as(verdict, best, _INTERRUPTED)
 
     def shown(
         self,
@@ -280,12 +302,13 @@ class Reporter:
         draw = partial(drawing, verdict, is_whole=self.is_full, fold=fold, **screen.look | options)
         if verdict.holds:
             lines = [draw()]
-        elif drawn := self._drawn(draw):
+        elif drawn := self._drawn(draw, verdict):
             lines = [drawn]
         else:
             lines = [*screen.wrapped(f"{verdict.of.name}: {verdict_text(verdict)}", 0, "red")]
             remedy = "; `happysim show TRACE` draws it" if path else ""
-            lines += screen.wrapped(f"not drawn: interrupted{remedy}")
+            why = "interrupted" if self.is_interrupted else "cut short by the cap on time"
+            lines += screen.wrapped(f"not drawn: {why}{remedy}")
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
             if _is_origin(note) and not self.is_verbose:
                 continue
@@ -299,19 +322,24 @@ class Reporter:
         lines += [screen.styled(saved)] if saved else []
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
 
-    def _drawn(self, draw: Callable[[], str]) -> str | None:
+    def _drawn(self, draw: Callable[[], str], verdict: Verdict) -> str | None:
         """Like `attempt`, but a terminal waits longer for the first diagram after Ctrl-C."""
         if self._has_waited or not self.screen.is_terminal:
-            return self.attempt(draw)
+            return self.attempt(draw, verdict)
         if self.is_hurried:
             self._has_waited = True
             self.write(self.screen.wrapped("drawing the run; press Ctrl-C again to skip that"))
         try:
-            with self._limited(_TERMINAL_GRACE_SECONDS):
+            with (
+                self._limited(_TERMINAL_GRACE_SECONDS),
+                self.time_shares.phase(verdict.of.scenario),
+            ):
                 return draw()
+        except CutShort:
+            return None
         except KeyboardInterrupt:
             self.interrupt()
-        return None if self._has_waited else self._drawn(draw)
+        return None if self._has_waited else self._drawn(draw, verdict)
 
     def line(self, verdict: Broken, text: str, origin: Origin | None) -> Shown:
         """Save the trace of `verdict`, for which `text` stands instead of a diagram."""
@@ -323,7 +351,9 @@ class Reporter:
         if self.folder is None or error_behind(verdict) is not None:
             return Saved()
         save = partial(saved_trace, verdict, self.folder, origin or Origin(), found)
-        new = save() if verdict.holds else self.attempt(save) or Saved(None, _UNSAVED)
+        new = save() if verdict.holds else self.attempt(save, verdict)
+        if new is None:
+            new = Saved(None, _UNSAVED if self.is_interrupted else _SLOW_TO_SAVE)
         _, old = self._kept.pop(_key_of(verdict), ((), Saved()))
         if old.path is None or old.path == new.path:
             return new
@@ -343,6 +373,17 @@ class Reporter:
     def totals(self, outcomes: Iterable[Outcome], *more: str) -> None:
         """Print the last line of a command: the counts of `outcomes`, then the texts in `more`."""
         self.write(self.screen.wrapped(totals(outcomes, *more)))
+
+
+def _as_far_as(verdict: Broken, schedules: Sequence[tuple[Choice, ...]], why: Note) -> Broken:
+    """Return `verdict` with the last of `schedules`: its own, and those from a shrinker."""
+    if len(schedules) == 1:
+        return replace(verdict, notes=(*verdict.notes, why))
+    best = schedules[-1]
+    # Shrinking moves faults, so the original run's continuation does not fit a shorter one.
+    course = Course(best[-1].at or 0) if best and verdict.rules.kind is RunKind.TIMED else None
+    notes = (*without_timer_note(verdict.notes), why)
+    return replace(verdict, schedule=best, course=course, notes=notes, continuation=0)
 
 
 def _is_origin(note: Note) -> bool:

@@ -26,14 +26,19 @@ _HERE = _Here()
 _Shrinker = TypeVar("_Shrinker", bound=Callable[..., Broken])
 # The seconds between two measurements of the memory.
 _MEMORY_INTERVAL = 0.01
-_NO_MEMORY = Note(
+NO_MEMORY = Note(
     NoteKind.STOPPED, "shrinking ran out of memory; there may be a shorter counterexample"
 )
 TOO_COSTLY = info(
-    "this run was not shrunk, because each attempt is costly; `happysim shrink TRACE` tries"
+    "this run was not shrunk, because each attempt is costly; there may be a shorter one, which "
+    "`happysim shrink TRACE` looks for"
 )
 _MAY_GO_ON = info("shrinking stopped when it no longer gained; `happysim shrink TRACE` goes on")
-# A run of at most this many steps does not get that note.
+_SPENT = info(
+    "shrinking stopped at its limit of work, so there may be a shorter run; "
+    "`happysim shrink TRACE` goes on"
+)
+# A run of at most this many steps gets neither of those notes.
 _READABLE = 20
 
 
@@ -47,7 +52,7 @@ def survives_memory_error(shrinker: _Shrinker) -> _Shrinker:
         except Exception as error:
             if memory_error_in(error) is None:
                 raise
-        return replace(broken, notes=(*broken.notes, _NO_MEMORY))
+        return replace(broken, notes=(*broken.notes, NO_MEMORY))
 
     return cast(_Shrinker, guarded)
 
@@ -82,6 +87,7 @@ class Deadline:
         self._seconds, self.is_quick = seconds, is_quick
         self._end = math.inf if seconds is None else time.perf_counter() + seconds
         self._was_missed = self._lacks_memory = self._has_given_up = False
+        self._is_spent = False
         self._measure_at = 0.0
 
     @property
@@ -113,13 +119,21 @@ class Deadline:
         self._has_given_up |= is_futile
         return is_futile
 
+    def is_spent(self, work: float, limit: float) -> bool:
+        """Return whether the counted `work` has reached its `limit`, which `noted` then reports."""
+        is_spent = work >= limit
+        self._is_spent |= is_spent
+        return is_spent
+
     def noted(self, broken: Broken) -> Broken:
         """Return `broken`, with a note if shrinking was cut short."""
         if not self._was_missed:
-            may_go_on = self._has_given_up and broken.schedule[_READABLE:] and not broken.shortest
-            return replace(broken, notes=(*broken.notes, _MAY_GO_ON)) if may_go_on else broken
+            has_stopped = self._is_spent or self._has_given_up
+            if not has_stopped or broken.shortest or len(broken.schedule) <= _READABLE:
+                return broken
+            return replace(broken, notes=(*broken.notes, _SPENT if self._is_spent else _MAY_GO_ON))
         if self._lacks_memory:
-            return replace(broken, notes=(*broken.notes, _NO_MEMORY))
+            return replace(broken, notes=(*broken.notes, NO_MEMORY))
         what = "the search for a simpler run" if broken.minimal else "shrinking"
         note = (
             f"{what} stopped at the time limit of {self._seconds:.3g} s; "

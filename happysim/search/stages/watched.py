@@ -59,8 +59,11 @@ def search_under_watchdog(
     renew = partial(_renew, scenario, *(prop.scenario for prop in properties))
     renew()
     clocks = StoppedClocks(bounds, progress, renew)
-    cap_seconds = bounds.budget.cap_seconds if bounds.budget else None
-    watchdog = Watchdog(bounds.seconds, bounds.memory_mib, cap_seconds)
+    budget = bounds.budget
+    if budget is None:
+        watchdog = Watchdog(bounds.seconds, bounds.memory_mib)
+    else:
+        watchdog = Watchdog(bounds.seconds, bounds.memory_mib, budget.cap_seconds, budget.hard_cap)
     branches: dict[str, Arcs] = {}
     starts: list[World] = []
     search_again = partial(search, properties=properties)
@@ -85,6 +88,8 @@ def search_under_watchdog(
             report = Report.empty(scenario, properties, "interrupt")
             report = replace(report, seconds=watchdog.lasted)
     assert report is not None
+    if budget is not None and watchdog.ended == "budget":
+        budget.stop_at_cap()
     return EndedSearch(
         scenario, properties, bounds, progress, report, watchdog, clocks, branches, starts
     )

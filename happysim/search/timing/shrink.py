@@ -31,6 +31,8 @@ from happysim.spec.verdict import Broken, Course
 
 # The effort of all candidates, in cached steps: the most, and the most without a gain.
 _EFFORT_MAX, _PATIENCE = 500_000, 60_000
+# Shrinking that is not quick, as in `happysim shrink`, gets this many times the most.
+_PATIENT_FACTOR = 4
 # The local search also ends after this many candidates without a gain, for each step of the run.
 _TRIES_PER_STEP = 25
 # The steps that happen by themselves if a plan lacks them.
@@ -51,7 +53,9 @@ def shrink_under_timing(
     """Return `broken` with fewer faults and steps; see `shrink`."""
     world = initial_world(broken.of.scenario, broken.start)
     follower = follower or Follower(world, broken.of, broken.rules)
-    shrinker = _Shrinker(follower, broken, progress, min(effort_max, _EFFORT_MAX), deadline)
+    follower.steps.cache_readings()
+    own_max = _EFFORT_MAX if deadline.is_quick else _PATIENT_FACTOR * _EFFORT_MAX
+    shrinker = _Shrinker(follower, broken, progress, min(effort_max, own_max), deadline)
     clocks, plan = follower.plan_for(broken.schedule)
     if not shrinker.attempt(plan, _PATIENT, clocks):
         raise ValueError(f"this schedule does not violate {broken.of.name} in time")
@@ -97,7 +101,9 @@ class _Shrinker:
         )
 
     def _may_go_on(self) -> bool:
-        return self._effort < self._effort_max and not self._deadline.has_passed()
+        return not (
+            self._deadline.is_spent(self._effort, self._effort_max) or self._deadline.has_passed()
+        )
 
     def run(self) -> None:
         self._gap = self._follower.short_gap

@@ -1,7 +1,8 @@
 """The steps of a world under its `Timing`, with one concrete time for each (`model/timing.py`).
 
 A state is a `Moment`, which no step changes, so runs can go on from any of them. Handlers run
-through the scenario's tables. A clock reading is part of a handler's event, and is never cached.
+through the scenario's tables. A clock reading is part of a handler's event, which the tables do not
+cache, because a search seldom repeats one.
 """
 
 from __future__ import annotations
@@ -72,6 +73,8 @@ class Fault(NamedTuple):
 
 
 CRASH = Fault()
+# What the lookup of a cached clock reading adds to the cost of its step, in steps.
+_CACHED_READING = 2
 # What makes a process take a step: a message, a timer, an action or a call, or a fault.
 Cause = Flight | str | Event | Fault
 
@@ -159,6 +162,14 @@ class Steps:
         self.delays: dict[int, None] = {}
         self._route, self._delay = cache(self._route_of), cache(self._delay_of)
         self._clock = cache(Clock)
+        self._read_effects: dict[tuple[int, int, Any, str, int], list[Effect]] | None = None
+
+    def cache_readings(self) -> None:
+        """From now on, run a handler only once for each state, cause and clock reading.
+
+        A shrinker repeats most readings, because an edit leaves other nodes and times alone.
+        """
+        self._read_effects = {}
 
     def first(self, clocks: Clocks) -> Moment:
         """Return the initial state, in which the processes have these `clocks`."""
@@ -326,7 +337,13 @@ class Steps:
         if (slot, sort) in self.readers:
             clock = moment.clocks[slot]
             reading = at if clock is EXACT else self._clock(*clock).read(at)
-            effects = self._run(slot, state, cause, (reading,), crashing)
+            known = {} if self._read_effects is None else self._read_effects
+            effects = known.get((slot, state, key, crashing, reading))
+            if effects is None:
+                effects = self._run(slot, state, cause, (reading,), crashing)
+                known[slot, state, key, crashing, reading] = effects
+            else:
+                self.taken += _CACHED_READING
         assert effects is not None
         if len(effects) == 1 and not effects[0].cost:
             return effects, reading

@@ -9,6 +9,8 @@ from typing import Protocol
 
 from happysim.errors import HappysimError, InternalError
 from happysim.model.choice import Kind
+from happysim.sandbox.cap import CutShort
+from happysim.sandbox.watchdog import within_half_the_time
 from happysim.search.liveness.lassos import in_space
 from happysim.search.schedule import Run, initial_world
 from happysim.search.validation import forbidden_step
@@ -66,8 +68,15 @@ class NearestRuns(Protocol):
 
 
 def explain(verdict: Broken, run: Run) -> Explanation:
-    """Return what `run`, the counterexample of `verdict`, needs."""
-    found = _replayed(verdict, run, is_brief=False)
+    """Return what `run`, the counterexample of `verdict`, needs.
+
+    Under a limit on time, this leaves half of it to the diagram, which matters more.
+    """
+    try:
+        with within_half_the_time():
+            found = _replayed(verdict, run, is_brief=False)
+    except CutShort:
+        found = Explanation(other_faults=tuple(faults_of(run)), is_cut_short=True)
     found = found or Explanation(other_faults=tuple(faults_of(run)))
     other_faults = sorted([*found.other_faults, *deviations_of(run)])
     return replace(found, other_faults=tuple(other_faults))
@@ -97,6 +106,9 @@ def _replayed(verdict: Broken, run: Run, is_brief: bool) -> Explanation | None:
     if verdict.rules.kind is RunKind.SIMULATED:
         from happysim.trace.explanation import simulated  # noqa: PLC0415 - seldom needed
 
+        # The first run is without a change, so it takes two to learn anything.
+        if 2 * simulated.work_of_run(world, len(run.schedule)) > WORK_MAX:
+            return Explanation(other_faults=tuple(faults_of(run)), is_cut_short=True)
         return explained(partial(simulated.SimulatedRuns, verdict, run, world, is_brief))
     searched = partial(SearchedRuns, verdict, run, world, Limits(_OVERRUN * WORK_MAX, is_brief))
     if verdict.cycle is not None:

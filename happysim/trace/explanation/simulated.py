@@ -10,6 +10,7 @@ from functools import partial
 from operator import attrgetter
 
 from happysim.model.choice import Choice, Kind
+from happysim.search.runs.call_cost import simulated_step_cost
 from happysim.search.schedule import Run, follow_under
 from happysim.sim.replay.fault_events import is_end
 from happysim.sim.replay.guide import Guide, Trip
@@ -46,6 +47,11 @@ _SLOWER_MAX = 4
 # A message is as quick as this share of those on its link, unless the run has a quicker one.
 _QUICK_SHARE = 0.1
 _SENT = attrgetter("sent")
+
+
+def work_of_run(world: World, steps: int) -> int:
+    """Return the work of a simulation from `world` that takes so many `steps`, in cached steps."""
+    return _STEP_WORK * simulated_step_cost(world) * (_SETUP_STEPS + steps)
 
 
 class _Guide(Guide):
@@ -197,7 +203,7 @@ class SimulatedRuns:
         made = guided_replay(
             self._world, self._prop, guide, self._course, steps_max=_STEPS_MAX, decides=False
         )
-        self.work += _STEP_WORK * (_SETUP_STEPS + len(made.schedule))
+        self.work += work_of_run(self._world, len(made.schedule))
         return made
 
     def _guide(self, change: Change) -> _Guide:

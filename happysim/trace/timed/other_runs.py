@@ -12,6 +12,8 @@ from happysim.content.prng import Random
 from happysim.errors import HappysimError
 from happysim.model.external_control import children_stopped
 from happysim.sandbox.intercept import patched
+from happysim.search.runs.call_cost import simulated_step_cost
+from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline
 from happysim.search.shrinking.same_failure import SameFailure
 from happysim.sim.run_series import RunSeries
@@ -23,6 +25,8 @@ from happysim.spec.verdict import Broken
 SHORT_ENOUGH = 60
 # The steps of all runs together, the most of one, and the cost of setting one up.
 _EFFORT, _STEPS_MAX, _SETUP_STEPS = 20_000, 600, 60
+# If the effort pays for fewer runs than this, none is likely to fail sooner.
+_RUNS_MIN = 10
 # The most runs, as a multiple of the scenario's own.
 _MORE_RUNS = 8
 
@@ -46,6 +50,9 @@ def failing_sooner(
     prop, clients = broken.of.case_of or broken.of, optional_clients(scenario)
     best, effort, steps_max = broken, 0, min(len(broken.schedule), _STEPS_MAX)
     failure = failure or SameFailure(broken)
+    step_cost = simulated_step_cost(initial_world(scenario, broken.start))
+    if _RUNS_MIN * step_cost * (_SETUP_STEPS + steps_max) > _EFFORT:
+        return broken
     for number in range(_MORE_RUNS * policy.runs):
         if effort > _EFFORT or steps_max <= SHORT_ENOUGH or deadline.has_passed():
             break
@@ -56,7 +63,7 @@ def failing_sooner(
             found, steps = series.failure_within(number, steps_max)
         except HappysimError:  # Another bug in the user's code, which is not the one to show.
             found, steps = None, steps_max
-        effort += _SETUP_STEPS + steps
+        effort += step_cost * (_SETUP_STEPS + steps)
         is_alike = found is not None and failure.accepts_verdict(found)
         if found is not None and is_alike and len(found.schedule) < len(best.schedule):
             best, steps_max = found, min(steps, len(found.schedule))

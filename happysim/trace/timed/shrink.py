@@ -7,8 +7,8 @@ In a suite, needless clients are silenced first (`suites/idle_clients.py`). Prog
 simpler random draws (`draw_edits.py`), and a scheduler that delays nothing (`Pace`).
 
 Candidates are tried in a fixed order and kept only if they are no longer, and the effort is counted
-in steps. So shrinking terminates and is deterministic. Only the last pass may add a few steps to a
-long run, in exchange for a fault.
+in steps, of which a large adopted object gets fewer. So shrinking terminates and is deterministic.
+Only the last pass may add a few steps to a long run, in exchange for a fault.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from happysim.model.note import info
 from happysim.model.program_node import is_program
 from happysim.model.timing import Timing
 from happysim.sandbox.intercept import patched
+from happysim.search.runs.call_cost import simulated_step_cost
 from happysim.search.schedule import follow_under, initial_world
 from happysim.search.shrinking.deadline import TOO_COSTLY, Deadline, survives_memory_error
 from happysim.search.shrinking.other_failures import with_other_failures
@@ -56,6 +57,8 @@ from happysim.trace.timed.ordered_run import Order, Rules, Step, order_of
 
 # The steps that all candidates together may take: a minimum, and a multiple of the run's length.
 _EFFORT_MIN, _EFFORT_PER_STEP = 40_000, 3
+# Shrinking of nodes that is not quick gets this many times as much.
+_PATIENT_FACTOR = 4
 # That minimum for the programs of a suite. A step of a published server takes about 5 ms.
 _SERVERS_EFFORT_MIN = 4_000
 # They stop earlier after so many steps without a gain, and so many runs.
@@ -72,6 +75,8 @@ _QUICK_PATIENCE, _QUICK_RUNS = 300, 6
 _SERVERS_QUICK_RUNS = 14
 # Quick shrinking needs the effort for so many candidates, which is about two for each pass.
 _CANDIDATES_MIN = 32
+# An adopted object is large if its step costs as much as this many ordinary ones.
+_LARGE = 4
 # The untimed shrinker proposes an order for a run of so many steps, and replays at most that many.
 _PROPOSES_FOR, _PROPOSAL_EFFORT = range(12, 150), 20_000
 # After the faults of a stuck run, so many steps are searched for their effect.
@@ -115,7 +120,8 @@ def shrink_in_time(
         progress: Called with each better schedule.
         seconds: A wall-clock limit. If it is reached, the result is the best run so far, and its
             `notes` say so.
-        quick: Stop sooner after the last gain if the run has programs, whose steps are slow.
+        quick: Do less work, as `happysim check` and pytest do. A long run of programs or of large
+            adopted objects, whose steps are slow, may then stay as it is, with a note.
 
     Raises:
         ValueError: If the verdict is not `Broken`.
@@ -167,10 +173,15 @@ class _Shrinker:
         nodes = {node.name: node.kind for node in self.world.tables.nodes}
         self.programs = [name for name, kind in nodes.items() if is_program(kind)]
         self.scripts = [name for name in self.world.tables.names if name not in nodes]
-        self.step_cost = _PROGRAM_STEP if self.has_programs else 1
+        self.size_cost = simulated_step_cost(self.world)
+        self.step_cost = _PROGRAM_STEP if self.has_programs else self.size_cost
         is_of_servers = self.programs and is_of_suite(broken.of.scenario)
         is_costly = is_of_servers and not self.candidates.is_of_liveness
         self.effort_min = _SERVERS_EFFORT_MIN if is_costly else _EFFORT_MIN
+        if deadline.is_quick:
+            self.effort_min //= self.size_cost
+        elif not self.programs:
+            self.effort_min = max(_EFFORT_MIN, _PATIENT_FACTOR * _EFFORT_MIN // self.size_cost)
         self.quick_runs = _SERVERS_QUICK_RUNS if is_costly else _QUICK_RUNS
         self.effort_max = self.effort_min + _EFFORT_PER_STEP * len(self.schedule)
         self.tried: set[tuple[object, ...]] = set()
@@ -202,12 +213,15 @@ class _Shrinker:
         return self.verdict(best) if best.schedule and is_better else self.broken
 
     def affords_few_candidates(self) -> bool:
-        """Return whether the run is a long one of programs, whose steps are merged already.
+        """Return whether the run is long, and its steps are too slow for shrinking to gain much.
 
-        Merging them takes one candidate and gains much. Most other edits fail.
+        That is so for large objects, and for programs whose steps are merged already. Merging them
+        takes one candidate and gains much. Most other edits fail.
         """
-        if not self.programs or self.effort_max >= _CANDIDATES_MIN * len(self.schedule):
+        if self.effort_max >= _CANDIDATES_MIN * len(self.schedule):
             return False
+        if not self.programs:
+            return self.size_cost >= _LARGE
         draws = (draw for choice in self.schedule for draw in draws_in(choice.drawing))
         return any(draw.site == PACE.site and draw.value == Pace.MERGED for draw in draws)
 
@@ -561,8 +575,10 @@ class _Shrinker:
             self.candidates.effort, self.quick_patience
         ):
             return False
-        limit = min(self.effort_max, self.patience)
-        return self.candidates.effort < limit and not self.deadline.has_passed()
+        effort = self.candidates.effort
+        if effort >= self.patience or self.deadline.is_spent(effort, self.effort_max):
+            return False
+        return not self.deadline.has_passed()
 
     def attempt(self, order: Order, rules: Rules | None = None, gain: int = 0) -> bool:
         """Simulate `order`, keep its run if it fails and saves `gain`, and return whether so."""

@@ -178,8 +178,13 @@ class Search:
 
     def _explore(self) -> tuple[Verdict, Report]:
         """Run the search. Fail or skip the test, or stop pytest, if its result calls for that."""
-        options = self.options | {"seconds": self.test.seconds_left, "budget": self._budget()}
-        with reporter_of(self.item.config).screen.progress(self.item.name):
+        budget = self._budget()
+        options = self.options | {"seconds": self.test.seconds_left, "budget": budget}
+        reporter = reporter_of(self.item.config)
+        with (
+            reporter.time_shares.searching(self.prop.scenario, budget.seconds if budget else None),
+            reporter.screen.progress(self.item.name),
+        ):
             verdict, report = until_raised(self.prop.scenario, **options)
         if isinstance(verdict, Broken):
             self._fail(replace(verdict, notes=()), None)
