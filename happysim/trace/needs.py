@@ -37,7 +37,7 @@ class Order(NamedTuple):
         second: None for the arrival of a message that the run never delivers.
         message: The message of the second step, if that is a delivery.
         is_overtaken: Whether a quick network would have delivered `message` before `first`.
-        of_reply: Whether `first` is a timer of its sender, which a reply could have preceded.
+        of_reply: Whether `first` is a step of its sender, which a reply could have preceded.
         is_reply: Whether `message` is such a reply, to a request that is in flight during `first`.
     """
 

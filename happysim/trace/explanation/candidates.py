@@ -46,11 +46,20 @@ class Rank(IntEnum):
 
 
 class Race(NamedTuple):
-    """Step `first` comes before step `second`. If they are the same, that message is slow."""
+    """Step `first` comes before step `second`. If they are the same, that message is slow.
+
+    If it is `of_reply`, `first` comes before the reply to the message of `second`.
+    """
 
     rank: Rank
     first: Step
     second: Step
+    of_reply: bool = False
+
+    @property
+    def is_at_sender(self) -> bool:
+        """True if `first` is a step of the process that has sent `second` to another one."""
+        return self.first.choice.node == self.second.choice.source != self.second.choice.node
 
 
 def faults_of(run: Run) -> list[Fault]:
@@ -107,6 +116,8 @@ def races_of(original: Original, ends_at_failure: bool) -> list[Race]:
             is_late_reply = _is_late_reply(first, second, original)
             rank = Rank.ELSEWHERE if is_late_reply else _rank(first, second, usual)
             race = Race(rank, first, second)
+            if race.is_at_sender and first.choice.kind is Kind.FIRE:
+                race = race._replace(of_reply=True)
             if race.rank < Rank.EARLY or not (first.is_fault or second.is_fault):
                 keyed.append((_priority(race, distance), race))
     return [race for _, race in sorted(keyed, key=lambda pair: pair[0])]
@@ -179,7 +190,7 @@ def _rank(first: Step, second: Step, usual_latency: int) -> Rank:
 
 def _priority(race: Race, distance: int) -> tuple[int, ...]:
     """Return the key that sorts `race`. `distance` counts the nearer rivals of its second step."""
-    rank, first, second = race
+    rank, first, second, _ = race
     # The newest missing message is usually a heartbeat that has had no time to arrive.
     place = second.number if second.is_missing else -second.number
     if rank is Rank.MISSING:
@@ -192,14 +203,12 @@ def _priority(race: Race, distance: int) -> tuple[int, ...]:
 
 def order_of(race: Race, original: Original) -> Order:
     """Return `race` in the terms of an explanation."""
-    rank, first, second = race
-    is_timer = first.choice.kind is Kind.FIRE
-    is_senders_timer = is_timer and first.choice.node == second.choice.source != second.choice.node
+    rank, first, second, of_reply = race
     return Order(
         first.number,
         None if second.is_missing else second.number,
         original.message_of(second),
         is_overtaken=rank in (Rank.LATE, Rank.MISSING),
-        of_reply=is_senders_timer,
+        of_reply=of_reply,
         is_reply=_is_late_reply(first, second, original),
     )

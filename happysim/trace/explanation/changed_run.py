@@ -6,10 +6,11 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from itertools import chain
-from typing import Generic, NamedTuple, TypeVar
+from typing import Generic, TypeVar
 
 from happysim.model.choice import Choice
 from happysim.trace.explanation.changes import Change
+from happysim.trace.explanation.manner import Manner
 from happysim.trace.explanation.original import Key, Original, identity_of, role_of
 from happysim.trace.explanation.pending import Flight, Pending, Wish
 from happysim.trace.explanation.states import OutOfWork, Refuted, State, Stepper
@@ -71,17 +72,6 @@ def _new_offers(before: State[_T], after: State[_T]) -> list[Key]:
     return [key for key in after.offers if key == taken or key not in old]
 
 
-class Manner(NamedTuple):
-    """Which of the nearest runs for a plan is made.
-
-    If it `is_eager`, a timer or an action that the original never offers comes at once, and
-    otherwise in the continuation. A `seed` other than 0 interleaves the processes at random.
-    """
-
-    is_eager: bool = False
-    seed: int = 0
-
-
 class Sequel(Enum):
     """The order in which a continuation delivers the messages that are left."""
 
@@ -109,8 +99,7 @@ class ChangedRun(Generic[_T]):
         self._baseline = baseline
         self._manner = manner
         self._steps = change.steps(original)
-        is_loose = manner.seed % 2 == 1
-        self._pending = Pending(original, baseline.flights, self._steps, change.start, is_loose)
+        self._pending = Pending(original, baseline.flights, self._steps, change.start, manner)
         # The two steps that have yet to swap places.
         self._swapped = change.swapped
         self._last_edit = max(change.edits, default=0)
@@ -131,6 +120,16 @@ class ChangedRun(Generic[_T]):
     def has_held_messages(self) -> bool:
         """True if a message is left for the continuation."""
         return bool(self._pending.held)
+
+    @property
+    def has_new_messages(self) -> bool:
+        """True if it has sent a message that stands for none of the original."""
+        return self._pending.has_new
+
+    @property
+    def has_other_equals(self) -> bool:
+        """True if a message would have stood for another one under `Manner.is_by_value`."""
+        return self._pending.has_other_equals
 
     def schedule(self) -> Schedule:
         """Return all steps so far."""

@@ -17,11 +17,13 @@ class Change(NamedTuple):
     Attributes:
         edits: By number, the steps that differ, or that are added. None leaves a step out.
         swapped: The numbers of two steps. The second must now be taken before the first.
+        may_delay: Whether the run also has to pass if the new messages that it sends are late.
     """
 
     start: int
     edits: dict[int, Step | None]
     swapped: tuple[int, int] | None = None
+    may_delay: bool = False
 
     def steps(self, original: Original) -> list[Step]:
         """Return the steps that follow `start`, in their new order."""
@@ -67,7 +69,7 @@ def without_race(race: Race, original: Original) -> list[Change]:
 
     There is none if the first step causes the second.
     """
-    _, first, second = race
+    first, second = race.first, race.second
     if first is second:
         return [Change(second.sent or 0, {second.number: replace(second, time=0)})]
     causes = _causes(first, second, original)
@@ -75,13 +77,12 @@ def without_race(race: Race, original: Original) -> list[Change]:
         return []
     swapped = first.number, second.number
     moved = [*_missing_ahead(second, original), second]
-    forward = _forward(first, causes, moved, original)
+    changes = [_forward(first, causes, moved, original)]
     # Without times, two neighbours can swap places in only one way.
     last = original.steps[-1].number if second.is_missing else second.number - 1
-    if first.number == last and not original.run.kind.has_times:
-        return [forward._replace(swapped=swapped)]
-    back = _back(first, moved, original)
-    return [forward._replace(swapped=swapped), back._replace(swapped=swapped)]
+    if first.number != last or original.run.kind.has_times:
+        changes.append(_back(first, moved, original))
+    return [change._replace(swapped=swapped, may_delay=not race.of_reply) for change in changes]
 
 
 def _causes(first: Step, second: Step, original: Original) -> list[Step] | None:

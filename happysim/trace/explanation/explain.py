@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import dropwhile, takewhile
 from typing import Protocol
 
 from happysim.errors import HappysimError, InternalError
@@ -181,7 +182,20 @@ class _Trials:
             passing_run = self._passing_run(without_race(race, self._original))
             if passing_run is not None:
                 needed[race] = passing_run
+            elif race.is_at_sender and not race.of_reply:
+                needed |= self._needed_reply(race._replace(of_reply=True))
         return needed
+
+    def _needed_reply(self, race: Race) -> dict[Race, Schedule]:
+        """Return `race` with its passing run, if a reply to its message makes the run pass."""
+        passing_run = self._passing_run(without_race(race, self._original))
+        if passing_run is None:
+            return {}
+        request = identity_of(race.second.choice)
+        later = dropwhile(lambda step: identity_of(step) != request, passing_run)
+        before_first = takewhile(lambda step: identity_of(step) != race.first.identity, later)
+        has_reply = any((step.node, step.source) == race.second.link for step in before_first)
+        return {race: passing_run} if has_reply else {}
 
     def _passing_run(self, changes: Sequence[Change]) -> Schedule | None:
         """Return one of the nearest runs for `changes`, if there is any and all of them pass."""
@@ -247,7 +261,7 @@ def _repeats(race: Race, known: Race) -> bool:
 
 def _place_in_list(race: Race) -> tuple[int, int]:
     """Sort a race by the message with which its line begins: the last delivered one is first."""
-    rank, first, second = race
+    rank, first, second, _ = race
     if second.is_missing and (second.sent or 0) < first.number:
         return 1, second.number
     if rank is Rank.LATE:

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
+from happysim.trace.explanation.manner import Manner
 from happysim.trace.explanation.original import Key, Original, Step, role_of
 
 # A state lists these steps, and the others have to be tried.
@@ -55,8 +56,7 @@ class Wish(NamedTuple):
 class Pending:
     """The planned `steps` of a changed run, which has repeated `original` up to step `start`.
 
-    `flights` has the messages of the original. If it `is_loose`, a message also stands for one of
-    its class that another step has sent.
+    `flights` has the messages of the original, and `manner` says how they are paired.
 
     Attributes:
         planned: The planned steps whose messages have been sent, in their order.
@@ -64,6 +64,9 @@ class Pending:
         held: The messages that stand for missing ones. Only a continuation delivers them.
         is_continued: Whether that has begun. Any further such message is then new.
         count: The number of planned steps that are left.
+        has_new: Whether a message has stood for none of the original.
+        has_other_equals: Whether a message has had an equal one only among those of other steps,
+            and a different one among those of its own.
     """
 
     def __init__(
@@ -72,15 +75,17 @@ class Pending:
         flights: Sequence[Flight],
         steps: Sequence[Step],
         start: int,
-        is_loose: bool = False,
+        manner: Manner,
     ) -> None:
         self.planned: list[Wish] = []
         self.new: list[Wish] = []
         self.held: list[Wish] = []
         self.is_continued = False
         self.count = len(steps)
+        self.has_new = False
+        self.has_other_equals = False
         self._original = original
-        self._is_loose = is_loose
+        self._manner = manner
         self._of_message: dict[int | None, list[Step]] = defaultdict(list)
         self._offered: dict[Key, deque[Step]] = defaultdict(deque)
         self._others: dict[Key, deque[Step]] = defaultdict(deque)
@@ -99,7 +104,7 @@ class Pending:
             if (message.sent or 0) > start:
                 self._free.add(message)
                 self._like[message.identity].append(message)
-                if is_loose:
+                if manner.is_loose:
                     self._like[role_of(message.identity)].append(message)
             elif message.message in self._of_message or message.message in self._missing:
                 self._pair(flight, message)
@@ -158,11 +163,17 @@ class Pending:
         """Add the `flights` that the planned step `sender`, or an unplanned one, has sent."""
         own = self._original.by_sender.get(sender.number, []) if sender else []
         left = self._pair_all(flights, lambda key: (one for one in own if one.identity == key))
+        if self._manner.is_by_value:
+            left = self._pair_all(left, self._first_like)
+        with_equals = [flight for flight in left if any(self._first_like(flight.identity))]
         left = self._pair_all(left, lambda key: _with_role(own, role_of(key)))
+        self.has_other_equals |= any(flight not in left for flight in with_equals)
         left = self._pair_all(left, self._first_like)
-        if self._is_loose:
+        if self._manner.is_loose:
             left = self._pair_all(left, lambda key: self._first_like(role_of(key)))
-        self.new += [Wish(flight.identity, None, flight) for flight in left]
+        self.has_new |= bool(left)
+        waiting = self.held if self._manner.is_delaying and not self.is_continued else self.new
+        waiting += [Wish(flight.identity, None, flight) for flight in left]
 
     def add_offers(self, offers: Sequence[Key], originals: Sequence[Key]) -> None:
         """Pair the new `offers` after a step with the `originals` that were new after it."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
 from functools import partial
+from itertools import cycle
 from typing import Any, NamedTuple
 
 from happysim.search.liveness.prefix import Prefix
@@ -12,9 +13,10 @@ from happysim.search.schedule import Run
 from happysim.search.timing.liveness import TimedStalls
 from happysim.spec.run_rules import RunKind
 from happysim.spec.verdict import Broken
-from happysim.trace.explanation.changed_run import ChangedRun, Manner
+from happysim.trace.explanation.changed_run import ChangedRun
 from happysim.trace.explanation.changes import Change, no_change
 from happysim.trace.explanation.endings import Evidence, LivenessEnding, SafetyEnding
+from happysim.trace.explanation.manner import Manner
 from happysim.trace.explanation.original import Original
 from happysim.trace.explanation.states import Refuted, Stepper
 from happysim.trace.explanation.timed_run import TimedRun, timed_baseline
@@ -82,20 +84,26 @@ class SearchedRuns:
     def passing_runs(self, changes: Sequence[Change]) -> list[Evidence]:
         """See `NearestRuns`."""
         passed: dict[Hashable, Evidence] = {}
+        is_untimed = not self.original.run.kind.has_times
         for change in changes:
-            if self._try(change, Manner(), passed).has_new_offers and self._takes_new_offers:
+            run = self._try(change, Manner(), passed)
+            if run.has_new_offers and self._takes_new_offers:
                 self._try(change, Manner(is_eager=True), passed)
-        if passed and not self.original.run.kind.has_times:
+            if run.has_other_equals:
+                self._try(change, Manner(is_by_value=True), passed)
+            if run.has_new_messages and change.may_delay and is_untimed:
+                self._try(change, Manner(is_delaying=True), passed)
+        if passed and is_untimed:
             self._try_interleavings(changes[-1]._replace(start=0), passed)
         return list(passed.values())
 
     def _try_interleavings(self, change: Change, passed: dict[Hashable, Evidence]) -> None:
         """Let the processes of `change` take their steps at other speeds."""
         work_max = self.work + _INTERLEAVINGS_WORK
-        for seed in range(1, _INTERLEAVINGS_MAX + 1):
+        for seed, is_loose in zip(range(1, _INTERLEAVINGS_MAX + 1), cycle([True, False])):
             if self.work + len(self.original.steps) > work_max:
                 return
-            self._try(change, Manner(self._takes_new_offers, seed), passed)
+            self._try(change, Manner(self._takes_new_offers, seed, is_loose), passed)
 
     def _try(
         self, change: Change, manner: Manner, passed: dict[Hashable, Evidence]

@@ -11,8 +11,9 @@ from happysim.search.timing.plans import Point
 from happysim.search.timing.steps import FAIL, RESUME, START, Moment
 from happysim.search.timing.steps import Flight as TimedFlight
 from happysim.spec.continuation_rule import repairs
-from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Manner, Sequel
+from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Sequel
 from happysim.trace.explanation.changes import Change
+from happysim.trace.explanation.manner import Manner
 from happysim.trace.explanation.original import Original, identity_of
 from happysim.trace.explanation.pending import Wish
 from happysim.trace.explanation.states import Refuted, choice_for

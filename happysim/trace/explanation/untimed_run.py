@@ -12,8 +12,9 @@ from happysim.content.prng import Random
 from happysim.model.choice import Choice
 from happysim.spec.continuation_rule import fault_free_steps, repairs
 from happysim.spec.property import Sort
-from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Manner, Sequel
+from happysim.trace.explanation.changed_run import Baseline, ChangedRun, Sequel
 from happysim.trace.explanation.changes import Change
+from happysim.trace.explanation.manner import Manner
 from happysim.trace.explanation.original import Original, Step, identity_of
 from happysim.trace.explanation.pending import Wish
 from happysim.trace.explanation.states import Refuted

@@ -130,7 +130,8 @@ def _order_text(order: Order, run: Run) -> str:
         sent_at = run.schedule[order.message.sent - 1].at if order.message.sent else 0
         return f"{first} to take {seconds((choice.at or 0) - (sent_at or 0))} to reach {process}"
     if order.of_reply:
-        return f"{first} to fire before {choice.node} has a reply from {process} to {second}"
+        verb = "fire" if choice.kind is Kind.FIRE else "come"
+        return f"{first} to {verb} before {choice.node} has a reply from {process} to {second}"
     if order.second is None and order.late_message:
         place = f" at {choice.node}" if choice.node not in ("", process) else ""
         return f"{second} not to reach {process} before {first}{place}"

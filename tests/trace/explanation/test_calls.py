@@ -14,6 +14,8 @@ from happysim import (
     always,
     bfs,
     check,
+    message,
+    on,
     quiescent,
     remote,
     replay,
@@ -160,4 +162,60 @@ def test_only_the_loss_of_a_call_that_is_not_retried_is_needed():
         "the loss of get from a to store (5)",
         "its other faults:",
         "the loss of add from a to store (1)",
+    ]
+
+
+@message
+class Total:
+    count: int
+
+
+class Publisher(Store):
+    @remote
+    def bump(self, host):
+        self.count += 1
+        host.send("display", Total(self.count))
+
+
+class Display(Node):
+    shown: tuple = ()
+
+    @on(Total)
+    def show(self, host, sender, total):
+        self.shown += (total.count,)
+
+
+class Bumper(Node):
+    async def on_start(self, host):
+        await host.gather(*(host.call("store", Publisher.bump()) for _ in range(2)))
+
+
+def test_the_order_of_equal_requests_is_not_needed():
+    def bumps():
+        return World.of(Publisher("store"), Display("display"), Bumper("a"))
+
+    verdict = check(always(bumps)(lambda world: world["display"].shown != (2, 1)), by=bfs())
+    assert lines_of(verdict) == [
+        NEEDS,
+        "Total from store (4) to reach display after Total from store (3)",
+    ]
+
+
+class Glancer(Node):
+    seen: int | None = None
+
+    async def on_start(self, host):
+        answers = await host.call_all(("new", "old"), Store.get(), quorum=1)
+        self.seen = max(answers.values())
+
+
+def test_a_request_that_matters_only_by_its_answer_is_named_with_that():
+    def stores():
+        return World.of(Store("new", count=1), Store("old"), Glancer("a"))
+
+    verdict = check(always(stores)(lambda world: world["a"].seen != 0), by=bfs())
+    assert lines_of(verdict) == [
+        NEEDS,
+        "the answer to get from old (2) to come before a has a reply from new to get "
+        "(sent by a at 0)",
     ]
