@@ -98,6 +98,7 @@ def start_clocks(run: Controls, steps: Sequence[Choice]) -> None:
         run.node(name, "clock").timers.clock = clock
     for step in steps:
         run.note(Kind.CLOCK, step.what, step.node)
+    run.struck.discard(Kind.CLOCK)  # A clock that the timing allows is not a fault.
 
 
 def load_disks(cluster: Cluster, nodes: Sequence[LiveNode]) -> None:

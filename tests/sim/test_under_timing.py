@@ -29,10 +29,12 @@ from happysim import (
 )
 from happysim.faults import Pause
 from happysim.model.choice import Choice, Kind
-from happysim.model.clock import clock_of
+from happysim.model.clock import clock_of, is_clock_start
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.search.vacuity.observed_runs import faults_of
 from happysim.search.validation import forbidden_step
 from happysim.sim.single_run import run_once
+from happysim.spec.evidence import faults_among
 from happysim.spec.scenario import scenario_of
 from happysim.trace.file.record import trace_of
 from happysim.trace.replay import replay
@@ -191,3 +193,9 @@ def test_a_strict_replay_takes_the_timers_and_the_cuts_of_a_search():
     schedule = [Choice.parse(text, seconds * 10**9) for text, seconds in steps.items()]
     assert forbidden_by_timing(world, schedule) is None
     assert replay_in_time(world, schedule).world["b"].heard == 1
+
+
+def test_a_clock_that_the_timing_allows_is_not_an_injected_fault():
+    simulation = Simulation(pair(), seed=1, trace=True)
+    assert any(map(is_clock_start, simulation.schedule))
+    assert faults_among(simulation.struck) == faults_of(simulation.schedule) == frozenset()

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from functools import cache, partial
+from itertools import filterfalse
 from typing import Any
 
 from happysim.model.choice import Choice, Kind
+from happysim.model.clock import is_clock_start
 from happysim.search.checked_search import CheckedSearch
 from happysim.spec.evidence import STRIDE, Seen, faults_among, is_true, sometimes_of
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -94,4 +96,5 @@ def _name_if_true(name: str, holds: Any, world: World) -> str | None:
 
 def faults_of(steps: Iterable[Choice]) -> Seen:
     """Return the names of the faults among `steps`, with the crashes inside handlers."""
-    return faults_among({Kind.CRASH if each.crashing else each.kind for each in steps})
+    faults = filterfalse(is_clock_start, steps)
+    return faults_among({Kind.CRASH if each.crashing else each.kind for each in faults})
