@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property, partial
 
 from happysim.content.garbage_collection import rare_collection
+from happysim.content.snapshots.snapshot import is_adopted
 from happysim.errors import HappysimError
 from happysim.model.choice import Choice, Kind
 from happysim.search.check import group_by_scenario
@@ -26,7 +27,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.search_size import SearchSize
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Course, Holds
-from happysim.trace.changes import fields_of, is_adopted
+from happysim.trace.changes import fields_of
 from happysim.trace.divergence.guided_runs import GuidedRunsAlong
 from happysim.trace.divergence.nearby_search import NearbySearch
 from happysim.trace.divergence.plan_search import PlanSearch

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.content.plain_text import plain
-from happysim.content.snapshots.snapshot import differences
+from happysim.content.snapshots.snapshot import differences, displayed_differences, is_adopted
 from happysim.errors import ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.search.schedule import Run
@@ -42,10 +42,13 @@ class Change(NamedTuple):
         return f"{self.node}.{self.field}: {self.before_text} -> {self.after_text}"
 
 
-def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Change, ...]:
+def changes(
+    before: World, after: World, *, repeats: bool = True, is_displayed: bool = False
+) -> tuple[Change, ...]:
     """Return the fields that differ between `before` and `after`, by node and in field order.
 
     Without `repeats`, the saved part of a connected object is left out if that object has changed.
+    If it `is_displayed`, the attributes of an adopted object are as in a diagram, and not a trace.
 
     Raises `ScenarioError` if the worlds have different nodes.
     """
@@ -54,6 +57,7 @@ def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Chang
             "changes(before, after) needs two worlds with the same nodes, but got "
             f"{', '.join(before.tables.names)} and {', '.join(after.tables.names)}"
         )
+    compare = displayed_differences if is_displayed else differences
     found: list[Change] = []
     for slot, name in enumerate(before.tables.names):
         # Within one run most cells have the same number, so their fields need no comparison.
@@ -67,7 +71,7 @@ def changes(before: World, after: World, *, repeats: bool = True) -> tuple[Chang
             if field in skipped:
                 continue
             if was != now and is_adopted(old.get(field)) and is_adopted(new.get(field)):
-                found += [Change(name, *e) for e in differences(field, old[field], new[field])]
+                found += [Change(name, *e) for e in compare(field, old[field], new[field])]
             # A script's calls and answers already show whether it is waiting.
             elif was != now and not (field == "waiting" and is_script):
                 found.append(Change(name, field, was, now))
@@ -123,11 +127,6 @@ def fields_of(world: World, slot: int) -> dict[str, Frozen]:
         return {}
     state = world.tables.states[slot].values[world.state_number(slot)]
     return dict(zip(process.at(state).kind.happysim_fields, state.fields, strict=True))
-
-
-def is_adopted(value: Frozen) -> bool:
-    """Return whether the field `value`, in its hashable form, is an adopted object."""
-    return type(value) is tuple and hasattr(value[0], "happysim_parts")
 
 
 def reset_timers(world: World, choice: Choice) -> tuple[str, ...]:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import Any
 
 from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, freeze_as_atom
 from happysim.content.snapshots.aliases import Aliases, AliasRestorer, with_aliases
+from happysim.content.snapshots.displayed_text import DisplayedTexts
 from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.restoring import restored
-from happysim.content.snapshots.text import DisplayedTexts, Texts
+from happysim.content.snapshots.shortest_paths import ObjectGraph
+from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import FUNCTION, OPAQUE, Tree, constants_in
 from happysim.content.snapshots.tree_builder import ExternalResource, built
 from happysim.content.stable_set import set_ordering
@@ -156,7 +158,7 @@ class Snapshot:
         """Return the text for people. Of a long one, that is `room` characters and the digest."""
         if self.is_opaque:
             return repr(self)
-        whole, (saved, rest) = DisplayedTexts(self.tree).whole, self._text
+        whole, (saved, rest) = _displayed_texts(self).whole, self._text
         if len(whole) <= max(room, _TEXT_MAX):
             return whole
         return whole[:room] + rest if rest else saved
@@ -216,6 +218,40 @@ def differences(name: str, one: Frozen, other: Frozen) -> list[tuple[str, str, s
             if was.get(path) != now.get(path)
         ]
     return found or [(name, describe(one), describe(other))]
+
+
+def displayed_differences(name: str, one: Frozen, other: Frozen) -> list[tuple[str, str, str]]:
+    """Like `differences` for two adopted objects, but with the paths and texts for people."""
+    was, now = texts_of(one), texts_of(other)
+    changes = ((path, was.change(now, path)) for path in {**now.by_path, **was.by_path})
+    found = [(name + path, *change) for path, change in changes if change]
+    old_clock, new_clock = _clock_of(one), _clock_of(other)
+    return found + [
+        (name + path, old_clock[path], text)
+        for path, text in new_clock.items()
+        if text != old_clock[path]
+    ]
+
+
+def is_adopted(value: Frozen) -> bool:
+    """Return whether the field `value`, in its hashable form, is an adopted object."""
+    return type(value) is tuple and hasattr(value[0], "happysim_parts")
+
+
+def texts_of(adopted: Frozen) -> DisplayedTexts:
+    """Return the texts for people of the object in the field `adopted`, and of its attributes."""
+    return _displayed_texts(next(snapshots_in(adopted)))
+
+
+# A run has each state after one step and before the next step of that node.
+@lru_cache(maxsize=32)
+def _displayed_texts(snapshot: Snapshot) -> DisplayedTexts:
+    return DisplayedTexts(ObjectGraph(snapshot.tree))
+
+
+def _clock_of(adopted: Any) -> dict[str, str]:
+    clock: dict[str, str] = adopted[0].happysim_clock(adopted[1])
+    return clock
 
 
 def _by_path(frozen: Any) -> dict[str, str]:

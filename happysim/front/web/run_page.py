@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.content.plain_text import plain
+from happysim.content.snapshots.snapshot import is_adopted, texts_of
 from happysim.content.value_diff import How
 from happysim.front.options import UsageError
 from happysim.front.reporting.counterexamples import drawing
@@ -24,12 +25,12 @@ from happysim.model.message_class import unwrapped
 from happysim.model.program_node import members_of
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Verdict
-from happysim.trace.changes import fields_of, is_adopted, raised
+from happysim.trace.changes import fields_of, raised
 from happysim.trace.render.captions import Look, captions, drawn_in, states_of
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.diagram import diagram
 from happysim.trace.render.explanation_text import explanation_lines, named_steps
-from happysim.trace.render.field_edits import field_edits, texts_of
+from happysim.trace.render.field_edits import field_edits
 from happysim.trace.render.folding import summary_of
 from happysim.trace.render.outline import outline_of
 from happysim.trace.render.program_steps import columns_of

@@ -157,8 +157,13 @@ class Adopted(View):
     def happysim_parts(cls, frozen: Frozen) -> dict[str, str]:
         """Return the text of each attribute of the `frozen` object by its path, for reports."""
         held = cls.__thaw__(thaw(frozen))._happysim
-        clock = {CLOCK_PATH: repr(held.outside.now_ns / NS_PER_S)}
-        return Texts(held.snapshot.tree).by_path | clock
+        return Texts(held.snapshot.tree).by_path | cls.happysim_clock(frozen)
+
+    @classmethod
+    def happysim_clock(cls, frozen: Frozen) -> dict[str, str]:
+        """Return that entry of `happysim_parts` which is the clock of the `frozen` object."""
+        held = cls.__thaw__(thaw(frozen))._happysim
+        return {CLOCK_PATH: repr(held.outside.now_ns / NS_PER_S)}
 
     def happysim_settled(self) -> Adopted:
         """Reset the object to a snapshot between a simulated node's handlers, as a search does."""

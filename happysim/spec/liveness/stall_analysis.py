@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Iterator
 
 from happysim.content.freeze import Frozen
-from happysim.content.snapshots.snapshot import differences, snapshots_in
-from happysim.content.snapshots.text import DisplayedTexts
-from happysim.model.adoption.adopted import CLOCK_PATH
+from happysim.content.snapshots.snapshot import differences, displayed_differences, is_adopted
 from happysim.model.choice import Kind
 from happysim.model.message_class import message_class
 from happysim.model.timer import DefaultDelay, name_of
@@ -169,20 +167,14 @@ def _differences(tables: Tables, slot: int, before: int, after: int) -> Iterator
         if text != old.get(field, text) and field != "timers":
             found = [(field, old[field], text)]
             if field in was and field in now:
-                found = [*_displayed(field, was[field], now[field])]
+                found = _displayed(field, was[field], now[field])
             yield from (Change(f"{name}.{path}", *texts) for path, *texts in found)
 
 
-def _displayed(field: str, was: Frozen, now: Frozen) -> Iterator[tuple[str, str, str]]:
+def _displayed(field: str, was: Frozen, now: Frozen) -> list[tuple[str, str, str]]:
     """Like `differences`, but with the attributes of an adopted object as a diagram shows them."""
-    texts: list[DisplayedTexts] = []
-    for path, old, new in differences(field, was, now):
-        if (attribute := path.removeprefix(field)) in ("", CLOCK_PATH):
-            yield path, old, new
-            continue
-        texts = texts or [DisplayedTexts(next(snapshots_in(each)).tree) for each in (was, now)]
-        if change := texts[0].change(texts[1], attribute):
-            yield path, *change
+    compare = displayed_differences if is_adopted(was) and is_adopted(now) else differences
+    return compare(field, was, now)
 
 
 def _fields(tables: Tables, slot: int, number: int) -> dict[str, Frozen]:

@@ -3,20 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cache
 from itertools import accumulate
 from operator import itemgetter
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.content.snapshots.snapshot import displayed, snapshots_in
-from happysim.content.snapshots.text import DisplayedTexts
+from happysim.content.snapshots.snapshot import displayed, is_adopted, texts_of
 from happysim.content.value_diff import UNSET, Edit, edits
 from happysim.model.adoption.adopted import CLOCK_PATH
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.step.local_step import NodeState
-from happysim.trace.changes import changes, fields_of, is_adopted
+from happysim.trace.changes import changes, fields_of
 from happysim.worlds.tables.rows import BACKUPS, DISK, STATUS, SYNCED
 from happysim.worlds.world import World
 
@@ -39,15 +37,14 @@ class FieldEdit(NamedTuple):
 
 def field_edits(before: World, after: World) -> Iterator[FieldEdit]:
     """Yield the edits between two states: nodes in order, and fields as declared."""
-    cached = cache(texts_of)
-    for node, field, was, now in changes(before, after, repeats=False):
+    for node, field, was, now in changes(before, after, repeats=False, is_displayed=True):
         old, new = (fields_of(each, each.tables.slot_of[node]) for each in (before, after))
-        holder, dot, path = field.partition(".")
+        holder = field.partition(".")[0]
+        is_of_object = is_adopted(old.get(holder)) and is_adopted(new.get(holder))
         if field in old and field in new:
             found = value_edits(field, old[field], new[field])
-        elif is_adopted(old.get(holder)) and is_adopted(new.get(holder)):
-            texts = cached(old[holder]), cached(new[holder])
-            found = _attribute_edits(Edit(field, was, now), dot + path, *texts)
+        elif is_of_object and not field.endswith(CLOCK_PATH):
+            found = texts_of(old[holder]).edits(texts_of(new[holder]), field, was, now)
         else:
             found = [] if field in _IMPLIED else [Edit(field, was, now)]
         yield from (FieldEdit(node, field, each) for each in found)
@@ -113,21 +110,6 @@ def value_edits(field: str, old: Frozen, new: Frozen) -> list[Edit]:
         if was != now or each.before == each.after:
             found.append(each._replace(before=was, after=now))
     return found
-
-
-def texts_of(adopted: Frozen) -> DisplayedTexts:
-    """Return the texts of the object in the field `adopted`, and of its attributes."""
-    return DisplayedTexts(next(snapshots_in(adopted)).tree)
-
-
-def _attribute_edits(
-    saved: Edit, path: str, old: DisplayedTexts, new: DisplayedTexts
-) -> list[Edit]:
-    """Return the edits to draw for `saved`, which a trace has for the attribute `path`."""
-    if path == CLOCK_PATH:
-        return [saved]
-    texts = old.change(new, path)
-    return old.edits(new, saved.path, *texts) if texts else []
 
 
 def timers_of(world: World, name: str) -> list[str]:

@@ -207,3 +207,57 @@ def test_a_clock_is_shown_only_if_it_moves_by_more_than_its_readings():
     assert "impl.(clock): 0 s → 2 s" in rows[2]
     assert "impl.at" in rows[3]
     assert "(clock)" not in rows[3]
+
+
+class Alarm:
+    def __init__(self, owner):
+        self.owner = owner
+
+
+class Core:
+    def __init__(self, alarms):
+        self.term, self.alarms = 0, alarms
+
+    def campaign(self):
+        self.term += 1
+
+
+class Shell:
+    """Its first attribute reaches `core`, in the way that `hold` says."""
+
+    def __init__(self, hold):
+        self.timers = []
+        self.core = Core(self.timers if hold is Alarm else None)
+        self.timers.append(hold(self.core))
+
+
+class ShellHolder(Node):
+    impl: object
+
+    @action
+    def campaign(self, host):
+        self.impl.core.campaign()
+
+    @action
+    def clear(self, host):
+        self.impl.timers.clear()
+
+
+@pytest.mark.parametrize(
+    ("hold", "timer"),
+    [
+        (lambda core: core.campaign, "self.core.campaign"),
+        (lambda core: lambda: core, "<lambda>[(cell(self.core),)]"),
+        (Alarm, "Alarm(owner=self.core)"),
+        (lambda core: [core], "[Core(term=1, alarms=None)]"),
+    ],
+)
+def test_a_change_is_drawn_once_by_its_shortest_path(hold, timer):
+    run = follow(World.of(ShellHolder("a", adopt(Shell(hold)))), ["act a campaign", "act a clear"])
+    rows = diagram(run, width=400).splitlines()
+    assert rows[2].endswith("act campaign  impl.core.term: 0 → 1")
+    assert rows[3].rpartition("  ")[2] in (
+        f"impl.timers: [{timer}] → []",
+        f"impl.timers: - [{timer}]",
+    )
+    assert list(last_inputs(run)) == ["impl.core.term = 1"]

@@ -16,6 +16,7 @@ from happysim import (
     message,
     monitor,
     on,
+    remote,
 )
 from happysim.sandbox.virtual_system import UPTIME_NS, WALL_START
 from happysim.search.schedule import follow
@@ -306,3 +307,34 @@ def test_a_tie_of_timers_is_named_only_if_the_other_order_passes(wrong, sentence
     prop = always(racing)(lambda world: world["a"].winner not in wrong)
     run = follow(racing(), [Choice.parse("fire a late", 10**9)], prop)
     assert facts_of(run).assumptions == (sentence and f"in this run, {sentence} (step 1)")
+
+
+class Registry(Node):
+    @remote
+    def get(self, host):
+        return 5
+
+    @remote
+    def claim(self, host):
+        return True
+
+
+class Claimant(Node):
+    patience: int = 3
+    term: int = 7
+    unread: int = 0
+    until: int = 0
+
+    async def on_start(self, host):
+        if await host.call("registry", Registry.get()) > self.patience:
+            await host.call("registry", Registry.claim())
+            self.until = self.term
+
+
+def test_the_inputs_of_a_handler_include_those_before_its_last_call():
+    world = first = World.of(Registry("registry"), Claimant("a"))
+    steps = []
+    while not world["a"].until:
+        steps.append(next(iter(world.choices())))
+        world = world.after(steps[-1])
+    assert list(last_inputs(follow(first, steps))) == ["patience = 3", "term = 7"]
