@@ -110,6 +110,11 @@ class Note(str):
         """True if strict mode does not accept a pass with this note."""
         return self.kind.fails_strict and not isinstance(self.detail, RunBeyondBound)
 
+    @property
+    def may_accuse(self) -> bool:
+        """True if correct code may violate a property because of this, so a failure names it."""
+        return self.kind is NoteKind.APPROXIMATION or self.detail in (MAY_ACCUSE, OWN_FOLDER)
+
     def concerns(self, name: str) -> bool:
         """Return whether this note qualifies the verdict on the property `name`."""
         return self.subject in ("", name)
@@ -118,6 +123,10 @@ class Note(str):
 # The `detail` of an assumption that all programs had one random value, and of the assumption that
 # each UUID was unique.
 SHARED_DRAW, UNIQUE_DRAWS = "shared random value", "unique random values"
+# The `detail` of an assumption under which a run may do what no real one does.
+MAY_ACCUSE = "may accuse"
+# That of one such assumption: programs that name the same folder do not share it.
+OWN_FOLDER = "own folder"
 # The `detail` of the assumption that the daemons' horizon has cut a run. Its `brief` is the bound.
 HORIZON = "horizon"
 # The `detail` of the assumption that a server's polls may oversleep.

@@ -11,7 +11,7 @@ import math
 from types import FrameType
 from typing import Any
 
-from happysim.model.note import assumption
+from happysim.model.note import MAY_ACCUSE, assumption
 from happysim.programs.config import (
     US_PER_S,
     ProgramConfig,
@@ -152,6 +152,7 @@ class Clock:
                 assumption(
                     f"a loop that polled the clock saw it advance by {_SPIN_S} s at a time",
                     "a polled clock jumps",
+                    detail=MAY_ACCUSE,
                 )
             )
             self._loop.threads.stall(_SPIN_S)

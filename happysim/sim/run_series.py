@@ -23,6 +23,7 @@ from happysim.model.note import (
     COPIED_CONSTANT,
     FOUND_IN,
     HIDDEN_CALLS,
+    OWN_FOLDER,
     Note,
     NoteKind,
     as_notes,
@@ -593,7 +594,8 @@ class RunSeries:
             info(f"run {number}, seed {knobs.seed}{drawn}", detail=FOUND_IN),
             *clocks,
         )
-        notes += (*programs.approximations(),) if programs else ()
+        if programs:  # Whether private folders may be a cause is decided from the report.
+            notes += tuple(note for note in programs.approximations() if note.detail != OWN_FOLDER)
         schedule = simulation.schedule
         if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
             coming = simulation.world.in_flight if prop.divergence else ()

@@ -34,6 +34,7 @@ from happysim.front.reporting.json_output import (
 from happysim.front.reporting.property_locations import place_of
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import (
+    cause_lines,
     details_of,
     evidence_of,
     summary_of,
@@ -308,6 +309,7 @@ def _replay_untimed(trace: Trace, shared: SharedSearch, is_verbose: bool) -> _Re
     is_simulated = capabilities(prop.scenario.bounds.by).is_simulated
     if verdict is not None and is_simulated and not verdict.rules.kind.has_times:
         lines.append(_NO_TIMES)
+    lines += [] if verdict is None else cause_lines(verdict)
     run = replayed.run if verdict is None else run_of(verdict)
     return _Result(prop, run, replayed.start, verdict, summary_of(replayed), lines, replayed)
 

@@ -37,6 +37,7 @@ from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import (
+    cause_lines,
     evidence_of,
     other_failure_of,
     summary_of,
@@ -184,7 +185,7 @@ class TraceItem(pytest.Item):
             text = f"{verdict.of.name}: {headline_of(verdict)} {text}"
             return self._failure(text, replayed, is_brief=True)
         found = "" if replayed.searched.found is None else f"{summary_of(replayed)}\n"
-        return self._failure(found + text, replayed)
+        return self._failure("\n".join([found + text, *cause_lines(verdict)]), replayed)
 
     def _shared_search(self) -> SharedSearch:
         if _SHARED not in self.session.stash:

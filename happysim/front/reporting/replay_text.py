@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from happysim.content.plain_text import count_of, excerpt
+from happysim.front.reporting.results import possible_causes, with_possible_causes
+from happysim.model.adoption.adopted_outside import CONNECTED_CLOCK_ASSUMED
+from happysim.model.note import Note, NoteKind, as_notes
+from happysim.search.schedule import Run
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Sort
@@ -165,7 +169,7 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
     reason = reason_or_empty(run.wrong)
     if prop.sort is Sort.EVENTUALLY:
         reason = reason or trace.reason
-    return Broken(
+    verdict = Broken(
         prop,
         reason=reason,
         schedule=run.schedule,
@@ -181,3 +185,18 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         continuation=run.continuation,
         search_size=trace.search_size,
     )
+    return with_possible_causes(verdict, _assumed_in(run))
+
+
+def cause_lines(verdict: Broken | Holds) -> list[str]:
+    """Return a line for each assumption that the failure `verdict` of a replay may rest on."""
+    return [f"note: {note}" for note in possible_causes(verdict, verdict.notes)]
+
+
+def _assumed_in(run: Run) -> list[Note]:
+    """Return the assumptions and approximations that the steps of `run` have made."""
+    tables = run.world.tables
+    notes = [*as_notes(tables.assumptions, NoteKind.ASSUMPTION)]
+    if run.kind.has_times:  # It has only come from the untimed initial state.
+        notes = [note for note in notes if note != CONNECTED_CLOCK_ASSUMED]
+    return notes + ([] if tables.programs is None else tables.programs.approximations())

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import enum
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED
-from happysim.model.note import NoteKind
+from happysim.model.note import OWN_FOLDER, Note, NoteKind
 from happysim.model.raised import is_deadlock
 from happysim.search.vacuity.required import missing_in
 from happysim.spec.budget import budget_sample_of
@@ -17,7 +18,7 @@ from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.run_log import CUT_BY_FAILURE
-from happysim.spec.suite import PROOF_LEFT_OUT
+from happysim.spec.suite import PROOF_LEFT_OUT, is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.spec.witness import INCONCLUSIVE
 
@@ -105,13 +106,28 @@ def raised_in(report: Report) -> Broken | None:
 
 
 def with_approximations(verdict: _Verdict, report: Report) -> _Verdict:
-    """Return `verdict`, if it is a violation, with the notes of `report` on approximations.
+    """Return `verdict`, if it is a violation, with the notes of `report` that it may rest on."""
+    return with_possible_causes(verdict, report.notes)
 
-    Behavior that happysim only approximates may have caused the violation, and so may the clocks of
-    adopted objects.
+
+def with_possible_causes(verdict: _Verdict, notes: Iterable[Note]) -> _Verdict:
+    """Return `verdict`, if it is a violation, with those of `notes` that may have caused it."""
+    causes = possible_causes(verdict, notes)
+    return replace(verdict, notes=(*verdict.notes, *causes)) if causes else verdict
+
+
+def possible_causes(verdict: Verdict, notes: Iterable[Note]) -> list[Note]:
+    """Return those of `notes` that may have caused `verdict`, if that is a violation.
+
+    They are about behavior that happysim only approximates, the clocks of adopted objects, and the
+    other assumptions that `Note.may_accuse`.
     """
-    notes = [e for e in report.notes if e.kind is NoteKind.APPROXIMATION or e in CLOCKS_ASSUMED]
-    return replace(verdict, notes=(*verdict.notes, *notes)) if notes and verdict.broken else verdict
+    if not verdict.broken:
+        return []
+    causes = [note for note in dict.fromkeys(notes) if note.may_accuse or note in CLOCKS_ASSUMED]
+    if is_of_suite(verdict.of.scenario):  # Its servers stand for different machines.
+        return [note for note in causes if note.detail != OWN_FOLDER]
+    return causes
 
 
 def result_of(prop: Property, report: Report, *, strict: bool = False) -> PropertyResult:

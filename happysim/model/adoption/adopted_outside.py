@@ -17,7 +17,7 @@ from happysim.errors import DeterminismError, FreezeError, ProtocolError, Search
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
-from happysim.model.note import assumption, unexplored
+from happysim.model.note import MAY_ACCUSE, assumption, unexplored
 from happysim.model.site import OLD_CLOCKS
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
 from happysim.sandbox.output import Output, mute_streams
@@ -53,7 +53,7 @@ RANDOMNESS_ASSUMED = unexplored(
 SET_ORDER_ASSUMED = assumption(
     "only one iteration order was tried for the sets of adopted objects", "one order of sets"
 )
-PID_ASSUMED = assumption("all adopted objects had the same process id")
+PID_ASSUMED = assumption("all adopted objects had the same process id", detail=MAY_ACCUSE)
 # A search of the stack for the handler skips their frames, because reading a frame is slow.
 PROXY_MODULES = frozenset(
     {

@@ -19,7 +19,6 @@ from happysim.model.note import (
     SET_ASIDE,
     SHARED_DRAW,
     Note,
-    NoteKind,
 )
 from happysim.model.program_control import (
     NeedsHashes,
@@ -155,7 +154,7 @@ class Control(ProgramControl):
         return [
             e
             for e in notes
-            if e.kind is NoteKind.APPROXIMATION
+            if e.may_accuse
             or e.detail in (CAUGHT_ASSERTION, SET_ASIDE, LIKELY_BUG, SHARED_DRAW, LATE_POLLS)
         ]
 

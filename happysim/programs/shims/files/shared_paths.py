@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.model.note import assumption
+from happysim.model.note import OWN_FOLDER, assumption
 from happysim.programs.fidelity.system import SHARED
 from happysim.programs.loop import Loop
 from happysim.programs.shims.files.overlay import parent_of
@@ -12,8 +12,15 @@ CHANGES = "!"
 USES = "?"
 LISTS = "*"
 _CHANGES_ENTRY = "+"
+_DECLARES = "@"
 # The pairs of accesses to one path that would affect each other on a shared disk.
 _CONFLICTS = {CHANGES: USES, USES: CHANGES, LISTS: _CHANGES_ENTRY, _CHANGES_ENTRY: LISTS}
+_OWN_FOLDER = assumption(
+    "each program had a private copy of its folder, so none saw what another wrote there; to share "
+    "files, make them threads of one program",
+    "private files",
+    detail=OWN_FOLDER,
+)
 
 
 def note_own_disk(loop: Loop) -> None:
@@ -21,6 +28,25 @@ def note_own_disk(loop: Loop) -> None:
     if _has_others(loop):
         text = f"other programs did not see the files that {loop.config.name} wrote"
         loop.note(assumption(text, "private files"))
+
+
+def record_folder(loop: Loop, folder: str) -> None:
+    """Record that the program on `loop` uses the `folder` that it has declared.
+
+    If another program uses it too, that is only an assumption, because they may stand for servers
+    on different machines.
+    """
+    note_own_disk(loop)
+    loop.config.notes.facts.add((loop.config.name, _DECLARES + folder))
+    if _is_recorded_by_other(loop, _DECLARES + folder) or _is_recorded_by_other(
+        loop, USES + folder
+    ):
+        loop.note(_OWN_FOLDER)
+
+
+def _is_recorded_by_other(loop: Loop, access: str) -> bool:
+    config = loop.config
+    return any((name, access) in config.notes.facts for name in config.names if name != config.name)
 
 
 def _has_others(loop: Loop) -> bool:
@@ -38,9 +64,10 @@ def record(loop: Loop, how: str, path: str) -> None:
     if (config.name, how + path) in facts or not _has_others(loop):
         return
     facts.add((config.name, how + path))
-    conflict = _CONFLICTS[how] + path
-    if any((name, conflict) in facts for name in config.names if name != config.name):
+    if _is_recorded_by_other(loop, _CONFLICTS[how] + path):
         loop.note(SHARED.note())
+    if how == USES and _is_recorded_by_other(loop, _DECLARES + path):
+        loop.note(_OWN_FOLDER)
     if how == USES:
         record(loop, USES, parent_of(path))
     elif how == CHANGES:

@@ -128,7 +128,7 @@ class VirtualDisk:
     def _mount(self, disk: Disk) -> None:
         """Write the snapshot `disk` of the declared folder into the overlay."""
         self._unmounted = None
-        shared_paths.note_own_disk(self.loop)
+        shared_paths.record_folder(self.loop, self.declared)
         for suffix in ("", *BESIDE):
             self.overlay.claim(self.declared + suffix)
         for name, contents, _, link in disk:
