@@ -30,7 +30,8 @@ from happysim.model.message_class import unwrapped
 from happysim.model.raised import raised_in
 from happysim.sandbox.intercept import patched
 from happysim.search.convergence.endings import is_prompt
-from happysim.search.schedule import Run
+from happysim.search.runs.call_cost import simulated_step_cost
+from happysim.search.schedule import Run, initial_world
 from happysim.search.verdict_run import run_of
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property
@@ -58,6 +59,8 @@ _STEPS_MAX = 30
 _STEPS_MIN = 5
 # The title of a timed run with more steps says how many are timers.
 _LONG_STEPS = 100
+# The most work for the output of an abridged run, in simulated steps. That is about a second.
+_REPEATED_MAX = 2_000
 # More routine steps than this are folded if time passes in them.
 _ROUTINE_MAX = 5
 # A diagram may exceed its lines, up to so many for each step that is never folded.
@@ -122,8 +125,16 @@ def drawing(
     if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
         suite_notes = [note for note in verdict.notes if getattr(note, "detail", None) is Suite]
         return plain("\nnote: ".join([f"{verdict.of.name}: {verdict}", *suite_notes]))
+    if not is_whole and _is_slow_to_repeat(verdict):
+        look.setdefault("below", {})  # Most of its output would belong to folded steps.
     picture = _Picture(verdict, reason, render, look)
     return picture.draw() if is_whole else _fitted(picture, lines, spare)
+
+
+def _is_slow_to_repeat(verdict: Broken | Holds) -> bool:
+    """Return whether large adopted objects make it slow to repeat `verdict` for its output."""
+    step_cost = simulated_step_cost(initial_world(verdict.of.scenario, verdict.start))
+    return step_cost > 1 and step_cost * len(verdict.schedule or ()) > _REPEATED_MAX
 
 
 class _Picture:

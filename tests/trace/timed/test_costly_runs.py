@@ -28,6 +28,7 @@ class Ticking:
 
     def tick(self):
         self.ticks += 1
+        print("has ticked")  # noqa: T201
 
     def receive(self, sender, message):
         pass
@@ -51,7 +52,10 @@ def test_a_check_draws_a_long_run_of_a_large_object_as_it_is():
     quick = shrink_in_time(found, quick=True)
     assert quick.schedule == found.schedule
     assert TOO_COSTLY in quick.notes
-    assert "the search for what this run needs was cut short" in show(quick)
+    abridged = show(quick)
+    assert "the search for what this run needs was cut short" in abridged
+    assert "has ticked" not in abridged
+    assert "has ticked" in show(quick, fold=False)
 
 
 @pytest.mark.slow
