@@ -35,6 +35,7 @@ PROGRAMS: dict[str, Any] = {
     "seqlock": threads.Seqlock,
     "transfers": threads.Transfers,
     "retries": threads.Retries,
+    "late-update": threads.LateUpdate,
     "batches": tasks.batches,
     "token": tasks.token,
     "warm-up": tasks.warm_up,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
 from typing import Any
 
@@ -144,3 +145,27 @@ class Retries(Threaded):
     @classmethod
     def workers(cls) -> list[Worker]:
         return [cls.read, cls.write]
+
+
+# A framework's work before it calls the user's code: 200 lines that touch nothing shared.
+_PRELUDE = compile("".join(f"local = {number}\n" for number in range(200)), __file__, "exec")
+
+
+class LateUpdate(Threaded):
+    """Two threads lose an update, after each has run many other lines."""
+
+    preemptions = 1
+    total = finished = 0
+
+    def add(self) -> None:
+        exec(_PRELUDE, globals(), {})
+        with self.lock if self.fixed else nullcontext():
+            total = self.total
+            self.total = total + 1
+        with self.lock:
+            self.finished += 1
+            self.is_right = self.finished < 2 or self.total == 2
+
+    @classmethod
+    def workers(cls) -> list[Worker]:
+        return [cls.add] * 2

@@ -89,6 +89,10 @@ class ProgramControl(Protocol):
         """True if the programs talk to a real server process, such as a database."""
 
     @property
+    def has_preemptions(self) -> bool:
+        """True if a program's threads may be preempted between two lines."""
+
+    @property
     def stops_daemons(self) -> bool:
         """True if a run may stop while a daemon, other than a real server, could go on."""
 

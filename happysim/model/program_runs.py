@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
@@ -93,6 +93,10 @@ class GuidedRun(Protocol):
     @property
     def is_over(self) -> bool:
         """True if a replay has no recorded decision left, or cannot follow the next one."""
+
+    @property
+    def shared_lines(self) -> Iterable[Hashable]:
+        """The sites of the lines so far that have touched a variable which threads share."""
 
     def stepping(self) -> AbstractContextManager[object]:
         """Restrict the next step to the one outcome that this run takes. Do not cache that step."""

@@ -116,6 +116,12 @@ ROWS = [
         replaced(f"{SCHEDULER}.pick", BiasedPicks.pick),
     ),
     bias(
+        "shared lines first",
+        "late-update",
+        race("late-update"),
+        skipped(f"{SCHEDULER}.note_shared"),
+    ),
+    bias(
         "priorities",
         "warm-up",
         race("warm-up"),

@@ -16,6 +16,7 @@ from typing import Any
 from happysim.programs.comprehensions import qualified_function_name
 from happysim.programs.frames import frames_of, package_of
 from happysim.programs.heap.isolated_modules import is_own
+from happysim.programs.threads.shared_lines import line_of
 from happysim.programs.threads.thread import ProgramThread
 
 
@@ -41,7 +42,7 @@ def traced_line() -> Hashable:
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and frame.f_trace is None:
         frame = frame.f_back
-    return frame and (qualified_function_name(frame), frame.f_lineno)
+    return frame and line_of(frame)
 
 
 def _site(inner_first: Iterable[FrameType], loop: Any) -> Hashable:

@@ -40,6 +40,7 @@ from happysim.programs.heap.isolated_modules import is_isolated, is_own
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
+from happysim.programs.threads.shared_lines import SharedLines
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
 from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_name
 from happysim.programs.threads.tracers import start_tracer
@@ -96,6 +97,8 @@ class ThreadScheduler:
         # How many preemptions between lines were used, and how many default thread names were made.
         self.preemptions = self.named = 0
         self.hashes = count(1)
+        # Set in a random run, whose scheduler wants to know where a preemption may matter.
+        self.shared_lines: SharedLines | None = None
         # Set by `exit_program`, until `resume` raises it.
         self._exit: SystemExit | None = None
         # How often the running thread has run each line since it was resumed.
@@ -458,7 +461,12 @@ class ThreadScheduler:
 
     def _trace_line(self, frame: FrameType, event: str, argument: object) -> Any:
         me = self.current
-        if event == "line" and me is not None and (why := self._preemption(frame)):
+        if event != "line" or me is None:
+            return self._trace_line
+        why = self._preemption(frame)
+        if self.shared_lines is not None:
+            self.shared_lines.see(frame, me)
+        if why:
             me.traced = frame
             self._pause(me, _always, why)
             me.traced = None

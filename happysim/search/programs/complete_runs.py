@@ -174,6 +174,11 @@ class CompleteRuns:
         return self._plan.walker.warnings
 
     @property
+    def profile(self) -> Profile:
+        """The statistics of all runs so far."""
+        return self._profile
+
+    @property
     def summary(self) -> str:
         """See `Sampler`."""
         return count_of(self.runs, "random run")

@@ -161,6 +161,7 @@ class LiveWalker:
         """
         search, starts = self.search, self._starts()
         look = getattr(guide, "look", None)  # A guide may want to see each state.
+        note_shared = getattr(guide, "note_shared", None)
         guide, properties = (recorder := ScriptRecorder(guide)), search.properties
         # A checker's cache refers to earlier states, and those of a live run end with the run.
         checker = PropertyChecker(
@@ -196,6 +197,8 @@ class LiveWalker:
             if not walk.has_raised:
                 struck = (_FAULTS.get(each.offer.strand) for each in recorder.turns if each.offer)
                 seen |= observer.finish(walk.world, filter(None, struck))
+        if note_shared is not None:
+            note_shared(run.shared_lines)
         self._steps += len(walk.schedule)
         findings = enumerate(map(checker.findings.get, properties))
         found = {at: each.reason for at, each in findings if each and at not in skip}

@@ -7,13 +7,14 @@ A *strand* is a thread, task or connection, and a *site* is a place in the code.
 - In most runs a *stall*: one site is drawn among those that earlier runs have seen, and a strand
   that comes there waits for as long as virtual time allows. So a line that runs once is as likely
   to be the place of a race as one in a loop.
-- The places of a preemption and of each fault, drawn over the length of earlier runs.
+- The places of a preemption and of each fault, drawn over the length of earlier runs. Most
+  preemptions go to the lines that touch what several threads share.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import compress
 
@@ -30,6 +31,9 @@ _CHANGE_POINTS_MAX = 2
 # The tiers of events, highest first: ordinary ones, timers in a run that delays them, stalled ones.
 _USUAL, _PATIENT, _STALLED = 2, 1, 0
 _EVERY_VISIT = 0
+# One run in so many may preempt at any line, because not all sharing is seen. The number is odd,
+# because the order of events alternates between runs.
+_ANY_LINE_EVERY = 5
 _WORD, _GOLDEN = 1 << 64, 0x9E3779B97F4A7C15
 
 
@@ -45,10 +49,12 @@ class Profile:
     sites: Counter[Hashable] = field(default_factory=Counter)
     lines: Counter[Hashable] = field(default_factory=Counter)
     faults: Counter[Hashable] = field(default_factory=Counter)
+    # Those of `lines` that touch a variable which threads share.
+    shared: Counter[Hashable] = field(default_factory=Counter)
 
     def __or__(self, other: Profile) -> Profile:
         counts = self.sites | other.sites, self.lines | other.lines, self.faults | other.faults
-        return Profile(max(self.steps, other.steps), *counts)
+        return Profile(max(self.steps, other.steps), *counts, self.shared | other.shared)
 
 
 class MixedScheduler(BiasedPicks):
@@ -74,7 +80,8 @@ class MixedScheduler(BiasedPicks):
         self._timers = _PATIENT if below(2) else _USUAL
         # Multiples of the golden ratio cover all sites sooner than independent draws do.
         place = (Random(seed).next64() + number * _GOLDEN) % _WORD
-        self._line = self._visit(known.lines, place) if known.lines and below(8) else None
+        lines = known.shared if known.shared and number % _ANY_LINE_EVERY else known.lines
+        self._line = self._visit(lines, place) if lines and below(8) else None
         stalls = known.sites and below(8) >= (6 if self._line else 1)
         place = random.next64() if self._line else place
         self._stall = self._visit(known.sites, place) if stalls else None
@@ -94,6 +101,11 @@ class MixedScheduler(BiasedPicks):
         """See the state before a step, and note when only daemons are left in it."""
         if self.seen_with_clients is None and world.happysim_phase() is not RunPhase.AWAITING:
             self.seen_with_clients = Profile() | self.seen
+
+    def note_shared(self, sites: Iterable[Hashable]) -> None:
+        """Note the `sites` of the lines at which this run has touched a shared variable."""
+        lines = self.seen.lines
+        self.seen.shared = Counter({site: lines[site] for site in sites if site in lines})
 
     def pick(self, kind: PickKind, count: int, site: Hashable) -> int:
         """See `Guide`."""

@@ -77,6 +77,11 @@ _TIMED_GROWTH = 1.25
 # The frontier of programs says little until it is past its peak. Before that, the search of states
 # gets a second budget if it has this part of the depth of the longest complete run.
 _NEAR_END = 1 / 4
+# A search of states repeats a step for each of its lines at which a thread may be preempted. Beyond
+# so many lines in a run, its first round takes longer than hundreds of runs.
+_MANY_LINES = 1000
+# The runs that then come first, for each line that touches a variable which threads share.
+_RUNS_PER_SHARED_LINE = 8
 _CUT_SHORT = "seconds", "memory", "interrupt", "budget"
 _NO_SHORTER = "this run is the shortest among the runs in which {}"
 _ONE_VALUE = "each draw and clock read has one value"
@@ -123,8 +128,14 @@ class ProgramRounds(TurnLoop):
     def turns(self) -> Turns:
         worlds = _FIRST_WORLDS
         most = self.bounds.max_worlds
+        if self.programs.has_preemptions and has_live_runs(self.tables):
+            yield from self._runs_before_long_steps()
+            if self.searched.stopped == "done":
+                return
+        is_found_by_run = bool(self.found) and not self.undecided()
         yield from self._bfs(self.scenario, worlds)
-        while self.searched.stopped == "worlds" and self.undecided():
+        while self.searched.stopped == "worlds" and (self.undecided() or is_found_by_run):
+            is_found_by_run = False
             is_last = most is not None and worlds >= most
             yield from self._between(min(worlds, most or worlds), is_last)
             if is_last or not (self.undecided() or self._may_be_shorter(worlds)):
@@ -134,6 +145,18 @@ class ProgramRounds(TurnLoop):
             worlds = _SECOND_WORLDS if worlds == _FIRST_WORLDS else _GROWTH * worlds
             self._last_depth = self.searched.depth
             yield from self._bfs(self.scenario, worlds)
+
+    def _runs_before_long_steps(self) -> Turns:
+        """Preempt at the shared lines in random runs, if the threads run too many for a search."""
+        runs = self._run_sampler()
+        yield from self._one_run(runs, _GROWTH * _FIRST_WORLDS)
+        if runs.profile.lines.total() <= _MANY_LINES:
+            return
+        while runs.runs < _RUNS_PER_SHARED_LINE * len(runs.profile.shared) and self.wants_runs():
+            yield from self._one_run(runs, 0)
+            yield
+        if not self.undecided():
+            self.searched = Report.empty(self.scenario, self.search.properties, "done")
 
     def _between(self, worlds: int, is_last: bool) -> Turns:
         """Try cheaper ways to find bugs, after an exhaustive search of `worlds` states.
@@ -370,10 +393,14 @@ class ProgramRounds(TurnLoop):
             self.timed.advance(int(min(steps, most, steps_max)), proof_worlds)
             self.take_findings()
 
-    def _complete_runs(self, worlds: int, is_last: bool) -> Turns:
+    def _run_sampler(self) -> CompleteRuns:
         if not isinstance(runs := self.sampler, CompleteRuns):
             runs = self.sampler = CompleteRuns(self._side_search(), **self._arguments)
             self.participants.append(runs)
+        return runs
+
+    def _complete_runs(self, worlds: int, is_last: bool) -> Turns:
+        runs = self._run_sampler()
         runs.decided |= self.found.keys()
         if not runs.had_choice and not runs.length:
             yield from self._one_run(runs, _LAST_STEPS if is_last else _GROWTH * worlds)

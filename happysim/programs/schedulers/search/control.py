@@ -59,6 +59,10 @@ class Control(ProgramControl):
         return any(each.config.server is not None for each in self.caches.values())
 
     @property
+    def has_preemptions(self) -> bool:
+        return any(cache.config.preemptions for cache in self.caches.values())
+
+    @property
     def stops_daemons(self) -> bool:
         return any(each.config.daemons for each in self.caches.values())
 

@@ -25,6 +25,8 @@ from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.timeline import Event
 from happysim.programs.states.replay import Step
 from happysim.programs.states.waiters import thread_strand, traced_line
+from happysim.programs.threads.shared_lines import SharedLines
+from happysim.sandbox.intercept import here
 
 # The names of the methods of `Transition` that are options, other than faults.
 _HAPPEN = "happen"
@@ -51,6 +53,7 @@ class Journal:
         self, decisions: Decisions, in_mode: Callable[[Journal], AbstractContextManager[None]]
     ) -> None:
         self.decisions, self._in_mode = decisions, in_mode
+        self.shared_lines: dict[Hashable, None] = {}
         # By program: the number of its steps so far, and the names of its pending events.
         self._steps = Counter[str]()
         self._pending: dict[str, list[Hashable]] = {}
@@ -148,7 +151,12 @@ class Recording(Journal):
         return text
 
     def pick(self, program: int, kind: PickKind, count: int) -> int:
-        site = traced_line() if kind is PickKind.PREEMPTION else None
+        site = None
+        if kind is PickKind.PREEMPTION:
+            site = traced_line()
+            sandbox: Any = here.sandbox
+            threads = sandbox.loop.threads
+            threads.shared_lines = threads.shared_lines or SharedLines(self.shared_lines)
         picked = self._guide.pick(kind, count, site)
         self.decisions.picks.setdefault(program, []).append(picked)
         return picked
