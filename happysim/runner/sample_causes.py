@@ -45,6 +45,10 @@ def _main_cause(verdict: Unknown, report: Report, budget: Budget) -> MissingProo
 
 def _for_retries(verdict: Unknown, growing: Growing) -> MissingProof | None:
     """Return the cause if calls keep growing, which by itself does not prevent a proof."""
+    if verdict.of.is_of_liveness and not growing.text_without_calls:
+        # A limit on the calls would hide a livelock, and a client that gives up is not live.
+        cause = f"{growing.text}, and only safety is proved for any number of retries"
+        return MissingProof(cause, Remedy.MORE_RUNS)
     details = [note.detail for note in verdict.notes if isinstance(note.detail, UnprovedRetries)]
     if not details or growing.text == growing.text_without_calls:
         return None

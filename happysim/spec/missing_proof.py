@@ -55,8 +55,8 @@ class Remedy(enum.StrEnum):
 _ADVICE = {
     Remedy.LIMIT_GROWTH: "for a proof, limit that in the model",
     Remedy.LIMIT_OR_RANK: (
-        "for a proof, limit that in the model, which may hide a livelock, or use view=by_rank(...) "
-        "for a term or a ballot"
+        "for a proof, limit that in the model, which may hide a livelock; if it is a term or a "
+        "ballot, give the property view=by_rank(...) instead"
     ),
     Remedy.LIMIT_RESENDS: "for a proof, let the sender give up after a few attempts",
     Remedy.SHRINK: "for a proof, use fewer nodes, faults or operations",

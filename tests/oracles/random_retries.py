@@ -35,6 +35,7 @@ class Design:
         self.network = list(NETWORKS)[seed % len(NETWORKS) if seed % 3 == 0 else 0]
         self.stores = self.rng.choice([["s"], ["s"], ["s", "t"]])
         self._marks = count(1)
+        self.has_syncs = seed % 5 == 4
         lines = [*self.store(), *self.gateway()]
         clients = ["First", "Second"][: self.rng.choice([1, 1, 2])]
         for name in clients:
@@ -47,7 +48,8 @@ class Design:
     def change(self):
         field = self.rng.choice(["disk", "memory"])
         value = self.rng.choice(["x", "0", "1", "self.disk", f"min(2, self.{field} + 1)"])
-        return f"self.{field} = {value}"
+        sync = "; host.sync()" if self.has_syncs and field == "disk" else ""
+        return f"self.{field} = {value}{sync}"
 
     def mark(self):
         return f"self.log = (self.log + '{next(self._marks)}')[:2]"

@@ -235,6 +235,14 @@ def test_a_limit_for_a_liveness_property_comes_with_a_caution():
     assert "may hide a livelock" in budget_sample_of(report[prop]).missing_proof.line()
 
 
+def test_no_limit_is_advised_for_the_liveness_of_retries():
+    prop = eventually(scenario_with(Retrier))(lambda world: True)
+    budget = Budget()
+    budget.growing = growing_of(prop)
+    report = as_sample(Report.empty(prop.scenario, [prop], "budget"), budget)
+    assert budget_sample_of(report[prop]).missing_proof.remedy is Remedy.MORE_RUNS
+
+
 def test_a_quiescent_property_is_offered_a_bound_that_ends_in_holds():
     prop = quiescent(scenario_with(Writer))(is_stored)
     text = str(verdict_with_notes(prop, report_on(prop)))

@@ -64,7 +64,7 @@ def with_coverage_text(
         runs += " within the state constraint"
     is_sought = verdict.of.sort is Sort.REACHABLE
     covered = f"no {runs} reaches it" if is_sought else f"no violation in any {runs}"
-    if active := [each for each in samplers if each.runs]:
+    if active := [each for each in samplers if each.runs and each.summary]:
         drawn = " and ".join(each.summary for each in active)
         covered += f", {'nor do' if is_sought else 'nor in'} {drawn}"
         covered += "".join(f"; {each.outlook}" for each in active if each.outlook)

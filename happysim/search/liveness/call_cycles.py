@@ -128,6 +128,8 @@ class CallCycles:
 
     def _depends_on_numbers(self, states: Sequence[State], taken: Sequence[Offer]) -> bool:
         """Return whether a later round may differ, because some code sees what the key hides."""
+        if self.calls.may_read_numbers:
+            return True
         has_piles = self.key(states[0]) != self.key(states[-1])
         if has_piles and any(offer.choice.is_fault for offer in taken):
             return True

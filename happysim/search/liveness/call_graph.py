@@ -28,6 +28,8 @@ _STATES_PER_TICK = 64
 # A graph is checked at this many states, and then each time it has doubled. A smaller one tends to
 # have only longer cycles.
 _FIRST_CHECK = 1024
+# The most stale messages of one content in a state. Each is a step, so a larger pile is costly.
+_COPIES_MAX = 8
 
 
 class _Level(IntEnum):
@@ -62,7 +64,11 @@ class _Explorer(PlainExplorer):
         if level > self.level:
             self.skipped.add(level)
             return None
-        return super().take(state, offer)
+        after = super().take(state, offer)
+        # A duplicating network keeps each message, but the key does not count those.
+        if after is None or self.space.tables.network.kind == "duplicating":
+            return after
+        return None if self.cycles.calls.most_stale_copies(after.world) > _COPIES_MAX else after
 
     def _level_of(self, offer: Offer) -> _Level:
         choice = offer.choice

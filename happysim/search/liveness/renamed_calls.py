@@ -15,11 +15,13 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Sequence
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import name_of
+from happysim.model.used_names import names_used_by
 from happysim.model.waiting.calls import ANY_CALL, Answer, NodeCall
 from happysim.model.waiting.tasks import CALL_TIMEOUT, RESEND, Calling, Part, Task
 from happysim.step.local_step import DOWN
@@ -114,6 +116,22 @@ class RenamedCalls:
             if any(shape.shows_numbers for shape in (self.of_state(slot, state), *shapes)):
                 return True
         return False
+
+    @cached_property
+    def may_read_numbers(self) -> bool:
+        """Whether a handler may read `host.operation.number`, which need not leave a trace."""
+        kinds = [version.kind for node in self._tables.nodes for version in (node, *node.upgrades)]
+        return any({"operation", "number"} <= names_used_by(kind) for kind in kinds)
+
+    def most_stale_copies(self, world: World) -> int:
+        """Return the most stale messages of `world` that differ only in their numbers."""
+        names = self.names(world)
+        counts: Counter[tuple[int, ...]] = Counter()
+        for slot, cell in enumerate(world.cells):
+            _, inbox = self._tables.cells[slot].values[cell]
+            for number, _ in self._tables.network.waiting(inbox):
+                counts[self.of_message(number).renamed(names)] += 1
+        return max((count for message, count in counts.items() if STALE in message), default=0)
 
     def counts_calls(self, reads: Iterable[Sequence[Any]]) -> bool:
         """Return whether a function with these `reads` may see how many calls are stale."""

@@ -6,7 +6,7 @@ far. It is evaluated on one example of each. If it then reads another part, the 
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from typing import Any
 
 from happysim.kernel.state_sets.contract import FAILED, NONE, PASSED, REFINED, Scope
@@ -76,7 +76,7 @@ class Check:
     def fields_read(self, slot: int) -> int:
         """Return a mask of the fields of process `slot` that it has read."""
         mask = 0
-        for _, part, *indexes in self._reads[slot]:
+        for _, part, *indexes in self._reads_of(slot):
             if part == "state":
                 return ALL_FIELDS
             if part == "field":
@@ -85,7 +85,10 @@ class Check:
 
     def reads_timers(self, slot: int) -> bool:
         """Return whether it has read the timers of process `slot`."""
-        return any(part in ("state", "timers") for _, part, *_ in self._reads[slot])
+        return any(part in ("state", "timers") for _, part, *_ in self._reads_of(slot))
+
+    def _reads_of(self, slot: int) -> Iterable[tuple[Any, ...]]:
+        return self._reads[slot]
 
     def _is_of_interest(self, slot: int, before: int, after: int) -> bool:
         """Return whether a state or step must be checked. By default, all but raising ones are."""
@@ -109,7 +112,7 @@ class Check:
         if self._reads[slot]:
             parts = self._arguments((before, after))
             worlds = [self._graph.world_with(slot, each) for each in parts]
-            marks = [worlds[read[0]].mark(read[1:]) for read in self._reads[slot]]
+            marks = [_mark(worlds[read[0]], read[1:]) for read in self._reads[slot]]
         return slot, self._exit_of(slot, before, after), *marks
 
     def _evaluation(self, classes: Sequence[int]) -> Evaluation | None:
@@ -149,6 +152,15 @@ class Check:
         return True
 
 
+def _mark(world: World, key: tuple[Any, ...]) -> Hashable:
+    """Return `world.mark(key)`, or None for a field that the node has only after an upgrade."""
+    if key[0] == "field":
+        _, slot, index = key
+        if index >= len(world.tables.fields_by_cell[slot][world.cells[slot]]):
+            return None
+    return world.mark(key)
+
+
 class ConstraintCheck(Check):
     """Checks that the state constraint accepts exactly the combinations that `region` keeps.
 
@@ -163,12 +175,22 @@ class ConstraintCheck(Check):
         self.has_cut = False
         self.cuts: dict[Quantity, int] = {}
 
+    def _reads_of(self, slot: int) -> Iterable[tuple[Any, ...]]:
+        if not self._region.is_per_node:
+            return super()._reads_of(slot)
+        assert self._function is not None
+        reads = self._function.all_reads()
+        return [read for read in reads if read[1] in OF_STATES and read[2] == slot]
+
     def evaluate(self, classes: Sequence[int]) -> int:
         """See `SetModel.evaluate`."""
         leaving = self._exit_among(classes)
         if leaving is not None and leaving.excess is not None:
             quantity, size = leaving.excess
             self.cuts[quantity] = min(size, self.cuts.get(quantity, size))
+            return PASSED
+        if self._region.is_per_node:
+            self.has_cut |= leaving is not None
             return PASSED
         result = self._evaluation(classes)
         if result is None:

@@ -12,10 +12,12 @@ from happysim.kernel.state_sets.contract import NONE
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs import work as prices
 from happysim.search.state_sets.field_access import FieldAccess
+from happysim.search.state_sets.per_node import is_per_node
 from happysim.search.state_sets.repeated_steps import RepeatedSteps
 from happysim.search.state_sets.shared_state import SharedStates
 from happysim.search.state_sets.weaker_network import steps_of
 from happysim.search.unreachable_states import raise_unless_of_user_code
+from happysim.spec.constraint import parts_of
 from happysim.spec.convergence.agreement import Agreement
 from happysim.spec.convergence.repairs import Repairs
 from happysim.spec.property import Property
@@ -54,6 +56,7 @@ class LocalGraph:
         faults: The names of the budgets that those steps use.
         has_resend: Whether one of them only sends, and so adds copies to the network without end.
         agreements: For each `converges`, the results that its checks within all bounds share.
+        has_constraint_per_node: Whether the state constraint `is_per_node`.
     """
 
     # False if its steps are not those of the user's scenario, so that no run of it can be replayed.
@@ -70,6 +73,8 @@ class LocalGraph:
         self.faults: set[str] = set()
         self.has_resend = False
         self.agreements: dict[Property, tuple[Repairs, Agreement]] = {}
+        constraints = filter(None, parts_of(search.bounds.within))
+        self.has_constraint_per_node = all(map(is_per_node, constraints))
         self._call_price = int(prices.SET_CALL_SHARE * prices.budget_of_call(search))
         self._ledger = starts[0].ledger
         self._states = [Numbering(None) for _ in tables.processes]

@@ -11,7 +11,7 @@ from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.sizes import Quantity
 from happysim.search.unreachable_states import raise_unless_of_user_code
-from happysim.spec.memoization.memoized_property import MemoizedProperty
+from happysim.spec.memoization.memoized_property import OF_STATES, MemoizedProperty
 
 NOT_PER_NODE = "the state constraint is not a condition on each node alone"
 
@@ -32,13 +32,15 @@ class Region:
     """The local states of `graph` that satisfy the memoized `constraint` and are within `growth`.
 
     The constraint is evaluated beside the initial states of the other processes. It is up to
-    `ConstraintCheck` to find out whether the result holds beside all their states.
+    `ConstraintCheck` to find out whether the result holds beside all their states, unless the
+    constraint `is_per_node` by its form.
     """
 
     def __init__(
         self, graph: LocalGraph, constraint: MemoizedProperty | None, growth: Growth | None
     ) -> None:
         self.graph, self.constraint, self.growth = graph, constraint, growth
+        self.is_per_node = constraint is not None and graph.has_constraint_per_node
         self._exits: dict[tuple[int, int], Exit | None] = {}
 
     def exit_of(self, slot: int, state: int) -> Exit | None:
@@ -51,7 +53,7 @@ class Region:
         if self.constraint is not None:
             self.graph.work += prices.CHECK
             try:
-                reason, is_local, _ = self.constraint(self.graph.world_with(slot, state))
+                reason, is_local, reads = self.constraint(self.graph.world_with(slot, state))
             except BaseException as error:
                 raise_unless_of_user_code(error)
                 raise Declined(f"in a state that may be unreachable, {error}") from error
@@ -59,6 +61,8 @@ class Region:
                 raise Declined(
                     "the state constraint reads messages in flight, fault budgets or the partition"
                 )
+            if self.is_per_node and any(read[1] not in OF_STATES for read in reads):
+                raise Declined(NOT_PER_NODE)
             if reason is not None:
                 return Exit(reason)
         excess = None if self.growth is None else self.growth.excess(slot, state)

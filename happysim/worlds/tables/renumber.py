@@ -29,7 +29,7 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
     `loose`, their fault budgets may differ, and the result has their full budgets.
     """
     own = world.tables
-    if not loose and _shape(own) != _shape(tables):
+    if not loose and (_shape(own) != _shape(tables) or _has_other_symmetry(own, tables)):
         raise ScenarioError(
             "the initial states of a scenario must have the same nodes, classes, network, links, "
             "timing and faults; only field values may differ (and if nodes can crash, not the "
@@ -167,9 +167,14 @@ def with_pasts(tables: Tables, pasts: Sequence[Past[Any]]) -> Tables:
     return made
 
 
+def _has_other_symmetry(own: Tables, tables: Tables) -> bool:
+    is_lowered = any(node.site.lowering is not None for node in tables.nodes)
+    return own.symmetric != tables.symmetric and not is_lowered
+
+
 def _shape(tables: Tables) -> list[Any]:
     shape: list[Any] = [tables.network.name, tables.topology.content, tables.faults]
-    shape += [tables.symmetric, tables.allows, tables.declared.timing]
+    shape += [tables.allows, tables.declared.timing]
     for each in tables.processes:
         if isinstance(each, ScriptProcess):
             shape.append((each.name, each.script.function, each.script.arguments))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from random import Random
 from typing import Any
 
@@ -288,3 +289,44 @@ def test_the_trace_of_such_a_cycle_replays(tmp_path: Any, capsys: Any) -> None:
     capsys.readouterr()
     assert main(["replay", str(trace)]) == 1
     assert RENAMED in " ".join(capsys.readouterr().out.split())
+
+
+@message
+class Knock: ...
+
+
+class Deaf(Node):
+    is_odd: bool = False
+
+    @on(Knock)
+    def hear(self, host, sender, knock):
+        self.is_odd = not self.is_odd
+
+
+class CountingDeaf(Deaf):
+    is_done: bool = False
+
+    @on(Knock)
+    def hear(self, host, sender, knock):
+        self.is_odd = not self.is_odd
+        self.is_done |= host.operation.number >= 20
+
+
+class Knocker(Node):
+    async def on_start(self, host):
+        while True:
+            with suppress(TimeoutError):
+                await host.call("door", Knock(), timeout=1)
+
+
+def test_a_callee_that_never_answers_makes_a_cycle_of_timeouts():
+    prop = eventually(lambda: World.of(Deaf("door"), Knocker("guest")))(lambda world: False)
+    assert check(prop, max_worlds=3000).cycle
+
+
+def test_no_cycle_is_claimed_if_a_callee_reads_the_number_of_a_call():
+    def scenario():
+        return World.of(CountingDeaf("door"), Knocker("guest"))
+
+    prop = eventually(scenario)(lambda world: world["door"].is_done)
+    assert check(prop, max_worlds=3000).unknown

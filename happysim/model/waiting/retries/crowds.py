@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from happysim.model.host import Host
 
 CANCELS_CROWD = "host.cancel stops a method of which any number of runs may wait"
-CHANGES_FIELD = "any number of runs may wait for a condition that changes a field"
+CHANGES_FIELD = "any number of runs may wait beside a condition that changes a field"
 _UNSTORABLE = "any number of runs may be ready, beside a value that is not plain data"
 
 
@@ -58,8 +58,8 @@ class CrowdScheduler(NamingScheduler):
 
     def receive(self, sender: str, answer: Answer) -> None:
         if (member := member_in(answer)) is not None:
-            run, restarts = member
-            if restarts == self._ghost.restarts:
+            if self._lowering.is_alive(member, self._node.__class__, self._ghost):
+                run, _ = member
                 self._step_member(self._add_member(run))
         elif self._ghost.loaded:
             self._pass_answer(self._add_member(self._ghost.loaded), sender, answer)
@@ -105,7 +105,7 @@ class CrowdScheduler(NamingScheduler):
             return tasks
         staying: list[tuple[int, Run]] = []
         for run in runs_in(tasks):
-            number = self._lowering.number_of(alone(run))
+            number = self._lowering.number_of(alone(run), self._node.__class__)
             if must_stay(run) or place_of(run, self._node.__class__) not in self._crowds.places:
                 staying.append((number, run))
             else:
@@ -183,6 +183,11 @@ class CrowdScheduler(NamingScheduler):
             if woken.is_new and self._holds_up_others(other):
                 return True
         return False
+
+    def _wake_consumer(self, index: int, method: str, error: BaseException | None) -> None:
+        # The real node wakes the run that has waited longest, and `_to_keep` forgets which that is.
+        self._lowering.obstacle = CHANGES_FIELD
+        super()._wake_consumer(index, method, error)
 
     def _run_unstorable(self) -> None:
         if self._crowds.has_ready:  # The real node would run its members first.

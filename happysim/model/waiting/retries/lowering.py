@@ -93,24 +93,30 @@ class Lowering:
         self.obstacle = ""
         self._highest_call = max(first_calls.values(), default=0)
         self._names = dict(first_calls)
-        self._run_numbers: dict[Frozen, int] = {}
-        self._runs: list[Frozen] = []
+        self._run_numbers: dict[tuple[type, Frozen], int] = {}
+        self._runs: list[tuple[type, Frozen]] = []
 
     def number_of_call(self, name: Hashable) -> int:
         """Return the number of the calls that have this `name`."""
         return self._names.setdefault(name, self._highest_call + len(self._names) + 1)
 
-    def number_of(self, run: Run) -> int:
-        """Return the number of `run`, which is above 0."""
-        frozen = freeze(run)
-        if frozen not in self._run_numbers:
-            self._runs.append(frozen)
-            self._run_numbers[frozen] = len(self._runs)
-        return self._run_numbers[frozen]
+    def number_of(self, run: Run, kind: type) -> int:
+        """Return the number of `run` in a node of the class `kind`. It is above 0."""
+        key = kind, freeze(run)
+        if key not in self._run_numbers:
+            self._runs.append(key)
+            self._run_numbers[key] = len(self._runs)
+        return self._run_numbers[key]
+
+    def is_alive(self, member: tuple[int, int], kind: type, ghost: Ghost) -> bool:
+        """Return whether the `member` of a crowd may still wait in a node of the class `kind`."""
+        number, restarts = member
+        # The count of restarts has a limit, so it may not show an upgrade.
+        return restarts == ghost.restarts and self._runs[number - 1][0] is kind
 
     def run(self, number: int) -> Run:
         """Return a new copy of the run with this `number`."""
-        run: Run = thaw(self._runs[number - 1])
+        run: Run = thaw(self._runs[number - 1][1])
         return run
 
     def restarted(self, kind: Any, fields: tuple[Frozen, ...]) -> tuple[Frozen, ...]:

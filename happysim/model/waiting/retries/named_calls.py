@@ -78,6 +78,8 @@ class NamingScheduler(Scheduler):
         super().__init__(node, host)
         self._lowering: Lowering = host._site.lowering
         self._ghost = Ghost.of(node.call_numbers)
+        # No member stays loaded, even if the node crashes within this step.
+        node.call_numbers = Ghost(self._ghost.restarts).numbers
         # The task whose call this step is about. Several may have its number.
         self._chosen: int | None = None
 

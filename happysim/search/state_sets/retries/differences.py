@@ -7,15 +7,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.sandbox.cpython import names_in, nested_code
-from happysim.sandbox.reachable_code import ReachableCode
+from happysim.model.used_names import names_used_by
 from happysim.search.state_sets.checks import Check
 from happysim.spec.property import Property
 from happysim.worlds.tables.tables import Tables
 
 # The fields whose values differ. So do the timers.
 DIFFERING_FIELDS = ("awaiting", "call_numbers")
-_OF_DATACLASS = ("__init__", "__eq__", "__hash__", "__repr__")
 _READS_WAITS = "reads the timers, the open calls or the waiting runs of a node"
 
 
@@ -26,19 +24,11 @@ def difference_in(tables: Tables) -> str:
             kind = version.kind
             if kind.happysim_honest_picks:
                 return "a Byzantine node may forge the number of a call"
-            if kind.happysim_routines is not None and _names_differing_field(kind):
+            if kind.happysim_routines is None:
+                continue
+            if not names_used_by(kind).isdisjoint(DIFFERING_FIELDS):
                 return f"{kind.__name__} reads its own waits"
     return ""
-
-
-def _names_differing_field(kind: Any) -> bool:
-    members = [member for base in kind.__mro__ for member in vars(base).values()]
-    guards = [action.when for action in kind.happysim_handlers.actions.values()]
-    functions = ReachableCode([kind, *members, *guards]).functions
-    # The methods that `dataclass` writes name every field.
-    functions = [function for function in functions if function.__name__ not in _OF_DATACLASS]
-    codes = (code for function in functions for code in nested_code(function.__code__))
-    return any(not names_in(code).isdisjoint(DIFFERING_FIELDS) for code in codes)
 
 
 def difference_for(prop: Property) -> str:

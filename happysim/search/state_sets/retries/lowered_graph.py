@@ -160,7 +160,7 @@ class LoweredGraph(LocalGraph):
         if member is None:
             return
         run, restarts = member
-        if restarts == self._ghost(node).restarts and self._calls_of(run):
+        if self.lowering.is_alive(member, node.kind, self._ghost(node)) and self._calls_of(run):
             loaded = node.with_field("call_numbers", freeze(Ghost(restarts, run).numbers))
             _, choice = self.tables.arrival(self.envelope(message))
             state = self.tables.states[slot].number(loaded.state)

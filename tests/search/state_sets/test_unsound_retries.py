@@ -1,0 +1,157 @@
+"""Designs with a bug at the edges of the lowering for retries, which must not prove them."""
+
+from contextlib import suppress
+
+import pytest
+
+from happysim import Faults, Node, Operation, World, action, always, durable, message, on, remote
+from happysim.search.runs.work import SECOND
+from happysim.search.state_sets.provers import prover_for
+from happysim.search.state_sets.retries.ladder import Ladder
+
+
+@message
+class Ping: ...
+
+
+class Pinger(Node):
+    is_answered: bool = False
+
+    async def on_start(self, host):
+        while not self.is_answered:
+            with suppress(TimeoutError):
+                await host.call("server", Ping(), timeout=1)
+                self.is_answered = True
+
+
+class Echo(Node):
+    @remote
+    def echo(self, host) -> None:
+        pass
+
+
+class TornWriter(Node):
+    served: int = 0
+    debit: bool = durable(False)
+    credit: bool = durable(False)
+    is_wrong: bool = False
+
+    def on_start(self, host):
+        self.is_wrong = self.debit and not self.credit
+
+    @on(Ping)
+    async def pay(self, host, sender, ping):
+        await host.call("echo", Echo.echo())
+        self.served = min(3, self.served + 1)
+        if self.served == 3:
+            self.debit = True
+            host.sync()
+            self.credit = True
+            host.sync()
+
+
+class NumberGuesser(Node):
+    pings: int = 0
+
+    @on(Ping)
+    def ping(self, host, sender, ping):
+        self.pings = min(3, self.pings + 1)
+        if self.pings == 3:
+            host.respond(None, Operation(sender, 3))
+
+
+class Queue(Node):
+    pings: int = 0
+    waiters: frozenset[str] = frozenset()
+    jobs: list[str] = []
+    is_published: bool = False
+    winner: str = ""
+
+    @on(Ping)
+    async def ping(self, host, sender, ping):
+        await host.sleep(1)
+        self.pings = min(20, self.pings + 1)
+
+    @remote
+    async def take(self, host) -> None:
+        if host.sender not in self.waiters:
+            self.waiters |= {host.sender}
+            await host.until(lambda: self.jobs and self.jobs.pop())
+            self.winner = host.sender
+
+    @action(when=lambda self: self.pings == 20 and len(self.waiters) == 2 and not self.is_published)
+    def publish(self, host):
+        self.is_published = True
+        self.jobs.append("job")
+
+
+class Taker(Node):
+    def on_start(self, host):
+        host.send("server", Queue.take())
+
+
+def torn_write():
+    faults = Faults(crashes=1, crashable=("server",))
+    return World.of(Echo("echo"), TornWriter("server"), Pinger("client"), faults=faults)
+
+
+def guessed_number():
+    return World.of(NumberGuesser("server"), Pinger("client"))
+
+
+def two_takers():
+    return World.of(Queue("server"), Pinger("client"), Taker("a"), Taker("b"))
+
+
+def is_proved_for_any_retries(prop):
+    ladder = Ladder(prover_for(prop.scenario, [prop], prop.scenario.bounds))
+    while ladder.is_active:
+        assert ladder.work < 20 * SECOND
+        ladder.take_turn()
+    return any(prop in search.proved for search in ladder.searches)
+
+
+@pytest.mark.parametrize(
+    "prop",
+    [
+        always(torn_write)(lambda world: not world["server"].is_wrong),
+        always(guessed_number)(lambda world: not world["client"].is_answered),
+        always(two_takers)(lambda world: world["server"].winner != "a"),
+        always(two_takers)(lambda world: world["server"].winner != "b"),
+    ],
+    ids=["a crash at a sync", "a guessed number", "a takes the job", "b takes the job"],
+)
+def test_a_bug_is_not_proved(prop):
+    assert not is_proved_for_any_retries(prop)
+
+
+class Old(Node):
+    async def first(self, host):
+        await host.sleep(1)
+
+    async def second(self, host):
+        await self.first(host)
+
+    @on(Ping)
+    async def ping(self, host, sender, ping):
+        await self.second(host)
+
+
+class New(Node):
+    @on(Ping)
+    async def ping(self, host, sender, ping):
+        await host.sleep(1)
+
+
+def upgraded():
+    faults = Faults(crashes=4, crashable=("server",), upgrades=(("server", New),))
+    return World.of(Old("server"), Pinger("client"), faults=faults)
+
+
+def symmetric():
+    return World.of(New("server"), Pinger("client"), Pinger("other"), symmetric=("client", "other"))
+
+
+@pytest.mark.parametrize("scenario", [upgraded, symmetric])
+def test_a_correct_design_is_proved(scenario):
+    assert is_proved_for_any_retries(always(scenario)(lambda world: world["client"].is_up))
