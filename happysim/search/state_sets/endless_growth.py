@@ -5,7 +5,10 @@ its least visited local state. The scenario seems infinite if new states keep tu
 breadth-first search, the prover and the advice on a sample all use this one answer.
 
 Before the breadth-first search is given up for such a field, a *long run* confirms the answer. It
-goes far beyond the other, so it sees the end of a counter with a high limit.
+goes far beyond the other, so it sees the end of a counter with a high limit. If the field still
+grows, the search stops once a proof would take much memory. So a search with small levels goes on.
+A search of many levels first gets an eighth of the budget, because it finds bugs at high counts,
+which runs miss.
 """
 
 from __future__ import annotations

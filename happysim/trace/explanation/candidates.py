@@ -1,4 +1,14 @@
-"""Lists what a run might need: its faults, and the orders of its steps."""
+"""Lists what a run might need: its faults, and the orders of its steps.
+
+In an order "A before B", A is one of the last steps of B's process, or the first that overtook B.
+If B never arrives, A may also be a timer of its sender, or the step that fails.
+
+Orders are tried by their `Rank`. For example, if `Put` overtook `Delete` at a store, that is tried
+before an `Ack` that never arrived, and both before two writes that merely came in turn.
+`explain.py` lists one missing message for each link. It lists a mere race only to reach two lines,
+and not beside an overtaken message, unless that was sent at the start. A race of equal messages, or
+an ordinary latency, is only listed alone.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Chooses the steps and fields of a counterexample that a reader should see first."""
+"""Chooses the steps and fields of a counterexample that a reader should see first.
+
+The last changes of the values that the property reads are folded last, and in a run of programs the
+steps that lead up to each fault. A run of nodes never folds the last changes of what accessors
+read, nor the steps of `kept_steps.py`. A message that the explanation names also keeps its values.
+`cluster_steps.py` has the rules for a simulated cluster of programs, and `polls.py` for polls.
+"""
 
 from __future__ import annotations
 

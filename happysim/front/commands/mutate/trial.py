@@ -1,6 +1,9 @@
 """Runs the properties against the original file or one mutant, to see whether they kill it.
 
 `baseline` and `trial` each run in a child process that imports the project again.
+
+The original gets the same budget as a mutant. A scenario with a strategy or limits of its own, as
+in a suite, runs as usual, but gets at most that whole budget.
 """
 
 from __future__ import annotations
