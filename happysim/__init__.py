@@ -13,7 +13,7 @@ from happysim._lazy import MissingModules, PublicNames
 from happysim._moved import MovedModules
 from happysim.sandbox.other_tools import RealImports
 
-__version__ = "0.10.0"
+__version__ = "0.11.0"
 
 sys.modules[__name__].__class__ = PublicNames
 # First, or a file in a moved package would be loaded a second time under its old name.
