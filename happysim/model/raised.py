@@ -75,9 +75,11 @@ class Place(str):
     """The text of the location of a failure, with the `stacks` that explain it.
 
     The stacks name lines of Python and of libraries, so they are displayed, but never saved or
-    compared. `line` is the one that the text names, if that is known.
+    compared. `line` is the one that the text names, if that is known. `assertion` is the text
+    of a program's failed `assert`, whose frame is gone by the time that it is reported.
     """
 
+    assertion = ""
     stacks: tuple[Stack, ...] = ()
     line: Line | None = None
 
@@ -205,6 +207,11 @@ def error_stack(title: str, error: BaseException, ownership: Ownership) -> Stack
         return Stack(title, lines, text, tuple(causes))
 
     return stack(title, error, _CAUSES_MAX)
+
+
+def assertion_at(place: str) -> str:
+    """Return the text of the program's assertion that has failed at `place`, or ""."""
+    return place.assertion if isinstance(place, Place) else ""
 
 
 def raised_in(reason: str | None) -> Raised | None:

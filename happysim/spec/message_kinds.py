@@ -13,7 +13,6 @@ from types import CodeType
 
 from happysim.sandbox.cpython import nested_code
 from happysim.sandbox.ownership import is_installed
-from happysim.sandbox.source_files import source_of
 from happysim.spec.assertions.helper_calls import BEFORE_CALL
 from happysim.spec.identity.phrases import PROSE, literals_of, scopes_named_by
 
@@ -37,8 +36,8 @@ _ASSERTION = re.compile(r"(?:(?P<message>.*?): )?assert (?P<test>.*?), where (?P
 _OPERAND = re.compile(r" = ((?:(?! = |; ).)*)(?:; |$)")
 # A code formatter may change these in a call.
 _FORMATTING = re.compile(r"""[\s,'"]""")
-_COMPARISON = re.compile(r" (?:[<>]=?|[=!]=|is not|not in|is|in) ")
-_BOUND = re.compile(rf"{_COMPARISON.pattern}-?[\d.]+$")
+# The start of an expression that is not a literal.
+_NAME = re.compile(r"(?!None|True|False)[A-Za-z_]")
 
 
 def kind_of_message(message: str, function: object, names: Collection[str]) -> str:
@@ -51,8 +50,11 @@ def kind_of_message(message: str, function: object, names: Collection[str]) -> s
     if assertion := _ASSERTION.fullmatch(message):
         wording = kind_of_message(assertion["message"] or "", function, names)
         if not wording:  # The operand may be a list of problems.
-            wording = "; ".join(filter(PROSE.search, literals.found_in(assertion["test"], names)))
-        return f"{wording}: assert {_asserted(assertion, scopes)}".removeprefix(": ")
+            wording = "; ".join(
+                filter(PROSE.search, literals.found_in(assertion["operands"], names))
+            )
+        statement = " ".join(assertion["test"].replace('"', "'").split())
+        return f"{wording}: assert {statement}".removeprefix(": ")
     # A built-in property writes its own message, even if it calls the user's functions.
     if next(iter(scopes), None) in own and (phrases := literals.found_in(message, names)):
         return "; ".join(phrases)
@@ -67,10 +69,18 @@ def without_calls(message: str) -> str:
     return assertion if "assert " in assertion else message
 
 
-def without_source(message: str) -> str:
-    """Return the `message` of a failed assertion without the source code of its operands."""
-    test, where, operands = without_calls(message).partition(", where ")
-    return test + where + _OPERAND.sub("; ", operands)
+def is_older_text_of(older: str, message: str) -> bool:
+    """Return whether an earlier release has written `older` for the assertion of `message`.
+
+    It had values in the statement, and then their sources: `assert 2 <= 1, where 2 = len(leaders)`.
+    """
+    old = _ASSERTION.fullmatch(without_calls(older))
+    statement = re.search(r"(?:^|: )assert (.*)", without_calls(message).partition(", where ")[0])
+    if old is None or statement is None:
+        return False
+    sources = [_FORMATTING.sub("", source) for source in _OPERAND.findall(old["operands"])]
+    is_source = any(map(_NAME.match, sources))
+    return is_source and all(source in _FORMATTING.sub("", statement[1]) for source in sources)
 
 
 def calls_in(message: str) -> list[str]:
@@ -85,26 +95,6 @@ def _without_repeats(wording: str) -> str:
     for clause in re.split("(?=[,;] )", wording):
         clauses.setdefault(clause.lstrip(",; "), clause)
     return "".join(clauses.values())
-
-
-def _asserted(assertion: re.Match[str], functions: Iterable[CodeType]) -> str:
-    """Return a failed `assertion` of `functions` with source code in place of its values."""
-    test = _TEXT.sub("_", assertion["test"])
-    operands = _OPERAND.findall(assertion["operands"])
-    # Only the source says whether the 1 in `assert 2 <= 1` is a literal.
-    if operands and (bound := _BOUND.search(test)):
-        written = f"{operands[0]}{bound[0]}"
-        if any(_is_in_source(written, function) for function in functions):
-            return written
-    comparisons = "_".join(["", *_COMPARISON.findall(test), ""])
-    return f"{comparisons}, of {'; '.join(dict.fromkeys(operands))}"
-
-
-@lru_cache(1024)
-def _is_in_source(test: str, code: CodeType) -> bool:
-    """Return whether the file of `code` asserts `test`."""
-    source = source_of(code.co_filename)
-    return bool(re.search(rf"assert {re.escape(test)}\s*[,#\n]", source + "\n"))
 
 
 def _without_values(message: str) -> str:

@@ -13,13 +13,14 @@ from typing import Any, NamedTuple
 
 from happysim.content.freeze import Frozen
 from happysim.errors import BadArgument, HappysimError, NoReceiver
+from happysim.model.assertions.text import exception_text
 from happysim.model.caught_errors import caught_errors
 from happysim.model.disk import BadRecord, DiskFault, Image, Sync
 from happysim.model.faults import DISK_BUDGETS
 from happysim.model.host import Host
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
-from happysim.model.raised import Line, Place, Raised, RaisedByArgument, error_stack
+from happysim.model.raised import Line, Place, Raised, RaisedByArgument, assertion_at, error_stack
 from happysim.model.script import Operation, Response
 from happysim.model.tcp.calls import ConnectionCall
 from happysim.sandbox import error_marks
@@ -223,7 +224,7 @@ def described(where: str, error: BaseException, handler: Any = None, advice: str
         where = error_marks.WHERE.of(error, where)
         problem = error.text_within(where)
         return RaisedByArgument(where, f"{kind.__name__}: {problem}{advice}", place)
-    text = "".join(traceback.format_exception_only(error)).strip()
+    text = assertion_at(place) or exception_text(error)
     message = error_marks.WAITS.of(error, text + advice)
     return Raised(error_marks.WHERE.of(error, where), message, place, is_deadlock)
 

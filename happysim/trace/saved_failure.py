@@ -15,7 +15,7 @@ from happysim.spec.failure_kinds import kind_of_failure, waiting_functions
 from happysim.spec.identity.failed_check import FailedCheck, check_in, short_digest
 from happysim.spec.identity.observation import digests_in
 from happysim.spec.identity.phrases import literals_of, scopes_named_by
-from happysim.spec.message_kinds import calls_in, kind_of_message, without_calls
+from happysim.spec.message_kinds import calls_in, is_older_text_of, kind_of_message, without_calls
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS
 from happysim.trace.file.format import Trace, one_line
@@ -23,6 +23,7 @@ from happysim.trace.file.setup import FAILED_CHECK, RAISING_LINE, digest_of_rais
 
 # An exception in the header `reason`. That of a test has neither a handler nor a message.
 _EXCEPTION = re.compile(r"(?:.*? raised )?(?P<name>[\w.<>]+)(?P<message>.*) \((?P<place>[^()]*)\)")
+_STATEMENT = re.compile(r":? assert .*")
 _DEADLOCK = re.compile(r"^deadlock: | raised \S*Stuck\b")
 _PLACE = re.compile(r"(?P<file>.*), line \d+, in (?:.*\.)?(?P<function>.+)")
 # The first line of a saved reason is taken to have at most so many words.
@@ -77,6 +78,8 @@ def _is_saved_check(trace: Trace, prop: Property, check: FailedCheck | None) -> 
 def _has_saved_wording(trace: Trace, prop: Property, reason: str) -> bool:
     if one_line(reason) == trace.reason:
         return True
+    if is_older_text_of(trace.reason, reason) and calls_in(trace.reason) in ([], calls_in(reason)):
+        return True
     names = prop.scenario.tables.names
     first_line, _, rest = reason.partition("\n")
     saved = [trace.reason]
@@ -99,7 +102,10 @@ def _is_saved_exception(trace: Trace, raised: Raised, prop: Property, as_recorde
     if old["name"].rpartition(".")[2] != new["name"].rpartition(".")[2]:
         return False
     names = prop.scenario.tables.names
-    wordings = {kind_of_message(match["message"], None, names) for match in (old, new)}
+    messages = [match["message"] for match in (old, new)]
+    if new["name"] == "AssertionError":  # Earlier releases saved no statement, or that of pytest.
+        messages = [_STATEMENT.sub("", message) for message in messages]
+    wordings = {kind_of_message(message, None, names) for message in messages}
     has_same_words = len(wordings) == 1 or not old["message"]
     place = _PLACE.fullmatch(old["place"])
     if place is None:
@@ -113,7 +119,7 @@ def _is_saved_exception(trace: Trace, raised: Raised, prop: Property, as_recorde
     if trace.setup[RAISING_LINE] == digest_of_raising_line(raised.reason):
         return has_same_number or has_same_words
     # The line was edited, or another one raises.
-    return as_recorded and has_same_number and old["message"] == new["message"]
+    return as_recorded and has_same_number and messages[0] == messages[1]
 
 
 def _is_in_saved_function(raised: Raised, file: str, function: str) -> bool:

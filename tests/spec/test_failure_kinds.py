@@ -37,7 +37,7 @@ def kind(reason):
         ("ann has ['x', (1, 2)], not 'it\\'s'", "bob has Entry(term=-1.5), not None"),
         ("ann is Role.LEADER", "bob is <Role.FOLLOWER: 2>"),
         ("ann is late, bob is late", "bob is late"),
-        ("assert [1, (2... == [], where [1, (2... = log", "assert [] == [], where [] = log"),
+        ("assert len(log) == 2, where log = [1, (2...", "assert len(log) == 2, where log = []"),
         ("1 vote was lost", "2 votes were lost"),
         ("1 entry is missing", "3 entries are missing"),
         ("c1-2 is committed twice\nat index 3", "c2-10 is committed twice\nand more"),
@@ -53,7 +53,7 @@ def test_the_details_of_a_message_do_not_count(one, other):
         ("n1 lost entry 3", "n1 changed entry 3"),
         ("the known bug", "the new bug"),
         ("ann's log isn't bob's", "ann's term isn't bob's"),
-        ("assert 2 < 1, where 2 = len(x1)", "assert 2 < 1, where 2 = len(x2)"),
+        ("assert x1 < 1, where x1 = 2", "assert x2 < 1, where x2 = 2"),
         ("3 > 2", "3 == 2"),
     ],
 )
@@ -110,8 +110,8 @@ def ruled(world):
     [
         ("law 1 fails", "law 2 fails", False),
         (
-            'assert 7 != 7, where 7 = world["ann"].count',
-            'assert 8 != 8, where 8 = world["ann"].count',
+            'assert world["ann"].count != 7, where world["ann"].count = 7',
+            'assert world["ann"].count != 8, where world["ann"].count = 8',
             False,
         ),
         ("bad (high)", "bad (low)", False),

@@ -48,7 +48,7 @@ def test_the_call_is_part_of_the_kind():
 
 
 def test_a_single_call_is_not_named():
-    assert failure(only_lost, lost=1).reason == "assert not 1, where 1 = count"
+    assert failure(only_lost, lost=1).reason == "assert not count, where count = 1"
 
 
 def lossy():

@@ -17,11 +17,11 @@ from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap, muted
 from happysim.front.debugging.repetition import Part, Repetition
+from happysim.model.assertions import text as assertion_text
 from happysim.model.raised import is_deadlock
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.ownership import Owner, Ownership
 from happysim.search.schedule import Run
-from happysim.spec.assertions import explanation
 from happysim.spec.property import Property
 
 # A function for `sys.settrace`. It returns the trace function for the rest of the frame, or None.
@@ -267,7 +267,7 @@ class _LastFrames(_Tracer):
 def _explains_an_assertion(frame: FrameType) -> bool:
     """Return whether `frame` runs only because we re-evaluate a failed assertion to explain it."""
     stack = traceback.walk_stack(frame)
-    return any(caller.f_globals is vars(explanation) for caller, _ in stack)
+    return any(caller.f_globals is vars(assertion_text) for caller, _ in stack)
 
 
 class Failure(NamedTuple):

@@ -6,7 +6,7 @@ from typing import Any, ClassVar
 
 from happysim.model.node import Handlers, Node
 from happysim.model.program_node import ProgramNode
-from happysim.model.raised import Raised
+from happysim.model.raised import Raised, assertion_at
 from happysim.programs.errors import Stuck
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.transition_cache import TransitionCache
@@ -56,7 +56,8 @@ class Member(ProgramNode, Node):
         if error is None:
             return None
         at = error_marks.PLACE.of(error, "")
-        message = error_marks.WAITS.of(error, f"{type(error).__name__}: {error}")
+        text = assertion_at(at) or f"{type(error).__name__}: {error}"
+        message = error_marks.WAITS.of(error, text)
         return Raised(f"program {self.name}", message, at, isinstance(error, Stuck))
 
     @classmethod

@@ -5,6 +5,7 @@ from __future__ import annotations
 import traceback
 from typing import Any
 
+from happysim.model.assertions.text import exception_text, is_from_assert
 from happysim.programs.errors import ProgramError
 from happysim.programs.frames import place_of_error, with_traceback
 from happysim.programs.loop import OWN_LOOP
@@ -16,10 +17,15 @@ def with_location(loop: Any, error: BaseException, task: str = "") -> Exception:
     """Return `error` with its line and traceback attached. `task` is the name of its task."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
-    at, name = place_of_error(error, loop.config.ownership), loop.config.name
+    line = place_of_error(error, loop.config.ownership)
+    name = loop.config.name
     if _is_from_nested_run(error):
-        raise ProgramError(f"program {name} {OWN_LOOP[0]} ({at}): {OWN_LOOP[1]}")
-    at = with_traceback(at or "in no line of its own", error, loop, task)
+        raise ProgramError(f"program {name} {OWN_LOOP[0]} ({line}): {OWN_LOOP[1]}")
+    at = with_traceback(line or "in no line of its own", error, loop, task)
+    if is_from_assert(error):
+        at.assertion = exception_text(error)
+        # The traceback would repeat that text, or have another one from pytest.
+        at.stacks = (at.stacks[0]._replace(ending="AssertionError"), *at.stacks[1:])
     if hasattr(error, "pytrace"):
         error = AssertionError(str(error))
     found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")

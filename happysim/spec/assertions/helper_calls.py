@@ -11,10 +11,11 @@ from functools import lru_cache
 from itertools import pairwise
 from types import CodeType
 
+from happysim.model.assertions.text import is_from_assert
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import is_installed
 from happysim.sandbox.source_files import syntax_of
-from happysim.spec.assertions.explanation import explain, is_from_assert
+from happysim.spec.assertions.explanation import explain
 
 # Traces have this text, so it cannot be reworded.
 BEFORE_CALL = ", in the call "

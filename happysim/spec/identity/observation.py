@@ -18,9 +18,9 @@ from typing import Any, NamedTuple
 
 from happysim.content.search_variables import search_variable
 from happysim.errors import FreezeError
+from happysim.model.assertions.evaluation import compiled_expression
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
-from happysim.spec.assertions.explanation import compiled_expression
 from happysim.spec.identity.calls import Call, CallTracer
 from happysim.spec.identity.failed_check import FailedCheck, short_digest
 from happysim.spec.identity.operands import Operand
@@ -37,7 +37,7 @@ from happysim.spec.judging.judged import Judged
 from happysim.spec.judging.monitor_snapshot import snapshot_of
 from happysim.spec.judging.skipped_failures import is_skipping
 from happysim.spec.judging.sort import Sort
-from happysim.spec.message_kinds import kind_of_message, without_source
+from happysim.spec.message_kinds import kind_of_message, without_calls
 
 _compiled = lru_cache(maxsize=256)(compiled_expression)
 _IS_OFF: ContextVar[bool | None] = search_variable("unobserved")
@@ -91,7 +91,7 @@ def observe(
     # A test of the property may pass it a stand-in for a state.
     node_classes = getattr(arguments[0], "node_classes", {})
     names = [*node_classes]
-    text = headline(message) if error is None else without_source(message)
+    text = headline(message) if error is None else without_calls(message)
     literals = literals_of(scopes, _files_of_nodes(node_classes))
     phrases = literals.found_in(text, names)
     wording = ""

@@ -120,7 +120,7 @@ async def aiohttp_client(expected):
 def test_aiohttp_serves_and_asks() -> None:
     server = program("doubler", aiohttp_server, **QUICK)
     assert_holds(verdict_on(server, program("ann", aiohttp_client, 42, **QUICK)))
-    assert "assert 42 == 43" in str(verdict_on(server, program("ann", aiohttp_client, 43, **QUICK)))
+    assert "was 42 == 43" in str(verdict_on(server, program("ann", aiohttp_client, 43, **QUICK)))
 
 
 async def asks_twice_at_once():

@@ -53,7 +53,7 @@ def lit(world):
     assert world["a"].lit
 
 
-DARK = 'assert not True, where True = world["a"].lit'
+DARK = 'assert not world["a"].lit'
 
 
 @pytest.mark.parametrize("by", [bfs(), uniform(1), swarm(1, runs=20), smt()], ids=str)
@@ -75,7 +75,10 @@ def test_every_sort_of_safety_property_may_assert(by):
 
     both = together(lamps, always(lamps)(dark), name="both")
     reasons = [check(p, by=by).reason for p in (stays, Watch, quiescent(lamps)(dark), both)]
-    changed = 'assert False == True, where False = before["a"].lit; True = after["a"].lit'
+    changed = (
+        'assert before["a"].lit == after["a"].lit, '
+        'where before["a"].lit = False; after["a"].lit = True'
+    )
     assert reasons == [changed, DARK, DARK, f"dark: {DARK}"]
 
 
@@ -87,7 +90,7 @@ def test_in_a_goal_a_failed_assert_means_not_yet():
     for goal in (eventually(lamps), leads_to(lamps, lambda world: True), reachable(lamps)):
         assert check(goal(lit)).holds
         assert check(goal(never)).broken
-    assert "assert 'a' == 'z'" in check(eventually(lamps)(never)).reason
+    assert 'assert world["a"].name == "z"' in check(eventually(lamps)(never)).reason
     assert len(check(reachable(lamps)(lit)).schedule) == 1
     assert not check(eventually(lamps)(lit), by=swarm(1, runs=1)).broken
 
@@ -170,13 +173,15 @@ def consuming(world):
 
 
 REASONS = {
-    with_message: "2 lamps: assert 2 < 2, where 2 = len(shining); [<Lamp a>, <Lamp b>] = shining",
+    with_message: (
+        "2 lamps: assert len(shining) < 2, where len(shining) = 2; shining = [<Lamp a>, <Lamp b>]"
+    ),
     of_all: (
-        'assert False, where False = all(node.name == "a" or not node.lit for node in '
-        "world.nodes() if type(node) is Lamp); 'b' = node.name; <Lamp b> = node; True = node.lit"
+        'assert all(node.name == "a" or not node.lit for node in '
+        "world.nodes() if type(node) is Lamp), where node.name = 'b'; node = <Lamp b>"
     ),
     with_objects: (
-        "assert <object> in {'x', 'y'}, where <object> = token; {'x', 'y'} = world[\"a\"].seen"
+        """assert token in world["a"].seen, where token = <object>; world["a"].seen = {'x', 'y'}"""
     ),
     consuming: "assert waiting.pop() == 3",
 }

@@ -5,47 +5,52 @@ import pytest
 from happysim.spec.assertions.explanation import explain
 
 PREAMBLE = """\
-import math
+import enum, math
+Color = enum.Enum('Color', 'RED BLUE')
 class Box:
     size = 3
     def __repr__(self):
         return object.__repr__(self)
 one, two, box, items = 1, 2, Box(), [1, 2]
+color, is_done, long = Color.BLUE, False, 'x' * 199
+mixed, deep = [(box, 1), {2: box}, {box, 3}], [[[[[box]]]]]
 """
 
+# By statement, the clauses that follow it.
+CLAUSES = {
+    "assert two < one <= two": "two = 2; one = 1",
+    "assert one == 1 and two == 1 and items": "two = 2",
+    "assert one == 2 or two == 1": "one = 1; two = 2",
+    "assert not (one == 2 or two)": "two = 2",
+    "assert not isinstance(box.size, int) or box.size == 2": "box.size = 3",
+    "assert -one >= one": "one = 1",
+    "assert [one] == items[1:]": "one = 1; items[1:] = [2]",
+    "assert items[one] == 1": "items[one] = 2; one = 1",
+    "assert math.floor(two) is None": "math.floor(two) = 2; two = 2",
+    "assert max(*items) != 2": "max(*items) = 2; items = [1, 2]",
+    "assert items.count(one) > 1": "items.count(one) = 1; items = [1, 2]; one = 1",
+    "assert type(one) is Box": "type(one) = int; one = 1",
+    "assert box is None": "box = <Box>",
+    "assert box.size in items": "box.size = 3; items = [1, 2]",
+    "assert color is Color.RED": "color = Color.BLUE",
+    "assert [n for n in items if n > 2]": "[n for n in items if n > 2] = []; items = [1, 2]",
+    "assert any(n > 2 for n in items)": "items = [1, 2]",
+    "assert not any(n > 1 for n in items)": "n = 2",
+    "assert not all(n for n in items)": "items = [1, 2]",
+    "assert all(n < 2 and one for n in items)": "n = 2",
+    "assert not mixed": "mixed = [(<Box>, 1), {2: <Box>}, {3, <Box>}]",
+    "assert not deep": "deep = [[[[<list>]]]]",
+    "assert not long": f"long = '{'x' * 196}...",
+}
 TEXTS = {
-    "assert two < one <= two": "assert 2 < 1 <= two, where 2 = two; 1 = one",
-    "assert one > 1 and two": "assert (1 > 1) and two, where 1 = one",
-    "assert not (one == 2 or two)": "assert not ((1 == 2) or 2), where 1 = one; 2 = two",
-    "assert -one >= one": "assert -1 >= 1, where 1 = one",
-    "assert [one] == items[1:]": (
-        "assert [1] == [2], where 1 = one; [2] = items[1:]; [1, 2] = items"
+    **{statement: f"{statement}, where {clauses}" for statement, clauses in CLAUSES.items()},
+    "assert (\n    one  # first\n    + two\n) == 0": (
+        "assert one + two == 0, where one + two = 3; one = 1; two = 2"
     ),
-    "assert math.floor(two) is None": "assert 2 is None, where 2 = math.floor(two); 2 = two",
-    "assert max(*items) != 2": "assert 2 != 2, where 2 = max(*items)",
-    "assert type(one) is Box": "assert int is Box, where 1 = one",
-    "assert box.size in items": (
-        "assert 3 in [1, 2], where 3 = box.size; <Box> = box; [1, 2] = items"
-    ),
-    "assert [n for n in items if n > 2]": "assert [], where [] = [n for n in items if n > 2]",
-    "assert any(n > 2 for n in items)": "assert False, where False = any(n > 2 for n in items)",
-    "assert not any(n > 1 for n in items)": (
-        "assert not True, where True = any(n > 1 for n in items); 2 = n"
-    ),
-    "assert not all(n for n in items)": "assert not True, where True = all(n for n in items)",
-    "assert all(n < 2 and one for n in items)": (
-        "assert False, where False = all(n < 2 and one for n in items); 2 = n"
-    ),
-    "assert (\n    one\n    + two\n) == 0": "assert 3 == 0, where 3 = one + two; 1 = one; 2 = two",
-    "assert one == 1; assert two == 1": "assert 2 == 1, where 2 = two",
+    "assert one == 1; assert two == 1": "assert two == 1, where two = 2",
+    "assert is_done": "assert is_done",
     "assert False, items": "[1, 2]: assert False",
     "assert False, f'{box}\\n  is wrong'": "<Box object> is wrong: assert False",
-    "assert not [(box, 1), {2: box}, {box, 3}]": (
-        "assert not [(<Box>, 1), {2: <Box>}, {3, <Box>}], where <Box> = box"
-    ),
-    "assert not [[[[[box]]]]]": "assert not [[[[<list>]]]], where <Box> = box",
-    f"assert not '{'x' * 198}'": f"assert not '{'x' * 198}'",
-    f"assert not '{'x' * 199}'": f"assert not '{'x' * 196}...",
     # A second evaluation would have another result, or raise.
     "assert next(iter(items)) == 2, 'first'": "assert next(iter(items)) == 2, 'first'",
     "rest = iter(items)\nassert sum(rest) == 9": "assert sum(rest) == 9",

@@ -1,0 +1,1 @@
+"""Assertion introspection: the text of a failed `assert`, in a property, a handler or a program."""

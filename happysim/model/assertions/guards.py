@@ -1,0 +1,68 @@
+"""Keeps the second evaluation of an assertion in a handler or a program free of effects.
+
+A property only reads. But a handler's call may change its node, and even the attribute or the
+length of a program's object may query a database. Each guard raises `MayHaveEffect` instead.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Iterator
+from functools import cached_property
+from types import BuiltinMethodType, FunctionType
+from typing import Any
+
+from happysim.model.node import Node
+from happysim.sandbox.ownership import Owner, owner_of_file
+
+_PURE_FUNCTIONS = (
+    *(abs, all, any, bool, dict, enumerate, float, frozenset, int, isinstance, issubclass, len),
+    *(list, max, min, range, reversed, round, set, sorted, str, sum, tuple, type, zip),
+)
+_CONTAINERS = (str, bytes, tuple, list, dict, set, frozenset)
+_PURE_METHODS = frozenset(
+    {"count", "endswith", "get", "index", "items", "keys", "startswith", "values"}
+    | {"difference", "intersection", "isdisjoint", "issubset", "issuperset", "union"}
+)
+# A lazy collection computes its items in these.
+_LAZY_OPERATORS = ("__bool__", "__contains__", "__getitem__", "__iter__", "__len__")
+_ABSENT = object()
+
+
+class MayHaveEffect(Exception):
+    """The next operation may change something, or give another result than it has before."""
+
+
+def attribute(owner: object, name: str) -> Any:
+    """Return the attribute `name` of `owner`, if that is stored, or `owner` is part of a model."""
+    is_of_model = isinstance(owner, Node) or hasattr(type(owner), "happysim_parts")
+    if not is_of_model:
+        found = inspect.getattr_static(owner, name, _ABSENT)
+        is_computed = isinstance(found, property | cached_property)
+        if found is _ABSENT or is_computed or _is_foreign(type(found), "__get__"):
+            raise MayHaveEffect
+    return getattr(owner, name)
+
+
+def call(function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
+    """Call `function`, if it is built in and only reads its arguments."""
+    is_method = isinstance(function, BuiltinMethodType) and function.__name__ in _PURE_METHODS
+    is_method = is_method and isinstance(getattr(function, "__self__", None), _CONTAINERS)
+    if "key" in keywords or not (is_method or any(function is e for e in _PURE_FUNCTIONS)):
+        raise MayHaveEffect
+    return function(*arguments, **keywords)
+
+
+def operand(value: Any) -> Any:
+    """Return `value`, unless it is an iterator or may be a lazy collection."""
+    if isinstance(value, Iterator) or any(_is_foreign(type(value), e) for e in _LAZY_OPERATORS):
+        raise MayHaveEffect
+    return value
+
+
+def _is_foreign(kind: type, method: str) -> bool:
+    """Return whether the user or a library has written that `method` of `kind`."""
+    function = inspect.getattr_static(kind, method, None)
+    if not isinstance(function, FunctionType):
+        return False
+    return owner_of_file(function.__code__.co_filename) in (Owner.USER, Owner.LIBRARY)
