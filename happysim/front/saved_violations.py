@@ -23,8 +23,10 @@ from happysim.front.reporting.trace_commands import quoted
 from happysim.front.saved_runs import SavedRuns
 from happysim.model.note import info
 from happysim.runner.worker_searches import Search
-from happysim.sandbox.watchdog import Watchdog, interruptible
-from happysim.spec.budget import Budget
+from happysim.sandbox.cap import Cap, CutShort
+from happysim.sandbox.watchdog import capped
+from happysim.search.jobs import budget_factor
+from happysim.spec.budget import cap_seconds_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.spec.witness import INCONCLUSIVE
@@ -36,10 +38,10 @@ from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
 
-# The least wall-clock seconds for the saved steps of one scenario. A replay compares each state
+# The least CPU seconds for the saved steps of one scenario. A replay compares each state
 # with the recorded one, so it can take longer than a search with a short limit.
 _STEPS_SECONDS_MIN = 5.0
-# The wall-clock seconds for the runs near them. With slow handlers, those would take minutes.
+# The CPU seconds for the runs near them. With slow handlers, those would take minutes.
 _NEARBY_SECONDS = 15.0
 
 Replay = Callable[[Trace, Path, Effort, SharedSearch], Replayed]
@@ -72,6 +74,8 @@ class SavedViolations:
         `seconds_left` are those of a long check.
         """
         runs = [*self._runs_of(search)]
+        if not runs:
+            return {}
         verdicts: dict[Property, Verdict] = {}
         seconds = max(_STEPS_SECONDS_MIN, min(_seconds_of(search), seconds_left))
         for run in self._replay_all(runs, Effort.STEPS, seconds, verdicts):
@@ -127,9 +131,8 @@ class SavedViolations:
             return []
         left = runs
         shared = SharedSearch(self._saved.root, [run.path for run in left])
-        watchdog = Watchdog(None if seconds == inf else seconds, None)
         try:
-            with watchdog, interruptible():
+            with capped(Cap(seconds)):
                 while left:
                     verdict = self._violation(left[0], effort, shared)
                     if verdict is not None and verdict.of.sort is not Sort.NO_RAISE:
@@ -137,10 +140,9 @@ class SavedViolations:
                     elif verdict is not None and not _has_raised(verdicts):
                         verdicts[verdict.of] = verdict
                     left = [run for run in left[1:] if not _is_decided(run.prop, verdicts)]
-        except KeyboardInterrupt:
-            if watchdog.ended is None:
-                raise
-        return left
+        except CutShort:
+            return left
+        return []
 
     def _violation(self, run: _SavedRun, effort: Effort, shared: SharedSearch) -> Broken | None:
         """Return the counterexample that a replay of `run` finds, or None."""
@@ -176,7 +178,9 @@ def _seconds_of(search: Search) -> float:
     """Return the limit on the time of `search`: the user's, or the cap of its budget."""
     if seconds := search.limit("seconds"):
         return float(seconds)
-    return inf if search.budget is None else Budget(search.budget).cap_seconds
+    if search.budget is None:
+        return inf
+    return cap_seconds_of(budget_factor(search.scenario) * search.budget)
 
 
 def _has_raised(verdicts: dict[Property, Verdict]) -> bool:
