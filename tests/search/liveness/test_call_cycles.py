@@ -291,10 +291,6 @@ def test_the_trace_of_such_a_cycle_replays(tmp_path: Any, capsys: Any) -> None:
     assert RENAMED in " ".join(capsys.readouterr().out.split())
 
 
-@message
-class Knock: ...
-
-
 class Deaf(Node):
     is_odd: bool = False
 
