@@ -65,8 +65,11 @@ COSTLY = (
 )
 # These commands find a bug that needs more than a fiftieth of the default budget of 20.
 LONGER = {"check backup.py": ["--budget", "60"]}
-# So does the last proof of the tutorial.
-LONGER_PYTEST = {"-v": ["--happysim-budget", "60"]}
+# So do the last proof of the tutorial, and without the native kernel that of the README.
+LONGER_PYTEST = {
+    "-v": ["--happysim-budget", "60"],
+    "-v election.py traces": ["--happysim-budget", "60"],
+}
 
 # Turns off progress output, because it depends on the speed of the machine. The default budget
 # takes a fiftieth of its time.
