@@ -31,6 +31,7 @@ OF_OTHER_STEPS = {
     "conformance/matching.py:_names_of",
     "model/choice.py:parse",
     "search/liveness/hot_runs.py:only_suspected",
+    "search/liveness/renamed_calls.py:of_step",
     "search/timing/plans.py:_timer",
     "sim/replay/guide.py:call_number",
     "suites/implementations/planned_picker.py:_calls_to",

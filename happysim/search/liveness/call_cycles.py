@@ -10,15 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.search.liveness.graph import HELD, FairnessObligations
-from happysim.search.liveness.renamed_calls import Call, RenamedCalls
+from happysim.search.liveness.product_space import Offer, ProductSpace, State
+from happysim.search.liveness.renamed_calls import Call
 from happysim.worlds.tables.rows import Move
-
-if TYPE_CHECKING:
-    from happysim.search.liveness.product_space import Offer, ProductSpace, State
 
 # Such a cycle is also taken this many more times, as a test that shares no labels with the search.
 ROUNDS = 8
@@ -41,7 +39,8 @@ class CallCycles:
 
     def __init__(self, space: ProductSpace) -> None:
         self._space = space
-        self.calls = RenamedCalls(space.tables)
+        assert space.calls is not None
+        self.calls = space.calls
 
     def key(
         self, state: State, *, ignores_piles: bool = False, keeps_copies: bool = False

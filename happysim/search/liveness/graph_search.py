@@ -13,7 +13,7 @@ from contextlib import closing
 from dataclasses import replace
 from functools import cached_property
 from itertools import starmap
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import assumption, sampled, vacuous
@@ -21,6 +21,7 @@ from happysim.search.exhaustive.outlook import Frontier, outlook_of
 from happysim.search.exhaustive.verdict import infinite_space_advice
 from happysim.search.guided.guided_search import GuidedSearch
 from happysim.search.interleaved.shares import Shares, Spent
+from happysim.search.liveness.call_graph import CallGraphs
 from happysim.search.liveness.explorer import PlainExplorer, explorer_of
 from happysim.search.liveness.graph import ASKED, HOT, Path
 from happysim.search.liveness.stuck_search import stuck_work
@@ -39,9 +40,6 @@ from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, Stop
 from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Holds, Unknown, Verdict
-
-if TYPE_CHECKING:
-    from happysim.search.liveness.call_graph import CallGraphs
 
 # The states expanded between two checks of the limits.
 _WORLDS_PER_TICK = 256
@@ -226,26 +224,24 @@ class GraphSearch(TemporalTurns):
 
     def _has_stale_calls(self) -> bool:
         """Return whether some call of the graph has a number that is never used again."""
-        cycles = self.space.call_cycles
-        return cycles is not None and any(starmap(cycles.calls.count_stale, self._local_states()))
+        calls = self.space.calls
+        return calls is not None and any(starmap(calls.count_stale, self._local_states()))
 
     def _cuts_cycles_of_calls(self) -> bool:
         """Return whether the bound may end runs that repeat, but for the numbers of their calls."""
         done = self.exploration
-        cycles = self.space.call_cycles
-        if cycles is None or not (done.outside or done.depth_limited):
+        calls = self.space.calls
+        if calls is None or not (done.outside or done.depth_limited):
             return False
         # Any other bound would have left the graph infinite, if it had such a cycle.
         reads = [read[1:] for read in self.space.inside.all_reads()]
-        if done.outside and cycles.calls.counts_calls(reads):
+        if done.outside and calls.counts_calls(reads):
             return True
         return done.depth_limited and self._has_stale_calls()
 
     def _begin_call_graphs(self) -> None:
         if self._call_graphs is None and self._has_stale_calls():
-            from happysim.search.liveness import call_graph  # noqa: PLC0415 - few models need it
-
-            self._call_graphs = call_graph.CallGraphs(self.search)
+            self._call_graphs = CallGraphs(self.search)
 
     def _call_graph_turn(self, states: int) -> Turns:
         """Grow the graphs without call numbers to so many `states`, and to their share of work."""

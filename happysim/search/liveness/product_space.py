@@ -17,7 +17,7 @@ import re
 from collections.abc import Callable, Hashable
 from copy import copy
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from happysim.content.freeze import freeze
 from happysim.errors import NoClock
@@ -29,6 +29,7 @@ from happysim.search.liveness.graph import ASKED, HOT, OWED, PATIENT, STRONG, Gr
 from happysim.search.liveness.labels import Labels
 from happysim.search.liveness.monitor_state import MonitorState
 from happysim.search.liveness.piled_messages import can_pile_up, key_without_piles
+from happysim.search.liveness.renamed_calls import RenamedCalls
 from happysim.search.property_checker import RULED_OUT, bound
 from happysim.search.run_checker import moves_a_process
 from happysim.spec.constraint import combined, parts_of
@@ -41,9 +42,6 @@ from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
-
-if TYPE_CHECKING:
-    from happysim.search.liveness.call_cycles import CallCycles
 
 
 class State(NamedTuple):
@@ -130,11 +128,9 @@ class ProductSpace:
             else:
                 self.oldest_wait = MemoizedProperty(f"{prop.name} (wait)", unanswered.oldest)
         # A view says itself which states are equal, and `by_rank` renames calls too.
-        self.call_cycles: CallCycles | None = None
+        self.calls: RenamedCalls | None = None
         if tables.has_waiting_handlers and self.view is None and prop.is_of_liveness:
-            from happysim.search.liveness import call_cycles  # noqa: PLC0415 - few models need it
-
-            self.call_cycles = call_cycles.CallCycles(self)
+            self.calls = RenamedCalls(tables)
 
     def unless_fair(self, rule: str, name: str) -> str:
         """Return a clause that advises the fairness `rule` for the step `name` to the user."""

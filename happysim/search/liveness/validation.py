@@ -15,6 +15,7 @@ from happysim.search.liveness.graph import OWED
 from happysim.search.liveness.lassos import in_space
 from happysim.search.liveness.prefix import Prefix
 from happysim.search.liveness.product_space import ProductSpace
+from happysim.search.liveness.renamed_calls import RenamedCalls
 from happysim.search.liveness.stalls import Stalls
 from happysim.search.liveness.walk import Walk
 from happysim.search.schedule import worlds_under
@@ -69,8 +70,6 @@ def _have_equal_nodes(one: World, other: World) -> bool:
     changed = [slot for slot in slots if one.state_number(slot) != other.state_number(slot)]
     if not (changed and one.tables.has_waiting_handlers):
         return not changed
-    from happysim.search.liveness.renamed_calls import RenamedCalls  # noqa: PLC0415 - seldom used
-
     calls = RenamedCalls(one.tables)
     return all(
         calls.of_state(slot, one.state_number(slot)).rest

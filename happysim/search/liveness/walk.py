@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from happysim.content.prng import Random
 from happysim.model.choice import REPAIRS, Choice, Kind
+from happysim.search.liveness.call_cycles import CallCycles
 from happysim.search.liveness.graph import ASKED, HELD, HOT, OWED, FairnessObligations
 from happysim.search.liveness.product_space import Offer, ProductSpace, State
 from happysim.spec.continuation_rule import ruled_out_text
@@ -126,10 +127,14 @@ class Walk:
             self.schedule, "; ".join([self._reason(cycle), *dict.fromkeys(reset_texts)]), cycle
         )
 
+    @property
+    def _call_cycles(self) -> CallCycles | None:
+        return None if self.space.calls is None else CallCycles(self.space)
+
     def _lasso_of_calls(self, cycle: int) -> Lasso | None:
         """Like `lasso`, for a cycle whose calls have new numbers in each round."""
         begin = len(self.taken) - cycle
-        cycles = self.space.call_cycles
+        cycles = self._call_cycles
         if cycles is None or not self._closes(begin, self._renamed_keys):
             return None
         if not cycles.can_repeat(self.states[begin:], self.taken[begin:]):
@@ -193,7 +198,7 @@ class Walk:
         """Like `choose`. If an earlier call is left out, that of `choice` has another number."""
         if self.choose(choice):
             return True
-        cycles = self.space.call_cycles
+        cycles = self._call_cycles
         parsed = choice if isinstance(choice, Choice) else Choice.parse(choice)
         if cycles is None or parsed is None:
             return False
@@ -253,8 +258,8 @@ class Walk:
             key = self.space.cycle_key(state)
             self._places.setdefault(key, []).append(at)
         renamed_key = None
-        if self.since is not None and self.space.call_cycles is not None:
-            renamed_key = self.space.call_cycles.cycle_key(state)
+        if self.since is not None and self._call_cycles is not None:
+            renamed_key = self._call_cycles.cycle_key(state)
             self._renamed_places.setdefault(renamed_key, []).append(at)
         self._keys.append(key)
         self._renamed_keys.append(renamed_key)

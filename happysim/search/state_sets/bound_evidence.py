@@ -19,9 +19,9 @@ from happysim.search.state_sets.finite_fields import finite_size_above
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.run_sizes import Ceiling, RunSizes, exceeded
 from happysim.search.state_sets.sizes import Quantity
-from happysim.search.vacuity.facts import Lack, as_facts, lacks_of
+from happysim.search.vacuity.facts import Lack, Rivalry, as_facts, lacks_of
 from happysim.search.vacuity.reached import Path, Reached
-from happysim.search.vacuity.rivalries import Rivalry, causes_of_last_step
+from happysim.search.vacuity.rivalries import causes_of_last_step
 from happysim.search.vacuity.sample import SAMPLE_WORK, sample
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.property import Property

@@ -19,8 +19,7 @@ from happysim.search.state_sets.sizes import (
     RUNS,
     Quantity,
 )
-from happysim.search.vacuity.facts import Lack
-from happysim.search.vacuity.rivalries import Rivalry
+from happysim.search.vacuity.facts import Lack, Rivalry
 from happysim.spec.bounded_proof import ITEMS, VALUES, BoundedProof, Limit, no_proof
 from happysim.spec.scenario import Scenario
 

@@ -156,8 +156,8 @@ class TimedStalls(Stalls):
         return None
 
     def _rounds_of_calls(self, schedule: Sequence[Choice], cycle: int) -> tuple[Choice, ...]:
-        """Return the untimed `schedule` with more rounds, if these have new numbers for calls."""
-        if not cycle or self._cycles.call_cycles is None or schedule[-1].at is not None:
+        """Return `schedule` with more rounds, if it is untimed and these renumber its calls."""
+        if not cycle or self._cycles.calls is None:
             return ()
         with suppress(NoClock):
             walk = Walk(self._cycles, self._cycles.first(self.follower.steps.world))
@@ -204,8 +204,8 @@ class TimedStalls(Stalls):
 
     def _time_left(self, moment: Moment) -> Hashable:
         """Return a key for `moment` that does not depend on its time."""
-        if self._cycles.call_cycles is not None:
-            return self._time_left_of_calls(moment, self._cycles.call_cycles.calls)
+        if self._cycles.calls is not None:
+            return self._time_left_of_calls(moment, self._cycles.calls)
         steps, now, is_exact = self.follower.steps, moment.now, self.space.view is None
         timers = ((at, name_of(name), a - now, b - now) for at, name, a, b in steps.timers(moment))
         flights = (

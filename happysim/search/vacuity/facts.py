@@ -4,20 +4,37 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from functools import lru_cache
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.spec.coverage.goals import home_of_handler
 from happysim.spec.evidence_rule import Facts, Handler
 from happysim.spec.property import Property
-from happysim.spec.witness import is_companion, witness_of
+from happysim.spec.witness import Contest, is_companion, witness_of
 from happysim.step.local_step import Event
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.rows import NOWHERE
 from happysim.worlds.tables.tables import Tables
 
-if TYPE_CHECKING:
-    from happysim.search.vacuity.rivalries import Rivalry
+
+class Rivalry(NamedTuple):
+    """The fact that two nodes have done the same in one run.
+
+    They have run the handler `subject`, or sent its message if it `is_of_senders`. If `subject` is
+    a contest, they have won the same prize.
+    """
+
+    subject: Handler | Contest
+    is_of_senders: bool = False
+
+    @property
+    def lack(self) -> str:
+        """A clause that says that no run shows this."""
+        if isinstance(self.subject, Contest):
+            return f"{self.subject.lack} in one run"
+        if self.is_of_senders:
+            return f"no run has a second node that sends to {self.subject.title}"
+        return f"no run has a second node that runs {self.subject.title}"
 
 
 class Lack(NamedTuple):

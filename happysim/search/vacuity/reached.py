@@ -15,9 +15,9 @@ from happysim.errors import NoClock
 from happysim.model.choice import Choice
 from happysim.model.note import Note, info
 from happysim.sandbox.rejecting_sandbox import without_randomness
-from happysim.search.vacuity.facts import handler_of
+from happysim.search.vacuity.facts import Rivalry, handler_of
 from happysim.search.vacuity.field_values import FieldValues
-from happysim.search.vacuity.rivalries import Rivalries, Rivalry
+from happysim.search.vacuity.rivalries import Rivalries
 from happysim.search.vacuity.witnesses import companion_of
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.memoization.memoized_property import MemoizedProperty

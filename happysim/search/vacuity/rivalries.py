@@ -8,37 +8,15 @@ takes part. Two nodes run a handler that leads to a win, or two send its message
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
 
 from happysim.model.choice import Choice, Kind
 from happysim.model.timer import is_wake
 from happysim.sandbox.rejecting_sandbox import without_randomness
-from happysim.search.vacuity.facts import handler_of
+from happysim.search.vacuity.facts import Rivalry, handler_of
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.witness import Contest
 from happysim.worlds.tables.rows import NOWHERE, Cell
 from happysim.worlds.world import World
-
-
-class Rivalry(NamedTuple):
-    """The fact that two nodes have done the same in one run.
-
-    They have run the handler `subject`, or sent its message if it `is_of_senders`. If `subject` is
-    a contest, they have won the same prize.
-    """
-
-    subject: Handler | Contest
-    is_of_senders: bool = False
-
-    @property
-    def lack(self) -> str:
-        """A clause that says that no run shows this."""
-        if isinstance(self.subject, Contest):
-            return f"{self.subject.lack} in one run"
-        if self.is_of_senders:
-            return f"no run has a second node that sends to {self.subject.title}"
-        return f"no run has a second node that runs {self.subject.title}"
-
 
 # A node, by its slot, has a part in a rivalry. For a contest, that is about one prize.
 _Part = tuple[Rivalry, object, int]

@@ -9,8 +9,8 @@ from happysim.sandbox.watchdog import AbandonedCall, abandoning_calls
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.guided.episode import Episode, Limits, Plan
 from happysim.search.runs.work import SECOND
+from happysim.search.vacuity.facts import Rivalry
 from happysim.search.vacuity.reached import Reached, is_witness
-from happysim.search.vacuity.rivalries import Rivalry
 from happysim.spec.constraint import Predicate
 from happysim.spec.evidence_rule import Handler
 from happysim.spec.property import Property, Sort
