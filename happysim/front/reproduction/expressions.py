@@ -38,6 +38,7 @@ from happysim.sandbox.cpython import attributes_of, base_in_c, closure_of
 from happysim.sandbox.intercept import _Interceptor
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.sandbox.panics import exception_or_panic
+from happysim.sandbox.source_files import Function
 
 _CALLBACKS = (
     connected_calls.send,
@@ -307,7 +308,7 @@ class Expressions:
         self._define(name, self._with_defaults(function, tree, resolve))
         return name
 
-    def _source(self, function: Any) -> syntax.Function:
+    def _source(self, function: Any) -> Function:
         code = getattr(function, "__code__", None)
         tree = syntax.function_source(code) if code and _is_copied(code.co_filename) else None
         if tree is None:

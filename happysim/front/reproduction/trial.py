@@ -16,6 +16,7 @@ from happysim.content.value_diff import common_length
 from happysim.front.reproduction import recording, syntax
 from happysim.front.reproduction.statements import Statements
 from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.source_files import Function
 
 _SECONDS_MAX = 120
 # The characters that are shown before the first difference between two values.
@@ -141,7 +142,7 @@ def _position(tree: ast.Module, frame: _Frame) -> int:
     def holds(node: ast.AST) -> bool:
         return isinstance(node, ast.stmt) and syntax.holds(node, place)
 
-    functions = [it for it in ast.walk(tree) if isinstance(it, syntax.Function) and holds(it)]
+    functions = [it for it in ast.walk(tree) if isinstance(it, Function) and holds(it)]
     statements = [e for it in functions[-1:] for e in ast.walk(it) if isinstance(e, ast.stmt)]
     return max((at for at, each in enumerate(statements) if holds(each)), default=-1)
 

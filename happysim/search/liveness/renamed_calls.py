@@ -91,7 +91,7 @@ class RenamedCalls:
             state, inbox = tables.cells[slot].values[cell]
             is_down = getattr(tables.states[slot].values[state], "status", None) == DOWN
             counted = []
-            uncounted = {}
+            uncounted: dict[tuple[int, ...], None] = {}
             for number, copies in tables.network.waiting(inbox):
                 message = self.of_message(number).renamed(names)
                 source = tables.envelopes.values[number].source
@@ -169,10 +169,10 @@ class RenamedCalls:
             return None
         slots = self._tables.slot_of
         route = slots[choice.source], slots[choice.node]
-        number = self._tables.envelopes.with_text(*route, choice.what)
-        if number == NOWHERE or not self.of_message(number).calls:
+        envelope = self._tables.envelopes.with_text(*route, choice.what)
+        if envelope == NOWHERE or not self.of_message(envelope).calls:
             return None
-        return self.of_message(number)
+        return self.of_message(envelope)
 
     def of_state(self, slot: int, state: int) -> Shape:
         """Return the shape of the local `state` of process `slot`."""

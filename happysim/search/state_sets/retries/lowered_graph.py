@@ -73,7 +73,8 @@ class WaitingNode:
 
     def frozen(self, field: str) -> Frozen:
         """Return the frozen value of `field`."""
-        return self.state.fields[self.kind.happysim_fields.index(field)]
+        value: Frozen = self.state.fields[self.kind.happysim_fields.index(field)]
+        return value
 
     def value(self, field: str) -> Any:
         """Return the value of `field`."""
