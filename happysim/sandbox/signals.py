@@ -35,6 +35,7 @@ class CtrlC:
             self.outer(number, frame)
         except KeyboardInterrupt as interrupt:
             self.is_pressed = True
+            _HERE.was_sigterm = number == signal.SIGTERM
             if not any(delays(interrupt, frame) for delays in INTERRUPT_DELAYS):
                 raise
 
@@ -43,6 +44,7 @@ class _Here(threading.local):
     # The record of the outermost `ctrl_c_noted`.
     ctrl_c: CtrlC | None = None
     is_passed_on = False
+    was_sigterm = False
 
 
 _HERE = _Here()
@@ -85,6 +87,11 @@ def ctrl_c_noted() -> Iterator[CtrlC]:
         _HERE.ctrl_c = None
         if signal.getsignal(signal.SIGINT) is ctrl_c:  # pdb leaves a handler of its own.
             signal.signal(signal.SIGINT, outer)
+
+
+def was_sigterm() -> bool:
+    """Return whether the last interrupt came from SIGTERM, after which a kill may follow soon."""
+    return _HERE.was_sigterm
 
 
 def note_ctrl_c() -> None:
@@ -130,7 +137,8 @@ def deferred_interrupt(seconds: float) -> Iterator[threading.Event]:
     numbers = [number for number in both if _is_default(handlers[number])]
     asked, timer = threading.Event(), threading.Timer(seconds, _thread.interrupt_main, numbers[:1])
 
-    def on_signal(*_: object) -> None:
+    def on_signal(number: int, frame: FrameType | None) -> None:
+        _HERE.was_sigterm = number == signal.SIGTERM
         note_ctrl_c()
         if asked.is_set():
             raise KeyboardInterrupt

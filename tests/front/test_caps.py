@@ -1,11 +1,15 @@
 """The cap on time holds in every phase of a check, and the output says what it has cut short."""
 
 import json
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
+from happysim import Broken
 from happysim.front.reporting import reporter, trace_commands
+from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting.screen import Screen
 from happysim.runner.time_shares import TimeShares
 from happysim.sandbox import cap
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
@@ -170,3 +174,17 @@ def test_the_watchdog_spares_a_search_that_has_no_limit(clock, wants_proof):
     budget.begin(1, [small])
     clock.now += 2 * budget.cap_seconds
     assert (budget.hard_cap.left > 0) is wants_proof
+
+
+@pytest.mark.parametrize("is_sigterm", [False, True])
+def test_only_sigterm_leaves_the_first_diagram_as_little_time_as_the_rest(monkeypatch, is_sigterm):
+    limits = []
+    monkeypatch.setattr(reporter, "was_sigterm", lambda: is_sigterm)
+    monkeypatch.setattr(
+        Reporter, "_limited", lambda _, seconds: nullcontext(limits.append(seconds))
+    )
+    piped = Reporter(Screen(lambda text: None, None))
+    piped.interrupt()
+    verdict = Broken(small, schedule=())
+    assert [piped._drawn(lambda: "diagram", verdict) for _ in range(2)] == ["diagram"] * 2
+    assert (limits[0] == limits[1]) is is_sigterm

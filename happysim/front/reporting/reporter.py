@@ -27,7 +27,7 @@ from happysim.model.choice import Choice
 from happysim.model.note import FOUND_IN, ORIGIN, Note, NoteKind
 from happysim.runner.time_shares import TimeShares
 from happysim.sandbox.cap import CutShort
-from happysim.sandbox.signals import deferred_interrupt
+from happysim.sandbox.signals import deferred_interrupt, was_sigterm
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
 from happysim.search.programs.run_script import RunScript
 from happysim.search.shrinking.deadline import NO_MEMORY, heartbeat
@@ -52,6 +52,8 @@ _SHRINKING_PART = 0.75
 _SHRINKING_SECONDS, _GRACE_SECONDS = 2.0, 5.0
 # At a terminal, one diagram gets longer, because the user can press Ctrl-C again.
 _TERMINAL_GRACE_SECONDS = 60.0
+# Elsewhere it gets this many times `_GRACE_SECONDS`, except after SIGTERM.
+_FIRST_DIAGRAM_FACTOR = 4
 _UNSAVED = "not saved: interrupted; check the property again to get its trace"
 _SLOW_TO_SAVE = "not saved: cut short by the cap on time; a larger budget has a larger cap"
 # An announcement has at most so many lines and characters of its message. The diagram has all.
@@ -101,7 +103,7 @@ class Reporter:
     has_written: bool = False
     time_shares: TimeShares = field(default_factory=TimeShares)
     _hurries_since: float | None = None
-    # Whether a diagram has had `_TERMINAL_GRACE_SECONDS`.
+    # Whether a diagram has had the longer wait after Ctrl-C.
     _has_waited: bool = False
     # By `_key_of`: each counterexample whose trace is saved as it was found, and that trace.
     _kept: dict[Hashable, tuple[tuple[Choice, ...], Saved]] = field(default_factory=dict)
@@ -323,15 +325,17 @@ class Reporter:
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
 
     def _drawn(self, draw: Callable[[], str], verdict: Verdict) -> str | None:
-        """Like `attempt`, but a terminal waits longer for the first diagram after Ctrl-C."""
-        if self._has_waited or not self.screen.is_terminal:
+        """Like `attempt`, but wait longer for the first diagram after Ctrl-C."""
+        is_terminal = self.screen.is_terminal
+        if self._has_waited or (self.is_hurried and was_sigterm() and not is_terminal):
             return self.attempt(draw, verdict)
-        if self.is_hurried:
-            self._has_waited = True
+        self._has_waited = self.is_hurried
+        if self.is_hurried and is_terminal:
             self.write(self.screen.wrapped("drawing the run; press Ctrl-C again to skip that"))
+        seconds = _TERMINAL_GRACE_SECONDS if is_terminal else _FIRST_DIAGRAM_FACTOR * _GRACE_SECONDS
         try:
             with (
-                self._limited(_TERMINAL_GRACE_SECONDS),
+                self._limited(seconds),
                 self.time_shares.phase(verdict.of.scenario),
             ):
                 return draw()
