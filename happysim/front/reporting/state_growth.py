@@ -10,6 +10,7 @@ from happysim.model.node import Node
 from happysim.model.timer import DataTimer
 from happysim.search.exhaustive.dict_order import dict_order_hint
 from happysim.search.exhaustive.outlook import unbounded_sends
+from happysim.search.state_sets.idle import is_checked_when_idle
 from happysim.search.state_sets.obstacles import obstacle_of
 from happysim.search.vacuity.notes import is_certain
 from happysim.search.vacuity.sources import attributes_read_by, is_users
@@ -208,7 +209,8 @@ def _remedy_for_resends(tables: Tables, properties: Sequence[Property]) -> str:
     if tables.network.kind != "unordered":
         return f"let the sender give up after a few attempts, or write {by_depth}"
     duplicating = "World.of(..., network=duplicating()), where one copy stands for any number"
-    if any(obstacle_of(prop, tables) for prop in properties):
+    # A sender that never stops is never quiescent.
+    if any(obstacle_of(prop, tables) or is_checked_when_idle(prop) for prop in properties):
         return f"write {duplicating}, or {by_depth}"
     return f"the default strategy and state_sets() allow for that; else write {duplicating}"
 
