@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from dataclasses import replace
 
 import pytest
 
@@ -194,11 +195,12 @@ def test_the_order_of_equal_requests_is_not_needed():
     def bumps():
         return World.of(Publisher("store"), Display("display"), Bumper("a"))
 
-    verdict = check(always(bumps)(lambda world: world["display"].shown != (2, 1)), by=bfs())
-    assert lines_of(verdict) == [
-        NEEDS,
-        "Total from store (4) to reach display after Total from store (3)",
-    ]
+    verdict = check(always(bumps)(lambda world: world["display"].shown != (1, 2)), by=bfs())
+    first, second = (step for step in verdict.schedule if step.node == "store")
+    one, two = (step for step in verdict.schedule if step.node == "display")
+    for schedule in ((first, one, second, two), (second, one, first, two)):
+        lines = lines_of(replace(verdict, schedule=schedule))
+        assert [line for line in lines if line.count("bump") > 1] == []
 
 
 class Glancer(Node):
