@@ -119,9 +119,9 @@ class RenamedCalls:
 
     @cached_property
     def may_read_numbers(self) -> bool:
-        """Whether a handler may read `host.operation.number`, which need not leave a trace."""
+        """Whether a handler may read `host.operation`, which need not leave a trace."""
         kinds = [version.kind for node in self._tables.nodes for version in (node, *node.upgrades)]
-        return any({"operation", "number"} <= names_used_by(kind) for kind in kinds)
+        return any("operation" in names_used_by(kind) for kind in kinds)
 
     def most_stale_copies(self, world: World) -> int:
         """Return the most stale messages of `world` that differ only in their numbers."""

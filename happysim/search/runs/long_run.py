@@ -39,7 +39,7 @@ _SHARE = 1 / 2
 _PART_OF_BUDGET = 1 / 4
 # After so many timers and actions the run is probably endless, and its steps count this many times.
 _EVENTS_OF_FINITE_RUN = 64
-_PRICE_IF_ENDLESS = 4
+_PRICE_IF_ENDLESS = 16
 # Timers and actions wait for messages, but for no more than this many in a row.
 _DELIVERIES_MAX = 1024
 # The run ends after so many steps in a row to states that it has visited.

@@ -26,9 +26,13 @@ def is_per_node(function: object) -> bool:
     if not definitions or not all(_has_form(each, code.co_varnames[0]) for each in definitions):
         return False
     # The file may have been edited since its import.
-    with warnings.catch_warnings(action="ignore"):
-        source = source_of(code.co_filename, function.__globals__)
-        module = compile(source, code.co_filename, "exec", dont_inherit=True)
+    source = source_of(code.co_filename, function.__globals__)
+    flags = ast.PyCF_ALLOW_TOP_LEVEL_AWAIT  # For the cell of a notebook.
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            module = compile(source, code.co_filename, "exec", flags, dont_inherit=True)
+    except SyntaxError:
+        return False
     return code in nested_code(module)
 
 

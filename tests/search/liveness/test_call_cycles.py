@@ -11,6 +11,7 @@ import pytest
 from happysim import (
     Faults,
     Node,
+    Operation,
     Timing,
     World,
     bfs,
@@ -305,7 +306,9 @@ class CountingDeaf(Deaf):
     @on(Knock)
     def hear(self, host, sender, knock):
         self.is_odd = not self.is_odd
-        self.is_done |= host.operation.number >= 20
+        match host.operation:
+            case Operation(_, attempt) if attempt >= 20:
+                self.is_done = True
 
 
 class Knocker(Node):

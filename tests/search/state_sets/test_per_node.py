@@ -60,6 +60,15 @@ def test_the_form_of_an_edited_file_does_not_count(tmp_path):
     assert is_per_node(runpy.run_path(str(file))["within"])
 
 
+def test_a_file_that_no_longer_compiles_has_no_form(tmp_path):
+    file = tmp_path / "bounds.py"
+    source = "within = lambda w: all(n.count <= 2 for n in w.nodes())\n"
+    file.write_text(source)
+    within = runpy.run_path(str(file))["within"]
+    file.write_text(f"{source}return\n")
+    assert not is_per_node(within)
+
+
 def pair():
     return World.of(Counter("a"), Counter("b"))
 

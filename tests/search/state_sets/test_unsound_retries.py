@@ -4,7 +4,19 @@ from contextlib import suppress
 
 import pytest
 
-from happysim import Faults, Node, Operation, World, action, always, durable, message, on, remote
+from happysim import (
+    Faults,
+    Node,
+    Operation,
+    World,
+    action,
+    always,
+    durable,
+    message,
+    on,
+    remote,
+    step_always,
+)
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.provers import prover_for
 from happysim.search.state_sets.retries.ladder import Ladder
@@ -90,6 +102,25 @@ class Taker(Node):
         host.send("server", Queue.take())
 
 
+class EarlyWriter(Node):
+    is_written: bool = durable(False)
+
+    @on(Ping)
+    async def write(self, host, sender, ping):
+        self.is_written = True
+        host.sync()
+        await host.call("echo", Echo.echo())
+
+
+def early_write():
+    faults = Faults(crashes=1, crashable=("server",))
+    return World.of(Echo("echo"), EarlyWriter("server"), Pinger("client"), faults=faults)
+
+
+def crashes_only_between_writes(before, after):
+    return after["server"].is_up or before["server"].is_written == after["server"].is_written
+
+
 def torn_write():
     faults = Faults(crashes=1, crashable=("server",))
     return World.of(Echo("echo"), TornWriter("server"), Pinger("client"), faults=faults)
@@ -106,7 +137,7 @@ def two_takers():
 def is_proved_for_any_retries(prop):
     ladder = Ladder(prover_for(prop.scenario, [prop], prop.scenario.bounds))
     while ladder.is_active:
-        assert ladder.work < 20 * SECOND
+        assert ladder.work < 5 * SECOND
         ladder.take_turn()
     return any(prop in search.proved for search in ladder.searches)
 
@@ -115,11 +146,18 @@ def is_proved_for_any_retries(prop):
     "prop",
     [
         always(torn_write)(lambda world: not world["server"].is_wrong),
+        step_always(early_write)(crashes_only_between_writes),
         always(guessed_number)(lambda world: not world["client"].is_answered),
         always(two_takers)(lambda world: world["server"].winner != "a"),
         always(two_takers)(lambda world: world["server"].winner != "b"),
     ],
-    ids=["a crash at a sync", "a guessed number", "a takes the job", "b takes the job"],
+    ids=[
+        "a crash at a sync",
+        "the step of that crash",
+        "a guessed number",
+        "a takes the job",
+        "b takes the job",
+    ],
 )
 def test_a_bug_is_not_proved(prop):
     assert not is_proved_for_any_retries(prop)
@@ -152,6 +190,42 @@ def symmetric():
     return World.of(New("server"), Pinger("client"), Pinger("other"), symmetric=("client", "other"))
 
 
-@pytest.mark.parametrize("scenario", [upgraded, symmetric])
+class TwoWorkers(Node):
+    def on_start(self, host):
+        for _ in range(2):
+            host.start(self.work(host))
+
+    async def work(self, host):
+        await host.sleep((0, 1))
+        while True:
+            with suppress(TimeoutError):
+                return await host.call("echo", Echo.echo(), timeout=1)
+
+
+class TwoOperations(TwoWorkers, client=True):
+    async def on_start(self, host):
+        await host.sleep(1)
+        await host.gather(self.work(host), self.work(host))
+
+
+class CountingEcho(Echo):
+    count: int = 0
+
+    @remote
+    def echo(self, host) -> None:
+        self.count = min(20, self.count + 1)
+
+
+def twins_at_the_start():
+    return World.of(CountingEcho("echo"), *map(TwoWorkers, ["client", "second", "third"]))
+
+
+def client_with_two_runs():
+    return World.of(Echo("echo"), TwoOperations("client"))
+
+
+@pytest.mark.parametrize(
+    "scenario", [upgraded, symmetric, twins_at_the_start, client_with_two_runs]
+)
 def test_a_correct_design_is_proved(scenario):
     assert is_proved_for_any_retries(always(scenario)(lambda world: world["client"].is_up))

@@ -14,6 +14,10 @@ from happysim.model.waiting.tasks import Locking, Ready
 # Restarts are counted up to this many. Later ones end no crowd, which only adds runs.
 _RESTARTS_MAX = 3
 
+# `Ghost.loaded` during a step, and so after a crash within one. Such a crash is a step of its own
+# only if it leaves another state than a crash after the step, as real numbers of calls often do.
+IN_STEP = -1
+
 
 class Naming(enum.Enum):
     """What names a call, beside its caller, its callees and its requests.
@@ -34,7 +38,8 @@ def name_of_call(caller: str, requests: Iterable[tuple[str, Frozen]]) -> Hashabl
 class Ghost(NamedTuple):
     """What this lowering keeps in the field `call_numbers`, which it does not need otherwise.
 
-    `loaded` is the number of the run that has been taken from a crowd for one answer, or 0.
+    `loaded` is the number of the run that has been taken from a crowd for one answer, or 0,
+    or `IN_STEP`.
     """
 
     restarts: int = 0
@@ -123,8 +128,8 @@ class Lowering:
         """Return the `fields` of a node of the class `kind` with one more restart."""
         if kind.happysim_routines is None:
             return fields
-        if self.naming is Naming.REQUEST and kind not in self.crowds:
-            return fields
         index = kind.happysim_fields.index("call_numbers")
-        restarts = min(Ghost.of(thaw(fields[index])).restarts + 1, _RESTARTS_MAX)
+        restarts = 0
+        if self.naming is Naming.STATE or kind in self.crowds:
+            restarts = min(Ghost.of(thaw(fields[index])).restarts + 1, _RESTARTS_MAX)
         return (*fields[:index], freeze(Ghost(restarts).numbers), *fields[index + 1 :])

@@ -21,7 +21,7 @@ from happysim.model.node import own_fields
 from happysim.model.timer import WAKE, DataTimer, name_of
 from happysim.model.waiting.calling import Requests
 from happysim.model.waiting.calls import Answer
-from happysim.model.waiting.retries.lowering import Ghost, Lowering, Naming, name_of_call
+from happysim.model.waiting.retries.lowering import IN_STEP, Ghost, Lowering, Naming, name_of_call
 from happysim.model.waiting.scheduler import Scheduler
 from happysim.model.waiting.tasks import (
     CALL_TIMEOUT,
@@ -40,7 +40,7 @@ from happysim.model.waiting.turns import Wakes
 if TYPE_CHECKING:
     from happysim.model.host import Host
 
-# The real timers of waits. `BEGIN` stays, because nothing in its name differs between retries.
+# The real timers of waits. `BEGIN` stays, because its names do not multiply with the retries.
 WAIT_TIMERS = frozenset({SLEEP, UNTIL_TIMEOUT, CALL_TIMEOUT, RESEND, WAKE})
 # Replaces the data of those timers, which depends on the other tasks. No method has this name.
 _ANY = "-"
@@ -78,8 +78,7 @@ class NamingScheduler(Scheduler):
         super().__init__(node, host)
         self._lowering: Lowering = host._site.lowering
         self._ghost = Ghost.of(node.call_numbers)
-        # No member stays loaded, even if the node crashes within this step.
-        node.call_numbers = Ghost(self._ghost.restarts).numbers
+        node.call_numbers = Ghost(self._ghost.restarts, IN_STEP).numbers
         # The task whose call this step is about. Several may have its number.
         self._chosen: int | None = None
 

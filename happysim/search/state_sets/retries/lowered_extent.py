@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 
 from happysim.content.freeze import freeze
-from happysim.model.timer import name_of
+from happysim.model.timer import BEGIN, name_of
 from happysim.model.waiting.retries.lowering import Lowering
 from happysim.model.waiting.retries.named_calls import WAIT_TIMERS
 from happysim.search.state_sets.attempt import Attempt
@@ -41,7 +41,9 @@ class LoweredExtent(Extent):
         if node.kind not in self._lowering.crowds:
             frames = [task.frames for task in node.value("awaiting")]
         node = node.with_field("awaiting", freeze(frames)).with_field("call_numbers", None)
-        timers = [timer for timer in node.state.timers if name_of(timer) not in WAIT_TIMERS]
+        # The data of `BEGIN` depends on that of the other timers.
+        differing = {BEGIN, *WAIT_TIMERS}
+        timers = [timer for timer in node.state.timers if name_of(timer) not in differing]
         return slot, node.state._replace(timers=tuple(timers), network=None)
 
     def _state_for(self, slot: int, state: int) -> int:

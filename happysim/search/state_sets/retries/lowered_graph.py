@@ -19,6 +19,7 @@ from happysim.model.waiting.tasks import Calling
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.spec.scenario import Scenario
+from happysim.step.local_step import UP
 from happysim.step.process import NodeProcess
 from happysim.worlds.tables.renumber import renumber, with_lowering
 from happysim.worlds.tables.rows import FREE, Effect
@@ -110,13 +111,13 @@ class LoweredGraph(LocalGraph):
 
     def is_idle(self, slot: int, state: int) -> bool:
         node = self._node(slot, state)
-        return (node is None or not self._ghost(node).loaded) and super().is_idle(slot, state)
+        return (node is None or not self._loaded(node)) and super().is_idle(slot, state)
 
     def _effects(self, slot: int, state: int, message: int) -> Sequence[Effect]:
         node = self._node(slot, state)
         if node is None:
             return super()._effects(slot, state, message)
-        loaded = self._ghost(node).loaded
+        loaded = self._loaded(node)
         if loaded and (message == NONE or not self._is_for_member(loaded, message)):
             return []
         effects = super()._effects(slot, state, message)
@@ -134,6 +135,10 @@ class LoweredGraph(LocalGraph):
         if numbers not in self._ghosts:
             self._ghosts[numbers] = Ghost.of(thaw(numbers))
         return self._ghosts[numbers]
+
+    def _loaded(self, node: WaitingNode) -> int:
+        """Return the member that `node` has loaded, or 0. A node that has stopped has none."""
+        return self._ghost(node).loaded if node.state.status == UP else 0
 
     def _answer(self, message: int) -> Answer | None:
         if message not in self._answers:

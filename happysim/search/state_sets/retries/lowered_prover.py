@@ -46,7 +46,9 @@ class LoweredProver(Prover):
     @property
     def twins(self) -> set[Place]:
         """The places that have turned out to need a crowd."""
-        return self._graph.twins if isinstance(self._graph, LoweredGraph) else set()
+        if not isinstance(self._graph, LoweredGraph):
+            return set()
+        return self._graph.twins - self.places  # An initial state keeps its twins.
 
     def _new_graph(self, starts: Sequence[World]) -> LocalGraph:
         return LoweredGraph(self, starts)
