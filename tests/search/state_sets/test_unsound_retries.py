@@ -191,21 +191,25 @@ def symmetric():
 
 
 class TwoWorkers(Node):
-    def on_start(self, host):
+    async def on_start(self, host):
         for _ in range(2):
             host.start(self.work(host))
 
     async def work(self, host):
-        await host.sleep((0, 1))
         while True:
             with suppress(TimeoutError):
                 return await host.call("echo", Echo.echo(), timeout=1)
+            await host.sleep(1)
 
 
 class TwoOperations(TwoWorkers, client=True):
     async def on_start(self, host):
         await host.sleep(1)
-        await host.gather(self.work(host), self.work(host))
+        await host.gather(self.work_later(host), self.work_later(host))
+
+    async def work_later(self, host):
+        await host.sleep((0, 1))
+        await self.work(host)
 
 
 class CountingEcho(Echo):
