@@ -104,6 +104,8 @@ class _Here(threading.local):
     sandbox: Sandbox | None = None
     # In a child process: the sandbox of the code that has forked it.
     forked_in: Sandbox | None = None
+    # How many `OutOfBudget` have been raised in this thread.
+    interrupts = 0
 
 
 here = _Here()

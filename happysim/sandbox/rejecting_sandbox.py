@@ -18,6 +18,7 @@ from happysim.sandbox.intercept import KINDS, InterceptedCall, Sandbox, apply_pa
 from happysim.sandbox.log_files import patch_log_handlers
 from happysim.sandbox.ownership import Owner, owner_of_file, package_of
 from happysim.sandbox.patching import CALLS, PATCHES
+from happysim.sandbox.watchdog import interrupt_again
 
 _T = TypeVar("_T")
 _F = TypeVar("_F", bound=Callable[..., Any])
@@ -82,11 +83,13 @@ class RejectingSandbox(Sandbox):
         """Return `function(*args)`, run in this sandbox.
 
         Raises `DeterminismError` if a call was rejected, even if `function` caught that error.
+        The same goes for the watchdog's `OutOfBudget`.
         """
         # `sandboxed`, inlined because this runs at every step.
         if PATCHES.level < CALLS:
             apply_patches()
         outer = here.sandbox
+        interrupts = here.interrupts
         here.sandbox = self
         try:
             return function(*args)
@@ -95,6 +98,8 @@ class RejectingSandbox(Sandbox):
             if self.aborted_by is not None:
                 aborted_by, self.aborted_by = self.aborted_by, None
                 raise aborted_by
+            if here.interrupts != interrupts:
+                interrupt_again()
 
     def permit(self, reach: InterceptedCall) -> None:
         if reach.kind in self.allows:

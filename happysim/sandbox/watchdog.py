@@ -49,7 +49,7 @@ from happysim.kernel.memory import (
 from happysim.sandbox.cap import WALL_CLOCK_SHARE, Cap, CutShort
 from happysim.sandbox.current_handler import CurrentHandler, raiser_of, running_in
 from happysim.sandbox.debugger import PROMPT
-from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.poll_listeners import call_innermost, listeners_of_thread
 from happysim.sandbox.uninterrupted import is_uninterrupted
 
@@ -81,6 +81,10 @@ _HERE = _Here()
 class OutOfBudget(KeyboardInterrupt):
     """Ends a search as Ctrl-C does, so that it is not treated as an error of the user's code."""
 
+    def __init__(self, *args: object) -> None:
+        super().__init__(*args)
+        here.interrupts += 1  # A sandbox compares this count, because its code may catch us.
+
 
 class AbandonedCall(Exception):
     """A call of user code was interrupted by `abandoning_calls`. The message names it."""
@@ -91,6 +95,13 @@ class Hang(str):
 
     # How long it had run.
     seconds = 0.0
+    warning = "a call did not return"
+
+
+class Stall(Hang):
+    """A `Watchdog.during` of a search that the cap has left without a usable sample."""
+
+    warning = "the cap on time cut a part of the search that did not end"
 
 
 class Limits(NamedTuple):
@@ -354,6 +365,26 @@ def capped(cap: Cap) -> Iterator[None]:
 
 
 @contextmanager
+def after_the_cap(seconds: float, if_cut: str) -> Iterator[None]:
+    """Give the block `seconds`, although its cap has ended this thread's search.
+
+    If they do not suffice, the block is left, and the search has a `Stall` with the text `if_cut`.
+    """
+    watch = _HERE.watch
+    assert watch is not None
+    during = watch.during
+    watch.ended = None
+    try:
+        with capped(Cap(seconds)):
+            yield
+    except CutShort:
+        during = during if isinstance(during, Hang) else Stall(if_cut)
+    finally:
+        watch.ended = watch.ended or "budget"
+        watch.during = during
+
+
+@contextmanager
 def within_half_the_time() -> Iterator[None]:
     """Like `capped`, with half of the time that this thread has left, if that is limited."""
     watch = _HERE.watch
@@ -385,6 +416,7 @@ def abandoning_calls(seconds: float) -> Iterator[None]:
         raise AbandonedCall(watch._abandoned) from None
     finally:
         watch._abandon_after = math.inf
+        watch._abandoned = ""
 
 
 def end_if_out_of_memory(error: BaseException) -> None:
@@ -443,6 +475,20 @@ def warn_in_report(text: str) -> None:
     """Add the warning `text` to the report of this thread's search, if there is one."""
     if (watch := _HERE.watch) is not None and text not in watch.warnings:
         watch.warnings.append(text)
+
+
+def interrupt_again() -> None:
+    """Raise `OutOfBudget` after a call that got one, because its result cannot be trusted."""
+    watch = _HERE.watch
+    if watch is not None and (watch.ended is not None or watch._abandoned):
+        raise OutOfBudget
+
+
+def name_interrupted_work(text: str) -> None:
+    """Use `text` as `Watchdog.during`, unless that describes a call or a run already."""
+    watch = _HERE.watch
+    if watch is not None and watch.ended is not None:
+        watch.during = watch.during or text
 
 
 def end_if_late() -> None:

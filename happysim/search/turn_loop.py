@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, NoReturn, Protocol
 from happysim.errors import SearchRestart
 from happysim.kernel.contract import Exploration
 from happysim.kernel.memory import default_budget_mib, used_mib
-from happysim.sandbox.watchdog import interruptible
+from happysim.sandbox.watchdog import after_the_cap, interruptible, limit_reached
 from happysim.search.checked_search import Announcements, CheckedSearch, Progress
 from happysim.spec.budget import BUDGETS_TO_END, Decision, Outlook
 from happysim.spec.exception_rule import note_work
@@ -41,6 +41,8 @@ if TYPE_CHECKING:
 
 # The seconds that a participant gets to pause after a limit, before the watchdog interrupts it.
 _PATIENCE = 2.0
+# The part of a cap that a search gets after it, to check the states that it has.
+_LAST_CHECK_PART = 1 / 8
 # The seconds between two reports of progress, and two readings of the memory.
 _TICK_SECONDS = 0.01
 # The part of the default budget after which a breadth-first search is seldom first to find a bug.
@@ -155,8 +157,20 @@ class TurnLoop(ABC):
                 self.take_last_findings()
         except KeyboardInterrupt:
             self.stopped = "interrupt"
+            if limit_reached() == "budget":
+                self._take_findings_after_cap()
         note_work(self.budget_work)
         return self.conclude()
+
+    def _take_findings_after_cap(self) -> None:
+        """Check the work that is done, because a search that the cap has cut may pass."""
+        budget = self.bounds.budget
+        if budget is None:  # The cap is that of an outer block.
+            return
+        seconds = _LAST_CHECK_PART * budget.cap_seconds
+        with after_the_cap(seconds, if_cut="its last states were not checked"):
+            self.take_findings()
+            self.take_last_findings()
 
     def pause(self) -> None:
         """Take new findings, report progress, and end the turns if a limit is reached.

@@ -34,6 +34,10 @@ BUDGETS_FOR_EVIDENCE = 4
 CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
 # A turn gets this part of a cap more to end by itself, before the watchdog interrupts it.
 _CAP_GRACE = 1 / 16
+# A search that the watchdog ends has stalled if its last turn took more than this part of a cap,
+_STALLED_TURN = 1 / 2
+# and if it has done less than this part of a budget's work.
+_STALLED_WORK = 1 / 8
 # The work between two readings of the clocks, which are slow while they are intercepted.
 _WORK_PER_READING = SECOND // 500
 
@@ -226,6 +230,11 @@ class Budget:
         self.is_by_wall_clock = wall > cpu
         self.is_capped = True
         self._is_stopped = True
+
+    def has_stalled(self) -> bool:
+        """Return whether one turn has taken most of the time, so that too little was explored."""
+        last_turn = self.hard_cap.used / self.cap_seconds - self._time_used
+        return last_turn > _STALLED_TURN and self.work < _STALLED_WORK * self.limit
 
     def _allow_first_cap(self, undecided: Iterable[Property]) -> None:
         self._awaits_run = any(map(_needs_run, undecided))

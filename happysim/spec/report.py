@@ -225,7 +225,7 @@ class Report:
 
     @property
     def has_hung(self) -> bool:
-        """For the engine: whether a call that did not return has ended the search."""
+        """For the engine: whether a call or a turn that did not return has ended the search."""
         return any(isinstance(getattr(note, "detail", None), Hang) for note in self.warnings)
 
     def with_warnings(self, texts: Iterable[str]) -> Report:

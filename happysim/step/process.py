@@ -28,6 +28,7 @@ from happysim.model.program_node import is_searched_program
 from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
 from happysim.model.waiting.text import is_answer
+from happysim.sandbox.watchdog import OutOfBudget, name_interrupted_work
 from happysim.step.copied_constants import sharing_warnings
 from happysim.step.guards import enabled_steps
 from happysim.step.handler_call import call_handler, data_timer, ignore_unknown, new_host
@@ -41,6 +42,9 @@ from happysim.step.program_steps import step_programs
 from happysim.step.script_process import ScriptProcess
 
 __all__ = ["CHECKED_EVERY", "NodeProcess", "Process", "ignore_unknown"]
+
+# If a limit interrupts a step that has this many outcomes, the verdict names its handler.
+_MANY_OUTCOMES = 100
 
 
 class NodeProcess(NodeFaults):
@@ -156,11 +160,17 @@ class NodeProcess(NodeFaults):
         """
         runs = [first]
         pending = other_picks(first.options, first.picks, 0, event.choosing)
-        while pending:
-            picks = pending.pop()
-            run = self._run_checked(state, event, name, picks)
-            runs.append(run)
-            pending += other_picks(run.options, run.picks, len(picks), event.choosing)
+        try:
+            while pending:
+                picks = pending.pop()
+                run = self._run_checked(state, event, name, picks)
+                runs.append(run)
+                pending += other_picks(run.options, run.picks, len(picks), event.choosing)
+        except OutOfBudget:
+            if len(runs) >= _MANY_OUTCOMES:
+                count = f"over {len(runs):,} outcomes"
+                name_interrupted_work(f"{self._where(name)} had {count} in one step")
+            raise
         runs.sort(key=attrgetter("picks"))
         return runs
 

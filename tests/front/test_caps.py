@@ -1,17 +1,18 @@
 """The cap on time holds in every phase of a check, and the output says what it has cut short."""
 
-import json
+import re
 from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
 
-from happysim import Broken
+from happysim import Broken, Node, World, action, always, explore
 from happysim.front.reporting import reporter, trace_commands
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
 from happysim.runner.time_shares import TimeShares
-from happysim.sandbox import cap
+from happysim.sandbox import cap, watchdog
+from happysim.search.liveness.graph_search import GraphSearch
 from happysim.search.shrinking.delta_debugger import DeltaDebugger
 from happysim.spec import budget as budgets
 from happysim.spec.scenario import scenario_of
@@ -53,6 +54,34 @@ class Dice(Node):
 def test_sum(world):
     return world["dice"].total >= 0
 """
+LASSO_BESIDE_WIDE_STEP = """
+from happysim import Node, World, action, eventually
+
+class Walker(Node):
+    path: str = ""
+    bit: int = 0
+    done: bool = False
+
+    @action(when=lambda self: not self.path)
+    def begin(self, host):
+        self.path = host.choose(["loop", "."])
+
+    @action(when=lambda self: self.path == "loop")
+    def spin(self, host):
+        self.bit ^= 1
+
+    @action(when=lambda self: 0 < self.path.count(".") < 8)
+    def walk(self, host):
+        self.path += "."
+
+    @action(when=lambda self: len(self.path) == 8 and not self.done)
+    def roll(self, host):
+        self.done = sum(host.choose(range(6)) for _ in range(30)) >= 0
+
+@eventually(lambda: World.of(Walker("a")))
+def test_done(world):
+    return world["a"].done
+"""
 
 
 @pytest.fixture
@@ -81,8 +110,9 @@ def checked(project, model, *options):
     return said, " ".join(f"{said.out} {said.err}".split())
 
 
-@pytest.mark.slow
-def test_the_cap_ends_one_step_of_countless_short_calls(project, clock, monkeypatch):
+@pytest.fixture
+def slow_handlers(clock, monkeypatch):
+    """Let each call of a handler take 10 ms on the `clock`."""
     run_once = NodeProcess._run_once
 
     def slowly(*arguments):
@@ -90,10 +120,73 @@ def test_the_cap_ends_one_step_of_countless_short_calls(project, clock, monkeypa
         return run_once(*arguments)
 
     monkeypatch.setattr(NodeProcess, "_run_once", slowly)
-    said, text = checked(project, WIDE_STEP, "--json")
-    (result,) = json.loads(said.out)["results"]
-    assert (result["status"], result["details"]["budget"]["capped"]) == ("passed", True)
-    assert "CPU seconds for each budget cut this search" in text
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("slow_handlers")
+def test_a_search_that_spends_its_cap_on_one_step_is_inconclusive(project):
+    said, text = checked(project, WIDE_STEP)
+    assert said.code == 3
+    assert re.search(r"Dice.roll.* had over [\d,]+ outcomes in one step", text)
+    assert "may be infinite" not in text
+
+
+@pytest.mark.parametrize(
+    ("work", "turn_began", "is_stalled"), [(0.01, 0.1, True), (0.01, 0.9, False), (0.5, 0.1, False)]
+)
+def test_a_capped_search_is_a_sample_unless_one_turn_took_its_time(
+    clock, work, turn_began, is_stalled
+):
+    budget = budgets.Budget(BUDGET)
+    clock.now = turn_began * budget.cap_seconds
+    budget.decide(int(work * budget.limit), list, lambda: budgets.Outlook.UNCLEAR)
+    clock.now = 1.1 * budget.cap_seconds
+    assert budget.has_stalled() is is_stalled
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("slow_handlers")
+def test_the_cap_loses_no_lasso_of_the_explored_graph(project):
+    said, text = checked(project, LASSO_BESIDE_WIDE_STEP)
+    assert said.code == 1
+    assert "spin" in text
+
+
+@pytest.mark.slow
+def test_a_graph_that_the_cap_leaves_unchecked_is_inconclusive(project, clock, monkeypatch):
+    monkeypatch.setattr(GraphSearch, "_look_for_lasso", endless(clock))
+    monkeypatch.setattr(watchdog, "running_in", lambda *_: None)  # It is not the user's code.
+    monkeypatch.setattr(budgets.Budget, "has_stalled", lambda _: False)
+    said, text = checked(project, LASSO_BESIDE_WIDE_STEP.replace("range(30)", "range(1)"))
+    assert said.code == 3
+    assert "were not checked" in text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("catcher", ["handler", "property"])
+def test_user_code_cannot_swallow_the_cap(clock, catcher):
+    def fails(place):
+        try:
+            if place == catcher and not clock.now:
+                endless(clock)()
+        except BaseException:
+            return True
+        return False
+
+    class Worker(Node):
+        failed: bool = False
+
+        @action
+        def work(self, host):
+            self.failed = fails("handler")
+
+    @always(lambda: World.of(Worker("a"), allows=["state"]))
+    def never_fails(world):
+        return not (world["a"].failed or fails("property"))
+
+    report = explore(never_fails.scenario, never_fails, budget=budgets.Budget(BUDGET))
+    assert report[never_fails].unknown
+    assert report.stopped == "budget"
 
 
 @pytest.mark.parametrize(

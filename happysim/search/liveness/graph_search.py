@@ -309,9 +309,13 @@ class GraphSearch(TemporalTurns):
 
     def take_last_findings(self) -> None:
         """Check the graph once more, after it has stopped growing."""
-        if not (self._is_checked or self.search.found or self.found or self.stopped == "memory"):
-            self._is_checked = True
+        if self._is_checked or self.search.found or self.found or self.stopped == "memory":
+            return
+        if self.stopped == "interrupt":  # `_expand` may have been cut short.
+            self._note_single_steps()
+        if not self.search.found:
             self._look_for_lasso()
+        self._is_checked = True
 
     # -- the budget ------------------------------------------------------------------------------
 

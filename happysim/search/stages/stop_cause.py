@@ -36,5 +36,5 @@ def with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
     # These are not the end of a sample, so a pass by `unknown_passes` must mention them.
     warnings = ["a worker process died"] if cause == "worker" else []
     if isinstance(hang := watchdog.during, Hang):
-        warnings.append(Note(NoteKind.WARNING, "a call did not return", detail=hang))
+        warnings.append(Note(NoteKind.WARNING, hang.warning, detail=hang))
     return replace(report, verdicts=verdicts, stopped=cause, warnings=(*report.warnings, *warnings))

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from happysim.model.external_control import children_stopped
-from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
+from happysim.sandbox.watchdog import Hang, OutOfBudget, Stall, Watchdog, interruptible
 from happysim.search.checked_search import Progress
 from happysim.search.jobs import search
 from happysim.search.stages.coverage import tracing_handlers
@@ -90,6 +90,8 @@ def search_under_watchdog(
     assert report is not None
     if budget is not None and watchdog.ended == "budget":
         budget.stop_at_cap()
+        if budget.has_stalled() and not isinstance(watchdog.during, Hang):
+            watchdog.during = Stall(watchdog.during or "a few steps took most of its time")
     return EndedSearch(
         scenario, properties, bounds, progress, report, watchdog, clocks, branches, starts
     )
