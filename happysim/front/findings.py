@@ -13,13 +13,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 from happysim.errors import HappysimError, ScheduleError
-from happysim.front.discovery.source_files import KEPT_FOLDER, TRACE_FOLDER, trace_files
+from happysim.front.discovery.saved_traces import with_loaded_names
 from happysim.front.reporting.drawn_findings import DrawnFindings
 from happysim.front.reporting.long_summary import ListedFinding, LongSummary
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.rows import first_line_of
 from happysim.front.reporting.trace_commands import Origin
+from happysim.front.saved_runs import SavedRuns
 from happysim.runner.series import Finding, Series
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.watchdog import Watchdog, interruptible
@@ -31,6 +32,7 @@ from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Holds
 from happysim.step.call_limit import is_hang
 from happysim.trace.file.apply_renames import renamed
+from happysim.trace.file.format import Trace
 from happysim.trace.file.storage import read
 from happysim.trace.needed_faults import faults_of_trace, needs_other_faults
 from happysim.trace.replay import replay
@@ -116,11 +118,13 @@ class Entry:
 
 
 class _SavedTrace(NamedTuple):
+    """A trace whose replay has violated the properties that it `fails`."""
+
     path: Path
     steps: int
     reason: str
     faults: InjectedFaults
-    prop: Property
+    fails: Collection[Property]
 
 
 @dataclass
@@ -130,7 +134,8 @@ class Findings:
     Attributes:
         knows_saved: Whether the saved traces are replayed first, so that a finding is new or known.
         entries: By group, name and kind. Those of one key differ in their faults.
-        gone: The traces from before the check that no longer fail.
+        gone: The traces from before the check whose bugs are gone.
+        replayed: The traces whose result it knows. The front end must replay the others.
         notes: Why the entries may be incomplete.
         drawn: By group. The front end adds the diagrams that it draws itself.
     """
@@ -139,23 +144,35 @@ class Findings:
     knows_saved: bool = True
     entries: dict[Hashable, list[Entry]] = field(default_factory=dict)
     gone: list[Path] = field(default_factory=list)
+    replayed: set[Path] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
     drawn: dict[Hashable, DrawnFindings] = field(default_factory=lambda: defaultdict(DrawnFindings))
     _known: dict[Hashable, list[_SavedTrace]] = field(default_factory=dict)
+    # The traces that fail, but not as they were saved.
+    _changed: dict[Hashable, list[_SavedTrace]] = field(default_factory=dict)
     # The entry of each finding, and the run by which that was decided.
     _placed: dict[Finding, tuple[Entry, Broken | None]] = field(default_factory=dict)
     _overflowed: set[str] = field(default_factory=set)
 
-    @property
-    def has_new(self) -> bool:
-        """Whether some finding is not known."""
+    def has_new(self, expected: Collection[Property]) -> bool:
+        """Return whether a finding is not known, or a saved trace fails in a way that is not.
+
+        The violations of the `expected` properties do not count.
+        """
+        changed = (
+            t for key, traces in self._changed.items() if key not in self._known for t in traces
+        )
+        if any(prop not in expected for trace in changed for prop in trace.fails):
+            return True
         return any(not entry.is_known for entry in self._all_entries())
 
     def failing_traces(self, properties: Collection[Property]) -> list[Path]:
         """Return the shortest saved trace of each kind that still violates one of `properties`."""
-        return [
-            shortest.path for shortest, *_ in self._known.values() if shortest.prop in properties
-        ]
+        paths = []
+        for traces in (*self._known.values(), *self._changed.values()):
+            failing = [trace for trace in traces if any(prop in properties for prop in trace.fails)]
+            paths += [trace.path for trace in failing[:1]]
+        return paths
 
     def _all_entries(self) -> list[Entry]:
         return [entry for entries in self.entries.values() for entry in entries]
@@ -166,36 +183,42 @@ class Findings:
 
     def replay_saved(
         self,
-        root: Path,
-        folder: Path | None,
+        saved: SavedRuns,
         searches: Sequence[tuple[Search, Hashable]],
         check_seconds: float,
     ) -> None:
-        """Replay the saved traces of `searches`, each of which comes with its group.
+        """Replay the `saved` traces of `searches`, each of which comes with its group.
 
-        The traces are in the usual folders of the project at `root`, or in `folder`. They get a
-        part of the `check_seconds`.
+        They get a part of the `check_seconds`.
         """
         watchdog = Watchdog(max(_REPLAY_SECONDS_MIN, _REPLAY_SHARE * check_seconds), None)
         try:
             with watchdog, interruptible():
-                for path in _saved_traces(root, folder):
-                    self._replay(path, root, searches)
+                for path in saved.bases:
+                    self._replay(path, saved, searches)
         except KeyboardInterrupt:
             if watchdog.ended is None:
                 raise
             self.notes.append("the time for the saved traces ran out, so a new finding may be old")
 
-    def _replay(self, path: Path, root: Path, searches: Sequence[tuple[Search, Hashable]]) -> None:
+    def _replay(
+        self, file: Path, saved: SavedRuns, searches: Sequence[tuple[Search, Hashable]]
+    ) -> None:
+        is_below = saved.root == Path.cwd() and file.is_relative_to(saved.root)
+        path = file.relative_to(saved.root) if is_below else file
+        base = saved.bases[file]
         try:
             trace = read(path)
-            current = renamed(trace, root)
-            place = current.prop.partition(":")[0], current.scenario
-            searches = [(search, group) for search, group in searches if _place_of(search) == place]
+            current = renamed(trace, base)
+            loaded = [_as_loaded(current, base, search) for search, _ in searches]
+            searches = [pair for pair, own in zip(searches, loaded, strict=True) if own]
             if not searches or trace.raises_caught_assertions:  # That is only a warning.
                 return
+            own = next(filter(None, loaded))
+            if own != current or base != saved.root:
+                trace = own
             # These searches have no fixtures, so their bugs need none.
-            replayed = replay(replace(trace, test=""), root)
+            replayed = replay(replace(trace, test=""), saved.root)
         except HappysimError as error:
             self.notes.append(f"{path} was not replayed, so its bug is not known: {error}")
             return
@@ -203,27 +226,36 @@ class Findings:
             return
         for search, group in searches:
             if (prop := _property_of(replayed, search)) is not None:
-                self._add_saved(path, replayed, prop, group)
+                fails = search.properties if replayed.prop.sort is Sort.NO_RAISE else [prop]
+                self._add_saved(path, replayed, fails, group)
+                self.replayed.add(file)
                 return
 
-    def _add_saved(self, path: Path, replayed: Replayed, prop: Property, group: Hashable) -> None:
+    def _add_saved(
+        self, path: Path, replayed: Replayed, fails: Sequence[Property], group: Hashable
+    ) -> None:
         if replayed.is_gone:
             self.gone.append(path)
-            return
-        if not replayed.broken or replayed.finds_other_failure:
+        elif not replayed.broken or replayed.finds_other_failure:
             self.notes.append(f"{path}: another failure comes first, and may hide its bug")
+        if not replayed.broken:
             return
         verdict = verdict_of(replayed)
         assert isinstance(verdict, Broken)
-        failed = verdict.of if verdict.of.sort is Sort.NO_RAISE else prop
+        if replayed.is_gone:
+            self.notes.append(f"{path} now fails in another way: {first_line_of(verdict.reason)}")
+        failed = verdict.of if verdict.of.sort is Sort.NO_RAISE else fails[0]
         key = _key_of(group, failed, kind_of_verdict(verdict))
+        faults = InjectedFaults()
         if is_hang(verdict.reason):
-            key, faults = (group, JobOutcome.HUNG), InjectedFaults()
-        else:
+            key = group, JobOutcome.HUNG
+        elif not replayed.finds_other_failure:
             faults = faults_of_trace(replayed, verdict)
-        known = self._known.setdefault(key, [])
-        known.append(_SavedTrace(path, len(verdict.schedule), verdict.reason, faults, prop))
-        known.sort(key=lambda saved: saved.steps)
+        traces = (self._changed if replayed.finds_other_failure else self._known).setdefault(
+            key, []
+        )
+        traces.append(_SavedTrace(path, len(verdict.schedule), verdict.reason, faults, fails))
+        traces.sort(key=lambda saved: saved.steps)
 
     def take(self, series: Series, source: Source, seconds: float | None) -> None:
         """Add the findings of `series`, and save those without a trace. Shrink for `seconds`."""
@@ -423,24 +455,16 @@ def _has_just(verdict: Broken | Holds, faults: InjectedFaults) -> bool:
     return own.includes(faults) and faults.includes(own)
 
 
-def _saved_traces(root: Path, folder: Path | None) -> list[Path]:
-    """Return the traces of the project at `root` and of `folder`, each once."""
-    base = Path() if root == Path.cwd() else root
-    folders = filter(None, (base / KEPT_FOLDER, base / TRACE_FOLDER, folder))
-    paths = (path for each in folders if each.is_dir() for path in trace_files(each))
-    unique: dict[Path, Path] = {}
-    for path in paths:
-        unique.setdefault(path.resolve(), path)
-    return [*unique.values()]
-
-
 def _key_of(group: Hashable, prop: Property, kind: str) -> Hashable:
     return group, JobOutcome.FOUND, invariant_of(prop.name), kind
 
 
-def _place_of(search: Search) -> tuple[str, str]:
-    """Return the module of the properties of `search`, and its scenario, as a trace names them."""
-    return search.home.__name__ if search.home else "", search.scenario.name
+def _as_loaded(trace: Trace, base: Path, search: Search) -> Trace | None:
+    """Return `trace` `with_loaded_names`, or None if it does not belong to `search`."""
+    home = search.home.__name__ if search.home else ""
+    trace = with_loaded_names(trace, base, search.scenario, home)
+    is_own = trace.prop.partition(":")[0] == home and trace.scenario == search.scenario.name
+    return trace if is_own else None
 
 
 def _property_of(replayed: Replayed, search: Search) -> Property | None:

@@ -14,11 +14,13 @@ from pathlib import Path
 
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
-from happysim.front.discovery.source_files import KEPT_FOLDER, TRACE_FOLDER, trace_files
+from happysim.front.discovery.saved_traces import saved_traces, with_loaded_names
+from happysim.front.discovery.source_files import TRACE_FOLDER
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.spec.bounded_proof import BoundedProof, bounded_proof_of, no_proof
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Verdict
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.format import Trace
@@ -28,29 +30,52 @@ from happysim.trace.file.storage import read
 
 
 class SavedRuns:
-    """The traces of the project at `root`: in its usual folders, in `folder`, and `others`.
+    """The traces for a check of `files` in `root`: in the usual folders, in `folder`, and `others`.
 
     New traces are saved in `folder`, by default `TRACE_FOLDER`.
     """
 
-    def __init__(self, root: Path, folder: Path | None, others: Iterable[Path] = ()) -> None:
+    def __init__(
+        self, root: Path, folder: Path | None, files: Iterable[Path], others: Iterable[Path] = ()
+    ) -> None:
         self.root = root
         self.folder = root / (folder or TRACE_FOLDER)
-        self._folders = [root / name for name in (KEPT_FOLDER, folder, TRACE_FOLDER) if name]
+        self._files = [*dict.fromkeys(files)]
         self._others = [*others]
+
+    @cached_property
+    def bases(self) -> dict[Path, Path]:
+        """The path of each trace, and the folder in which the check that saved it ran."""
+        found = dict.fromkeys(self._others, self.root)
+        found |= saved_traces(self.root, self.folder, self._files)
+        unique = {path.resolve(): path for path in found}
+        return {path: found[path] for path in unique.values()}
 
     @cached_property
     def traces(self) -> dict[Path, Trace]:
         """The traces by their paths, with today's names. They are read once."""
-        listed = [path for folder in self._folders for path in trace_files(folder)]
-        unique = {path.resolve(): path for path in (*self._others, *listed)}
         traces = {}
-        for path in unique.values():
+        for path, base in self.bases.items():
             try:
-                traces[path] = renamed(read(path), self.root)
+                traces[path] = renamed(read(path), base)
             except HappysimError:
                 continue  # It names no property. Its replay reports the error.
         return traces
+
+    def has_name_of(self, scenario: Scenario) -> bool:
+        """Return whether a trace is of a scenario, in any module, with the name of `scenario`."""
+        name = scenario.name.partition(":")[2]
+        return any(trace.scenario.partition(":")[2] == name for trace in self.traces.values())
+
+    def of_property(self, home: str, scenario: Scenario) -> dict[Path, Trace]:
+        """Return the traces of the property `home` over `scenario`, with this process's names."""
+        module, _, name = home.partition(":")
+        traces = {
+            path: with_loaded_names(trace, self.bases[path], scenario, module)
+            for path, trace in self.traces.items()
+            if trace.prop.partition(":")[2] == name
+        }
+        return {path: trace for path, trace in traces.items() if trace.prop == home}
 
     def compared(self, report: Report, test: str = "") -> Report:
         """Return `report`, in which each bounded proof names the saved runs that leave it.
@@ -83,10 +108,8 @@ class SavedRuns:
         """Yield the path and the excess of each saved run of `prop` that leaves `proof`."""
         if not self.traces:
             return
-        home = home_of(prop)
-        for path, trace in self.traces.items():
-            is_of_property = trace.prop == home and (not test or trace.test == test)
-            if is_of_property and (excess := _excess(trace, proof)):
+        for path, trace in self.of_property(home_of(prop), prop.scenario).items():
+            if (not test or trace.test == test) and (excess := _excess(trace, proof)):
                 yield f"{short_path(path)}: {excess}"
 
 

@@ -21,7 +21,7 @@ from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.trace_commands import quoted
 from happysim.front.saved_runs import SavedRuns
-from happysim.model.note import info
+from happysim.model.note import UnfinishedReplay, info
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.cap import Cap, CutShort
 from happysim.sandbox.watchdog import capped
@@ -31,9 +31,9 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.spec.witness import INCONCLUSIVE
 from happysim.trace.bug_search import Effort
-from happysim.trace.file.format import Trace
+from happysim.trace.file.format import ClassName, Trace
 from happysim.trace.file.record import home_of, own_arguments
-from happysim.trace.file.storage import newest_first, read
+from happysim.trace.file.storage import newest_first
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
@@ -48,10 +48,10 @@ Replay = Callable[[Trace, Path, Effort, SharedSearch], Replayed]
 
 
 class _SavedRun(NamedTuple):
-    """The trace at `path`, which names `prop` as `home`."""
+    """The `trace` of `prop` at `path`, with the names that this process uses."""
 
     prop: Property
-    home: str
+    trace: Trace
     path: Path
 
 
@@ -68,12 +68,14 @@ class SavedViolations:
         self._tests = tests
         self._replay = replay
 
-    def on_saved_steps(self, search: Search, seconds_left: float) -> dict[Property, Verdict]:
+    def on_saved_steps(
+        self, search: Search, seconds_left: float, replayed: Collection[Path] = ()
+    ) -> dict[Property, Verdict]:
         """Return the verdicts that the saved steps give on properties of `search`.
 
-        `seconds_left` are those of a long check.
+        `seconds_left` are those of a long check, which has `replayed` some traces already.
         """
-        runs = [*self._runs_of(search)]
+        runs = [run for run in self._runs_of(search) if run.path not in replayed]
         if not runs:
             return {}
         verdicts: dict[Property, Verdict] = {}
@@ -104,20 +106,18 @@ class SavedViolations:
 
     def _runs_of(self, search: Search) -> Iterator[_SavedRun]:
         """Yield the saved runs of the properties of `search`, the newest of each first."""
-        traces = {
-            path: trace
-            for path, trace in self._saved.traces.items()
-            if trace.scenario == search.scenario.name
-            and (not self._tests or trace.test in self._tests)
-        }
         properties = _meant_to_pass(search)
-        if not traces or not properties:  # `home_of` scans all loaded modules.
+        # `home_of` scans all loaded modules.
+        if not properties or not self._saved.has_name_of(search.scenario):
             return
         for prop in (no_handler_raises(search.scenario), *properties):
             home = home_of(prop)
+            traces = self._saved.of_property(home, prop.scenario)
             for path in newest_first(traces):
-                if traces[path].prop == home and _is_of(traces[path], prop):
-                    yield _SavedRun(prop, home, path)
+                trace = traces[path]
+                is_wanted = not self._tests or trace.test in self._tests
+                if is_wanted and trace.scenario == search.scenario.name and _is_of(trace, prop):
+                    yield _SavedRun(prop, trace, path)
 
     def _replay_all(
         self,
@@ -148,14 +148,14 @@ class SavedViolations:
         """Return the counterexample that a replay of `run` finds, or None."""
         try:
             # The fixtures of the running test are those of the property.
-            bound = replace(read(run.path), bound=run.prop)
+            bound = replace(run.trace, bound=run.prop)
             replayed = self._replay(bound, self._saved.root, effort, shared)
         except HappysimError:
             return None  # The trace is stale, and the search that follows does not need it.
         # In a list, the trace may be of the item that had the place of the property.
         failed = replayed.prop
         is_own = failed.function is run.prop.function or failed.sort is Sort.NO_RAISE
-        if not replayed.broken or not (is_own or failed.name == run.home.partition(":")[2]):
+        if not replayed.broken or not (is_own or failed.name == run.trace.prop.partition(":")[2]):
             return None
         verdict = verdict_of(replayed)
         assert isinstance(verdict, Broken)
@@ -206,7 +206,11 @@ def _unfinished(prop: Property, path: Path, seconds: float) -> Unknown:
         f"its saved run may still fail: the replay was stopped after {seconds:.0f} s; "
         f"finish it with `{_replay_command(path)}`, and delete the trace if it passes"
     )
-    return Unknown(prop, reason=reason, notes=(info("it was not searched", detail=INCONCLUSIVE),))
+    notes = (
+        info("it was not searched", detail=INCONCLUSIVE),
+        info(reason, detail=UnfinishedReplay()),
+    )
+    return Unknown(prop, reason=reason, notes=notes)
 
 
 def _replay_command(path: Path) -> str:
@@ -217,7 +221,15 @@ def _is_of(trace: Trace, prop: Property) -> bool:
     """Return True if `trace` has the arguments of `prop`. A simulation may add drawn arguments."""
     if trace.raises_caught_assertions:
         return False  # It belongs to a warning.
-    wanted, given = own_arguments(prop.scenario), trace.arguments
+    wanted = tuple((key, _as_named(value)) for key, value in own_arguments(prop.scenario))
+    given = trace.arguments
     if len(wanted) < len(prop.scenario.arguments) and not trace.test:
         return False  # It would be replayed without the arguments that the test supplies.
     return all(each in given for each in wanted) if trace.loose else wanted == given
+
+
+def _as_named(argument: object) -> object:
+    """Return the scenario's `argument` as a trace holds it."""
+    if isinstance(argument, type):
+        return ClassName(argument.__module__, argument.__qualname__)
+    return argument

@@ -69,6 +69,10 @@ class LostJob:
     """The `detail` of a note on `Unknown` that a job of a long check has hung or died."""
 
 
+class UnfinishedReplay:
+    """The `detail` of a note on `Unknown` that a saved run may still fail, whatever jobs find."""
+
+
 class Note(str):
     """An element of `Verdict.notes`: a sentence, with its meaning in fields.
 

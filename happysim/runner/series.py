@@ -10,7 +10,7 @@ from typing import NamedTuple
 from happysim.cluster.job_pool import DIED
 from happysim.content.plain_text import count_of
 from happysim.errors import ExternalError
-from happysim.model.note import LostJob, Note, NoteKind, info
+from happysim.model.note import LostJob, Note, NoteKind, UnfinishedReplay, info
 from happysim.runner.seeded_jobs import (
     Failure,
     Job,
@@ -242,7 +242,10 @@ class Series:
             for prop in report.undecided:
                 said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
                 reason = f"{said} in {count_of(report.runs, 'run')}; {totals.outlook}"
-                verdicts[prop] = Unknown(prop, reason=reason, notes=report[prop].notes)
+                kept = (
+                    e.text for e in report[prop].notes if isinstance(e.detail, UnfinishedReplay)
+                )
+                verdicts[prop] = Unknown(prop, reason=next(kept, reason), notes=report[prop].notes)
         warnings = [e for e in report.warnings if getattr(e, "detail", None) != _MOSTLY_UNFINISHED]
         if 2 * (unfinished := sum(totals.unfinished.values())) > totals.jobs:
             text = (

@@ -203,7 +203,7 @@ def _check_targets(options: argparse.Namespace, console: Console) -> int:
     if long is not None:
         from happysim.front.commands.check_findings import CheckFindings  # noqa: PLC0415 - as above
 
-        results.findings = CheckFindings(options, reporter, results.searches)
+        results.findings = CheckFindings(options, reporter, results.searches, results.saved_runs)
     with closing(runner):
         results.try_first_steps()
         queue = with_openings_first(results.searches)

@@ -14,6 +14,7 @@ from happysim.front.reporting.drawn_findings import DrawnFindings
 from happysim.front.reporting.long_summary import LongSummary
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.trace_commands import quoted
+from happysim.front.saved_runs import SavedRuns
 from happysim.runner.series import Series
 from happysim.spec.property import Property
 
@@ -22,18 +23,26 @@ class CheckFindings:
     """The findings of `searches`. Create it before they begin, because it replays saved traces."""
 
     def __init__(
-        self, options: argparse.Namespace, reporter: Reporter, searches: Sequence[ScenarioSearch]
+        self,
+        options: argparse.Namespace,
+        reporter: Reporter,
+        searches: Sequence[ScenarioSearch],
+        saved: SavedRuns,
     ) -> None:
         self._options = options
         self._findings = Findings(reporter, knows_saved=not options.job)
         if not (options.job or options.exitfirst):
             groups = [(each.search, each.group) for each in searches]
-            self._findings.replay_saved(Path.cwd(), options.save, groups, options.duration)
+            self._findings.replay_saved(saved, groups, options.duration)
 
     @property
-    def has_new(self) -> bool:
-        """Whether some finding is not known."""
-        return self._findings.has_new
+    def replayed(self) -> Collection[Path]:
+        """See `Findings`."""
+        return self._findings.replayed
+
+    def has_new(self, expected: Collection[Property]) -> bool:
+        """See `Findings.has_new`."""
+        return self._findings.has_new(expected)
 
     def failing_traces(self, properties: Collection[Property]) -> list[Path]:
         """See `Findings.failing_traces`."""

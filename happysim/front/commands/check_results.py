@@ -99,7 +99,7 @@ class CheckResults(Observer):
 
     def __post_init__(self) -> None:
         options = self.options
-        self.saved_runs = SavedRuns(Path.cwd(), options.save)
+        self.saved_runs = SavedRuns(Path.cwd(), options.save, self.homes.values())
         self._saved_violations = SavedViolations(self.saved_runs)
         self.time_shares = self.reporter.time_shares
         self.runner = Runner(
@@ -142,9 +142,12 @@ class CheckResults(Observer):
 
     def known_verdicts(self, queued: ScenarioSearch) -> dict[Property, Verdict]:
         """Return the verdicts of the saved traces; see `Observer`."""
-        if self.findings is not None and not self.options.exitfirst:
-            return {}  # They have replayed the traces, and a long check looks for further bugs.
-        return self._saved_violations.on_saved_steps(queued.search, self.runner.seconds_left)
+        if self.options.job and not self.options.exitfirst:
+            return {}  # It repeats one job, which must not be left out because of its own trace.
+        # A long check looks for further bugs beside those that its findings know.
+        replayed = () if self.findings is None else self.findings.replayed
+        seconds = self.runner.seconds_left
+        return self._saved_violations.on_saved_steps(queued.search, seconds, replayed)
 
     def _search_near_saved_runs(self, search: ScenarioSearch, report: Report) -> Report:
         """Return `report` with the violations near saved runs, of what it passes without a proof.

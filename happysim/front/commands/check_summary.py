@@ -95,8 +95,8 @@ class CheckSummary:
                 f"{path} still fails, but no run found it again" for path in missed
             ]
             self._report_long_check(long_summary, summary.rows)
-            has_failed = self.results.findings.has_new if self.options.new_only else bool(missed)
-            if has_failed:
+            has_new = self.results.findings.has_new(self.results.expected)
+            if has_new if self.options.new_only else missed:
                 codes.add(ResultStatus.FAILED.value)
         interrupted = self.reporter.is_interrupted or any(each.is_interrupted for each in searches)
         self._report_rest(summary.rows, reports, interrupted)

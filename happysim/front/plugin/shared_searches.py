@@ -298,9 +298,7 @@ class SharedSearches(Observer):
         if knows_saved:
             groups = [(each.search, key_of(each.items[0])) for each in queue]
             with showing_argument_warnings(config):
-                findings.replay_saved(
-                    config.rootpath, self.saved_runs.folder, groups, long.seconds_left
-                )
+                findings.replay_saved(self.saved_runs, groups, long.seconds_left)
         limit = self.failures.seconds
         runner.series = []
         if long.goes_on:
@@ -607,7 +605,8 @@ def _saved_runs_of(session: pytest.Session) -> SavedRuns:
         config = session.config
         collected = (item.path for item in session.items if item.path.suffix == ".trace")
         folder = Path(config.getoption("happysim_save"))
-        session.stash[_saved_runs] = SavedRuns(config.rootpath, folder, collected)
+        files = (item.path for item in session.items)
+        session.stash[_saved_runs] = SavedRuns(config.rootpath, folder, files, collected)
     return session.stash[_saved_runs]
 
 

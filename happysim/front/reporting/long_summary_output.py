@@ -39,7 +39,7 @@ def terminal_blocks(summary: LongSummary, screen: Screen) -> Iterator[list[str]]
             lines += _finding_lines(finding, screen)
         yield lines
     yield from _block("other failures", summary.failures, screen)
-    yield from _block("gone: these saved traces no longer fail", summary.gone, screen)
+    yield from _block("gone: these traces no longer fail as saved", summary.gone, screen)
     unchecked = [": ".join(filter(None, group)) for group in _unchecked_groups(summary)]
     yield from _block(_UNCHECKED, unchecked, screen)
     yield from _block("notes", summary.notes, screen)
@@ -135,7 +135,7 @@ def _sections(summary: LongSummary) -> Iterator[_Section]:
         ],
     )
     yield _list("Notes", summary.notes)
-    yield _list("Traces that no longer fail", summary.gone)
+    yield _list("Traces that no longer fail as saved", summary.gone)
     yield _list(f"Jobs, with the seed {summary.seed}", summary.jobs)
 
 
