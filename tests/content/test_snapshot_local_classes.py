@@ -125,6 +125,78 @@ def test_a_class_that_the_object_has_not_defined_keeps_its_identity():
     assert type(snapshot(server).copy().entry) is type(server.entry)
 
 
+@functools.cache
+def missing():
+    class Missing: ...
+
+    return Missing()
+
+
+class Maker:
+    """Each method but `plain` makes an instance of a class that a copy would not preserve."""
+
+    def plain(self):
+        class Made:
+            """A text."""
+
+        return Made()
+
+    def renamed(self):
+        made = self.plain()
+        type(made).__name__ = "Vote"
+        return made
+
+    def annotated(self):
+        class Made:
+            count: int = 0
+
+        return Made()
+
+    def with_registry(self):
+        class Made(Cancellable):
+            def cancel(self): ...
+
+        Made.register(int)
+        return Made()
+
+    def as_dataclass(self):
+        @dataclasses.dataclass(eq=False)
+        class Made: ...
+
+        return Made()
+
+    def cached(self):
+        return missing()
+
+    def like_a_global(self):
+        return type(UNSET)()
+
+
+UNSET = Maker().plain()
+
+
+@pytest.mark.parametrize(
+    "method", ["renamed", "annotated", "with_registry", "as_dataclass", "cached", "like_a_global"]
+)
+def test_a_class_is_not_copied_if_the_copy_would_differ(method):
+    maker = Maker()
+    maker.made = getattr(maker, method)()
+    assert type(snapshot(maker).copy().made) is type(maker.made)
+
+
+def test_what_code_does_to_a_copied_class_is_kept():
+    maker = Maker()
+    maker.made = maker.plain()
+    copy = snapshot(maker).copy()
+    assert type(copy.made) is not type(maker.made)
+    assert copy.made.__doc__ == "A text."
+
+    type(copy.made).__doc__ = "Another text."
+    assert snapshot(copy).copy().made.__doc__ == "Another text."
+    type(copy.made).__name__ = "Vote"
+    assert type(snapshot(copy).copy().made).__name__ == "Vote"
+
+
 class Flags:
     def __init__(self):
         class Flag:
@@ -161,11 +233,19 @@ def as_dataclass():
     return Handle(1)
 
 
+def as_dataclass_without_eq():
+    @dataclasses.dataclass(eq=False)
+    class Handle:
+        due: int
+
+    return Handle(1)
+
+
 def as_named_tuple():
     return collections.namedtuple("Handle", "due")(1)
 
 
-@pytest.mark.parametrize("make", [as_dataclass, as_named_tuple])
+@pytest.mark.parametrize("make", [as_dataclass, as_dataclass_without_eq, as_named_tuple])
 def test_the_error_names_a_class_that_is_not_copied(make):
     class Holder:
         def __init__(self, name):

@@ -4,37 +4,52 @@ Each call of such a method makes a new class, so equal states would differ if cl
 by identity. In a tree, an instance has an empty *template* as its class, and its real class as the
 attribute `__class__`, with all that the body of that class has defined.
 
-A copy is not the original, so a class is copied only if no code is likely to notice: its function
-does nothing with it but call it and use its attributes, and its instances have no `__eq__`.
+A copy is not the original, so only a plain class is copied:
+
+- a method of an object in the snapshot defines it, and only calls it or uses its attributes;
+- no global of that method's module, and no attribute of its class, is an instance of it;
+- it has only methods, ordinary attributes, slots and a docstring, and no `__eq__`.
+
+Any other class is shared. If each run of a handler makes it again, the determinism check names it.
 """
 
 from __future__ import annotations
 
 import inspect
 import sys
-from abc import ABCMeta
+from abc import ABCMeta, _get_dump  # type: ignore[attr-defined]
 from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache
-from types import CodeType
+from types import CodeType, FunctionType
 from typing import Any
-from weakref import WeakKeyDictionary, WeakSet
+from weakref import WeakSet
 
-from happysim.content.snapshots.identity_use import functions_of
 from happysim.content.snapshots.tree import CELL, Tree
 from happysim.sandbox.cpython import base_in_c, instructions, nested_code
-from happysim.sandbox.intercept import sandboxed
 
 CLASS_ATTRIBUTE = "__class__"
 # What the compiler adds to a class on some versions of Python, and no behaviour depends on.
-_OF_COMPILER = ("__annotat", "__firstlineno__", "__static_attributes__", "__classdictcell__")
+_OF_COMPILER = frozenset({"__firstlineno__", "__static_attributes__", "__classdictcell__"})
+# Where Python keeps annotations. Reading those of a class that has none leaves them empty.
+_OF_ANNOTATIONS = "__annotat"
+# The only special attributes, other than methods, that a copy preserves.
+_PLAIN_ATTRIBUTES = _OF_COMPILER | {
+    "__abstractmethods__",
+    "__dict__",
+    "__doc__",
+    "__module__",
+    "__slots__",
+    "__weakref__",
+}
 # These methods compare classes, or would run for each copy.
-_NOT_COPIED = frozenset({"__eq__", "__lt__", "__le__", "__gt__", "__ge__", "__del__"})
+_NOT_COPIED = frozenset(
+    {"__eq__", "__lt__", "__le__", "__gt__", "__ge__", "__del__", "__init_subclass__"}
+)
 _OF_ATTRIBUTE = ("LOAD_ATTR", "LOAD_METHOD", "STORE_ATTR")
 # Where the `PUSH_NULL` of a call is, relative to the instruction that loads the callee.
 _NULL_OFFSET = 1 if sys.version_info >= (3, 13) else -1
 _TEMPLATES: WeakSet[type] = WeakSet()
-# The template of each copy.
-_COPIES: WeakKeyDictionary[type, type] = WeakKeyDictionary()
+_COPIES: WeakSet[type] = WeakSet()
 
 
 def is_local(kind: type) -> bool:
@@ -45,39 +60,65 @@ def is_local(kind: type) -> bool:
 def template_of(kind: type, holders: Iterable[type]) -> type | None:
     """Return the template of the local class `kind`, or None if it is shared and not copied.
 
-    It is copied only if the code of one of the classes `holders` defines it. One that a scenario or
+    It is copied only if a method of one of the classes `holders` defines it. One that a scenario or
     a test defines is made once, and other nodes may know it.
     """
-    if kind in _COPIES:
-        return _COPIES[kind]
+    if not (kind in _COPIES or any(_is_private(kind, holder) for holder in holders)):
+        return None
+    if not _is_plain(kind):
+        return None
     name = kind.__module__, kind.__qualname__
-    if not any(name in _private_classes(holder) for holder in holders):
-        return None
-    spaces = [vars(base) for base in kind.__mro__[:-1]]
-    if base_in_c(kind) is not object or any(_NOT_COPIED & space.keys() for space in spaces):
-        return None
-    if any("__init_subclass__" in space for space in spaces):
-        return None
     slots = vars(kind).get("__slots__")
     if slots is not None:
         slots = (slots,) if isinstance(slots, str) else tuple(slots)
     return _template(type(kind), name, kind.__bases__, slots)
 
 
+def _is_private(kind: type, holder: type) -> bool:
+    """Return whether a method of `holder` defines `kind`, and no constant is an instance of it."""
+    method = _defining_methods(holder).get((kind.__module__, kind.__qualname__))
+    if method is None:
+        return False
+    spaces = [method.__globals__, *map(vars, holder.__mro__)]
+    return not any(type(value) is kind for space in spaces for value in space.values())
+
+
+def _is_plain(kind: type) -> bool:
+    """Return whether a template and `members_of` preserve all that `kind` has."""
+    if base_in_c(kind) is not object or kind.__name__ != kind.__qualname__.rpartition(".")[2]:
+        return False
+    if any(_NOT_COPIED & vars(base).keys() for base in kind.__mro__[:-1]):
+        return False
+    if isinstance(kind, ABCMeta) and _get_dump(kind)[0]:  # It has registered subclasses.
+        return False
+    return all(_is_plain_member(name, member) for name, member in vars(kind).items())
+
+
+def _is_plain_member(name: str, member: object) -> bool:
+    if name.startswith(_OF_ANNOTATIONS):
+        return not member
+    if not name.startswith("__") or name in _PLAIN_ATTRIBUTES:
+        return True
+    return isinstance(member, FunctionType | classmethod | staticmethod | property)
+
+
 def members_of(kind: type, template: type) -> dict[str, Any]:
     """Return the attributes that `kind` has beyond its `template`."""
-    return {
+    members = {
         name: member
         for name, member in vars(kind).items()
-        if name not in vars(template) and not name.startswith(_OF_COMPILER)
+        if not (name in vars(template) or name in _OF_COMPILER or name.startswith(_OF_ANNOTATIONS))
     }
+    if (docstring := vars(kind).get("__doc__")) is not None:
+        members["__doc__"] = docstring
+    return members
 
 
 def empty_copy(template: type) -> type:
     """Return a new class like `template`."""
     name = template.__module__, template.__qualname__
     made = _empty_class(type(template), name, template.__bases__, vars(template).get("__slots__"))
-    _COPIES[made] = template
+    _COPIES.add(made)
     return made
 
 
@@ -111,15 +152,23 @@ def _empty_class(
 
 
 @lru_cache(maxsize=4096)
-def _private_classes(holder: type) -> frozenset[tuple[str, str]]:
-    """Return the module and the name of each class that the code of `holder` defines and keeps."""
-    return frozenset(
-        (function.__globals__.get("__name__", ""), body.co_qualname)
-        for function in sandboxed(None, functions_of, holder)
-        for code in nested_code(function.__code__)
+def _defining_methods(holder: type) -> dict[tuple[str, str], FunctionType]:
+    """Map the module and name of each class that a method of `holder` keeps to that method.
+
+    A function outside a class, or behind a wrapper, may be cached or have other callers.
+    """
+    members = [member for base in holder.__mro__ for member in vars(base).values()]
+    members += [
+        member.__func__ for member in members if type(member) in (classmethod, staticmethod)
+    ]
+    return {
+        (method.__globals__.get("__name__", ""), body.co_qualname): method
+        for method in members
+        if type(method) is FunctionType
+        for code in nested_code(method.__code__)
         for body in code.co_consts
         if _is_class_body(body) and _keeps_to_itself(code, body.co_name)
-    )
+    }
 
 
 def _is_class_body(constant: object) -> bool:
