@@ -38,6 +38,7 @@ from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import ATOMS, attributes_of, names_in, slots_of
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
 
 _T = TypeVar("_T")
@@ -57,28 +58,30 @@ _OUR_ATTRIBUTES = {HANDLES.attribute, "__wrapped__"}
 # A dataclass's `__repr__` is wrapped by a recursion guard, which has a set of running calls.
 _WRAPPERS_OF_REPR = dataclasses.__file__, reprlib.__file__
 _OURS = "happysim."
-# Standard classes that write to their own attributes in a mere read, with those attributes. In a
-# user's subclass they are as opaque as in the class itself, and only the added ones are compared.
+# Standard classes that write to their own attributes in a mere read, with those attributes. All
+# other attributes of a user's subclass are compared.
 _OF_STANDARD_BASES: dict[type, Collection[str]] = {
-    logging.Logger: vars(logging.Logger("")),
+    logging.Logger: ("_cache",),
     PurePath: slots_of(PurePath),
 }
-# In `allows=`, this and the name of a place exempt only that place.
-ONE_PLACE = "state:"
-
-
-class Place(NamedTuple):
-    """A variable outside a node's fields: its `name` for `allows=`, and its `text` for errors."""
-
-    name: str
-    text: str
 
 
 class Change(NamedTuple):
-    """A change to `place`, which the methods of the class `kind` reach."""
+    """A change to `place`, which the methods of the class `kind` reach. `name` is for `allows=`."""
 
     kind: type
     place: Place
+    name: str
+
+
+@dataclasses.dataclass
+class _AttributeNames:
+    """The getter that detects attributes which are added to the class `kind`."""
+
+    kind: type
+
+    def __call__(self) -> list[str]:
+        return list(_attributes(self.kind))
 
 
 # For each variable: a function that reads its current value.
@@ -99,8 +102,11 @@ class HiddenState:
         self, kinds: Collection[type], ownership: Ownership, allows: Collection[str]
     ) -> None:
         self.kinds, self._ownership = tuple(kinds), ownership
-        self._allows = allows
+        self._allowed = [
+            word.removeprefix(ONE_PLACE) for word in allows if word.startswith(ONE_PLACE)
+        ]
         self._places = {kind: places_of(kind, ownership) for kind in kinds}
+        self._all_places = [place for places in self._places.values() for place in places]
         self._before = {kind: self._summaries(kind) for kind in self._places}
         self.guards_steps = False
         self._undo: list[Undo] | None = None
@@ -114,15 +120,28 @@ class HiddenState:
     def _summaries(self, kind: type) -> dict[Place, Any]:
         left = [_PARTS_MAX]
         values = [
-            (place, look())
-            for place, look in self._places[kind].items()
-            if ONE_PLACE + place.name not in self._allows
+            (place, value) for place, value in self._variables(kind) if not self._is_allowed(place)
         ]
         # Functions, classes and modules are ignored, because a module may be imported lazily.
         return {
             place: None if type(value) in _CODE else _summary(value, left, self._ownership)
             for place, value in values
         }
+
+    def _variables(self, kind: type) -> Iterator[tuple[Place, Any]]:
+        """Yield each place that `kind` reaches with its value, or with True for a new attribute."""
+        places = self._places[kind]
+        for place, look in places.items():
+            if not isinstance(look, _AttributeNames):
+                yield place, look()
+                continue
+            for name in look():
+                attribute = _class_attribute(look.kind, name)
+                if attribute not in places:
+                    yield attribute._replace(text=place.text), True
+
+    def _is_allowed(self, place: Place) -> bool:
+        return any(is_named_by(place, name, self._all_places) for name in self._allowed)
 
     def changed(self) -> Change | None:
         """Return the first change since this record was made, if there is one."""
@@ -131,7 +150,7 @@ class HiddenState:
             if after != before:
                 places = [*before, *after]
                 place = next(each for each in places if after.get(each) != before.get(each))
-                return Change(kind, place)
+                return Change(kind, place, shortest_name(place, self._all_places))
         return None
 
     def save(self) -> None:
@@ -176,12 +195,12 @@ class HiddenState:
 
 def hidden_state_error(change: Change) -> DeterminismError:
     """Return the error for a `change` that `HiddenState.changed` has found."""
-    kind, place = change
+    kind, place, name = change
     return DeterminismError(
         f"{kind.__name__} changes {place.text}: state outside a node's fields is not saved or "
         "restored by the search, so verdicts could be wrong. Declare a field, or for an adopted "
         "object set an attribute in its constructor; or, if no behaviour depends on it, as with a "
-        f'cache, write World.of(..., allows=["{ONE_PLACE}{place.name}"])'
+        f'cache, write World.of(..., allows=["{ONE_PLACE}{name}"])'
     )
 
 
@@ -204,7 +223,7 @@ def places_of(kind: type, ownership: Ownership) -> _Places:
             # Caching is allowed, but mutating a cached result is not.
             if _is_followed(value.__module__, ownership):
                 look = partial(_mutated_results, value, ownership)
-                found[Place(value.__name__, f"the cache of `{value.__qualname__}`")] = look
+                found[_part_of(value, "cache", f"the cache of `{value.__qualname__}`")] = look
             pending.append(value.__wrapped__)
         elif not isinstance(value, (type, FunctionType)):
             if id(value) not in holders and len(holders) < _PARTS_MAX:
@@ -244,15 +263,26 @@ def _in_class(kind: type, found: _Places) -> list[Any]:
     """
     attributes = _attributes(kind)
     for name in attributes:
-        dotted = f"{kind.__name__}.{name}"
-        found[Place(dotted, dotted)] = Attribute(kind, name)
-    # This also detects attributes that are added later.
-    names = Place(kind.__name__, f"the attributes of {kind.__name__}")
-    found[names] = lambda: list(_attributes(kind))
+        found[_class_attribute(kind, name)] = Attribute(kind, name)
+    found[_part_of(kind, "__dict__", f"the attributes of {kind.__name__}")] = _AttributeNames(kind)
     values = [each for each in vars(kind).values() if type(each) in _CODE]
     values += attributes.values()
     marked = [handles for each in values for handles in HANDLES.of(each)]
     return [*kind.__mro__[1:], *values, *(part for _, parts in marked for part in parts)]
+
+
+def _class_attribute(kind: type, name: str) -> Place:
+    return _part_of(kind, name, f"{kind.__name__}.{name}")
+
+
+def _part_of(holder: Any, name: str, text: str) -> Place:
+    """Return the place `name` in `holder`, which is a class or a function."""
+    owner = f"{holder.__module__}.{holder.__qualname__}".rpartition(".")[0]
+    return Place(owner, f"{holder.__name__}.{name}", text)
+
+
+def _global(module: str, name: str) -> Place:
+    return Place(module, name, f"the global `{name}` of {module}")
 
 
 def _attributes(kind: type) -> dict[str, Any]:
@@ -267,31 +297,33 @@ def _attributes(kind: type) -> dict[str, Any]:
 def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
     """Add the non-local variables that `function` names to `found`, and return their values."""
     known, where = function.__globals__, function.__qualname__
+    module = str(known.get("__name__"))
     names = names_in(function.__code__)
     values = []
     # A function that assigns to a global may be the first to do so.
     assigns = opmap["STORE_GLOBAL"] in function.__code__.co_code[::2]
     for name in sorted(names if assigns else names & known.keys()):
         values.append(known.get(name))
-        found[Place(name, f"the global `{name}` of {known.get('__name__')}")] = Global(known, name)
+        found[_global(module, name)] = Global(known, name)
         if isinstance(values[-1], ModuleType) and _is_followed(values[-1].__name__, ownership):
             inside = vars(known[name])
             for each in names & inside.keys():
                 values.append(inside[each])
-                place = Place(each, f"the global `{each}` of {known[name].__name__}")
-                found[place] = Global(inside, each)
+                found[_global(known[name].__name__, each)] = Global(inside, each)
     if "decimal" in sys.modules and not names.isdisjoint(("getcontext", "setcontext")):
-        found[Place("decimal", "the context of `decimal`")] = _decimal_context
+        found[Place("decimal", "context", "the context of `decimal`")] = _decimal_context
+    outer = f"{module}.{function.__code__.co_qualname}".rpartition(".<locals>")[0]
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         look = Attribute(cell, "cell_contents")
         values.append(look())
-        found[Place(name, f"`{name}` in the closure of {where}")] = look
+        found[Place(outer or module, name, f"`{name}` in the closure of {where}")] = look
     if vars(function).keys() - _OUR_ATTRIBUTES:
-        place = Place(function.__name__, f"the attributes of {where}")
+        place = _part_of(function, "__dict__", f"the attributes of {where}")
         found[place] = partial(dict, vars(function))
     defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
     if any(type(each) not in ATOMS for each in defaults):
-        found[Place(function.__name__, f"a default argument of {where}")] = partial(list, defaults)
+        place = _part_of(function, "__defaults__", f"a default argument of {where}")
+        found[place] = partial(list, defaults)
         values += defaults
     return values
 

@@ -94,7 +94,7 @@ ARROWS = {
 ORDERS = {
     "sandbox": [
         "annotations error_marks function_marks installation itertools_state own_definitions "
-        "panics windows_handles",
+        "panics place_names windows_handles",
         "class_cache clock_log cpython descriptors determinism elf_imports entropy_log forking "
         "log_text other_tools ownership poll_listeners today uninterrupted",
         "exits lazy_imports loaded_sources name_uses",
@@ -106,9 +106,10 @@ ORDERS = {
         "log_files open_files",
         "real_files saved_values",
         "current_handler early_bindings hidden_state output reachable_code stacks",
-        "logged_imports outside_reads rejecting_sandbox virtual_system",
         "cap",
-        "type_calls watchdog signals",
+        "watchdog",
+        "logged_imports outside_reads rejecting_sandbox virtual_system",
+        "type_calls signals",
     ],
     "programs": [
         "comprehensions horizon library",

@@ -419,6 +419,52 @@ def test_what_a_subclass_adds_to_a_logger_is_hidden_state() -> None:
         check_handler(lambda: log.trace("a step"))
 
 
+def test_the_level_and_the_handlers_of_such_a_logger_are_hidden_state() -> None:
+    class Counting(logging.Handler):
+        count = 0
+
+        def emit(self, record: logging.LogRecord) -> None:
+            self.count += 1
+
+    log = CountingLogger("server")
+    log.addHandler(Counting())
+    with pytest.raises(DeterminismError, match="changes `log`"):
+        check_handler(lambda: log.error("a step"))
+    with pytest.raises(DeterminismError, match="changes `log`"):
+        check_handler(lambda: log.setLevel(log.level + 1))
+
+
+def test_a_name_that_two_variables_have_allows_neither() -> None:
+    def cache() -> Callable[[], None]:
+        seen: list[int] = []
+        return lambda: seen.append(1)
+
+    def counter() -> Callable[[], None]:
+        seen: list[int] = []
+        return lambda: seen.append(2)
+
+    first = cache()
+    second = counter()
+    with pytest.raises(DeterminismError, match=re.escape('["state:cache.seen"]')):
+        check_handler(lambda: (first(), second), ("state:seen",))
+    assert check_handler(lambda: (first(), second), ("state:cache.seen",)).holds
+    with pytest.raises(DeterminismError, match=re.escape('["state:counter.seen"]')):
+        check_handler(lambda: (first(), second()), ("state:cache.seen",))
+
+
+def test_an_allowed_new_attribute_of_a_class_allows_no_other() -> None:
+    def adding(*names: str) -> Callable[[], object]:
+        class Lazy: ...
+
+        return lambda: [setattr(Lazy, name, 1) for name in names]
+
+    with pytest.raises(DeterminismError, match=re.escape('["state:Lazy.cache"]')):
+        check_handler(adding("cache"))
+    assert check_handler(adding("cache"), ("state:Lazy.cache",)).holds
+    with pytest.raises(DeterminismError, match=re.escape('["state:Lazy.issued"]')):
+        check_handler(adding("cache", "issued"), ("state:Lazy.cache",))
+
+
 def test_the_advice_allows_one_variable_and_keeps_the_others_guarded() -> None:
     hits: list[int] = []
     votes: list[int] = []
