@@ -77,6 +77,8 @@ class Loop(TimedLoop):
         self.has_fired_timer = False
         # How many callbacks are left of a turn that has stopped to let a thread run.
         self.left = 0
+        # Whether a callback has run after the end of the first of `tasks`, which is the main one.
+        self.has_outlasted_main = False
         # Whether a turn stops for a thread that can run.
         self.yields = False
         # True while no thread is free to run a turn.
@@ -423,6 +425,8 @@ class Loop(TimedLoop):
             count -= 1
             handle = ready.popleft()
             if not handle._cancelled:
+                if self.tasks and self.tasks[0].done():
+                    self.has_outlasted_main = True
                 handle._run()
                 if threads.all and threads.interrupts(self.yields and not self._stopping):
                     self.left = count

@@ -32,6 +32,15 @@ def span_of(node: ast.expr) -> Span:
     return node.lineno, node.col_offset, node.end_lineno or 0, node.end_col_offset or 0
 
 
+def is_consuming(node: ast.expr) -> bool:
+    """Return whether the expression `node` takes an item out of a container or an iterator."""
+    called = (part.func for part in ast.walk(node) if isinstance(part, ast.Call))
+    names = (
+        getattr(function, "id", None) or getattr(function, "attr", None) for function in called
+    )
+    return not _CONSUMING.isdisjoint(names)
+
+
 def compiled_expression(node: ast.expr, file: str) -> CodeType:
     """Compile the expression `node` so that `type(view)` in it gives a node's own class.
 
@@ -52,13 +61,9 @@ class Condition:
     def __init__(self, test: ast.expr, file: str, is_guarded: bool) -> None:
         parts = [*ast.walk(test)]
         self._names = {part.id for part in parts if isinstance(part, ast.Name)}
-        called = (part.func for part in parts if isinstance(part, ast.Call))
-        is_consuming = not _CONSUMING.isdisjoint(
-            getattr(function, "id", None) or getattr(function, "attr", None) for function in called
-        )
         unfit = (*_SUSPENDING, *_UNRECORDED) if is_guarded else _SUSPENDING
         self._code = None
-        if not is_consuming and not any(isinstance(part, unfit) for part in parts):
+        if not is_consuming(test) and not any(isinstance(part, unfit) for part in parts):
             recording = _Recording(is_guarded).visit(copy.deepcopy(test))
             self._code = compiled_expression(recording, file)
 

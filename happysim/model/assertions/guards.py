@@ -12,6 +12,7 @@ from functools import cached_property
 from types import BuiltinMethodType, FunctionType
 from typing import Any
 
+from happysim.model.assertions.staleness import is_immutable
 from happysim.model.node import Node
 from happysim.sandbox.ownership import Owner, owner_of_file
 
@@ -26,6 +27,14 @@ _PURE_METHODS = frozenset(
 )
 # A lazy collection computes its items in these.
 _LAZY_OPERATORS = ("__bool__", "__contains__", "__getitem__", "__iter__", "__len__")
+# A mutable object may change itself in these.
+_OPERATORS = frozenset(
+    f"__{name}__"
+    for name in (
+        *("eq", "ne", "lt", "le", "gt", "ge", "hash", "int", "float", "index"),
+        *("add", "sub", "mul", "truediv", "floordiv", "mod", "and", "or", "xor", "neg", "abs"),
+    )
+)
 _ABSENT = object()
 
 
@@ -54,10 +63,35 @@ def call(function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> A
 
 
 def operand(value: Any) -> Any:
-    """Return `value`, unless it is an iterator or may be a lazy collection."""
+    """Return `value`, unless it is an iterator, or an operator on it may have an effect."""
     if isinstance(value, Iterator) or any(_is_foreign(type(value), e) for e in _LAZY_OPERATORS):
         raise MayHaveEffect
+    if any(_has_foreign_operator(type(part)) and not is_immutable(part) for part in _parts(value)):
+        raise MayHaveEffect
     return value
+
+
+def _parts(value: Any) -> Iterator[Any]:
+    """Yield `value` and what its built-in containers hold, on which their operators work too."""
+    waiting = [value]
+    seen: set[int] = set()
+    while waiting:
+        part = waiting.pop()
+        if id(part) in seen:
+            continue
+        seen.add(id(part))
+        yield part
+        if type(part) is dict:
+            waiting += [*part, *part.values()]
+        elif type(part) in (tuple, list, set, frozenset):
+            waiting += part
+
+
+def _has_foreign_operator(kind: type) -> bool:
+    if kind.__module__ == "builtins":
+        return False
+    defined = {name for base in kind.__mro__ for name in _OPERATORS.intersection(vars(base))}
+    return any(_is_foreign(kind, name) for name in defined)
 
 
 def _is_foreign(kind: type, method: str) -> bool:

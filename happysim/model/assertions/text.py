@@ -2,7 +2,8 @@
 
 An example is `assert len(leaders) <= 1, where len(leaders) = 2; leaders = ['a', 'b']`. The text is
 saved in traces, so it must not depend on whether pytest has rewritten the module, on addresses, or
-on the hash seed. Therefore the condition is evaluated again in the frame that failed.
+on the hash seed. Therefore the condition is evaluated again in the frame that failed, unless
+its values may have changed since; see `staleness.py`.
 """
 
 from __future__ import annotations
@@ -11,10 +12,13 @@ import ast
 import re
 import traceback
 from functools import lru_cache
-from types import CodeType, FrameType
+from itertools import islice
+from types import CodeType, TracebackType
 
-from happysim.model.assertions.evaluation import Condition, compiled_expression
+from happysim.model.assertions.evaluation import Condition, compiled_expression, is_consuming
+from happysim.model.assertions.staleness import has_code_run_since, unchanged_locals
 from happysim.model.assertions.values import Clauses, ValueWriter
+from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.source_files import Syntax, syntax_of
 
 _ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")
@@ -26,34 +30,61 @@ def is_from_assert(error: BaseException) -> bool:
     """Return whether an `assert` statement, whose source can be read, has raised `error`."""
     if type(error) is not AssertionError or error.__traceback__ is None:
         return False
-    return bool(_asserts_of(error, is_guarded=False)[1])
+    return len(_asserts_of(error, is_guarded=False)[1]) == 1
 
 
 def text_in_property(error: BaseException, writer: ValueWriter) -> str:
     """Return the text for `error`, which `is_from_assert`, in code that has no effects."""
-    frame, asserts = _asserts_of(error, is_guarded=False)
-    variables = {**frame.f_globals, **frame.f_locals}
-    for statement in asserts:
-        text = statement.with_values(variables, writer)
-        if text is not None and (message := statement.message(variables, writer)) is not None:
+    entry, (statement,) = _asserts_of(error, is_guarded=False)
+    variables = {**entry.tb_frame.f_globals, **entry.tb_frame.f_locals}
+    try:
+        if has_code_run_since(error):
+            text = statement.with_locals(entry, writer)
+            message = _parts_of(error, entry)[0]
             return on_one_line(f"{message}: {text}" if message else text)
-    return on_one_line(asserts[0].as_written(has_message=True))
+        found = statement.with_values(variables, writer)
+        if found is not None and (said := statement.message(variables, writer)) is not None:
+            return on_one_line(f"{said}: {found}" if said else found)
+    except Exception:  # Any value may raise while it is written, and the failure must not be lost.
+        return on_one_line(statement.as_written(has_message=True))
+    return on_one_line(statement.as_written(has_message=True))
 
 
-def exception_text(error: BaseException) -> str:
-    """Return the class and the message of `error`, which a handler or a program has raised."""
+def exception_text(error: BaseException, is_late: bool = False) -> str:
+    """Return the class and the message of `error`, which a handler or a program has raised.
+
+    If it `is_late`, other tasks or threads may have run since.
+    """
     if not is_from_assert(error):
         return "".join(traceback.format_exception_only(error)).strip()
-    frame, asserts = _asserts_of(error, is_guarded=True)
-    variables = {**frame.f_globals, **frame.f_locals}
-    rewritten = _OF_PYTEST.search(str(error)) if "@pytest_ar" in frame.f_globals else None
-    texts = (statement.with_values(variables, ValueWriter()) for statement in asserts)
-    text = next(filter(None, texts), None)
+    entry, (statement,) = _asserts_of(error, is_guarded=True)
+    try:
+        text = _text_in_handler(error, entry, statement, is_late)
+    except Exception:  # Any value may raise while it is written, and the failure must not be lost.
+        text = statement.as_written(has_message=True)
+    notes = map(str, getattr(error, "__notes__", ()))
+    return "\n".join([on_one_line(f"AssertionError: {text}"), *notes])
+
+
+def _text_in_handler(
+    error: BaseException, entry: TracebackType, statement: _Assert, is_late: bool
+) -> str:
+    """Return the message of `error`, and its `statement` with the values in the frame `entry`."""
+    message, by_pytest = _parts_of(error, entry)
+    text = None
+    if not (is_late or has_code_run_since(error)):
+        variables = {**entry.tb_frame.f_globals, **entry.tb_frame.f_locals}
+        text = statement.with_values(variables, ValueWriter())
     if text is None:
-        text = asserts[0].with_locals(frame, rewritten["values"] if rewritten else "")
-    message = str(error)[: rewritten.start()] if rewritten else str(error)
-    text = on_one_line(": ".join(filter(None, ["AssertionError", message, text])))
-    return "\n".join([text, *map(str, getattr(error, "__notes__", ()))])
+        text = statement.with_locals(entry, ValueWriter(), by_pytest)
+    return f"{message}: {text}" if message else text
+
+
+def _parts_of(error: BaseException, entry: TracebackType) -> tuple[str, str]:
+    """Return the user's message in `error`, and the values that pytest has added to it."""
+    text = str(error)
+    rewritten = _OF_PYTEST.search(text) if "@pytest_ar" in entry.tb_frame.f_globals else None
+    return (text[: rewritten.start()], rewritten["values"]) if rewritten else (text, "")
 
 
 def on_one_line(text: str) -> str:
@@ -69,6 +100,13 @@ class _Assert:
         self._node = node
         self._file = file
         self._condition = Condition(node.test, file, is_guarded)
+        self._has_consuming_message = node.msg is not None and is_consuming(node.msg)
+
+    def has_position(self, line: int, column: int) -> bool:
+        """Return whether the statement includes this position of its file."""
+        node = self._node
+        end = node.end_lineno or 0, node.end_col_offset or 0
+        return (node.lineno, node.col_offset) <= (line, column) < end
 
     def as_written(self, has_message: bool = False) -> str:
         """Return the statement without values."""
@@ -81,19 +119,19 @@ class _Assert:
 
     def with_values(self, variables: dict[str, object], writer: ValueWriter) -> str | None:
         """Return the statement with its values, or None if it does not fail under `variables`."""
-        values = self._condition.values_in(variables)
+        values = None if self._has_consuming_message else self._condition.values_in(variables)
         if values is None:
             return None
         clauses = Clauses(values, writer, self._source).of_test(self._node.test)
         return _joined(self.as_written(), [*clauses])
 
-    def with_locals(self, frame: FrameType, by_pytest: str) -> str:
-        """Return the statement with the locals of `frame` in it, and its values `by_pytest`."""
-        writer = ValueWriter()
+    def with_locals(self, entry: TracebackType, writer: ValueWriter, by_pytest: str = "") -> str:
+        """Return the statement with the unchanged locals of `entry`, and its values `by_pytest`."""
+        unchanged = unchanged_locals(entry, self._node, self._syntax.tree)
         parts = ast.walk(self._node.test)
         names = [part.id for part in parts if isinstance(part, ast.Name) and part.id != "self"]
-        known = frame.f_locals
-        data = [name for name in names if name in known and writer.is_data(known[name])]
+        known = entry.tb_frame.f_locals
+        data = [name for name in names if name in unchanged and writer.is_data(known[name])]
         text = self.as_written()
         if by_pytest and isinstance(self._node.test, ast.Compare):
             text += f", which was {by_pytest}"
@@ -114,10 +152,17 @@ def _joined(statement: str, clauses: list[str]) -> str:
     return f"{statement}, where {'; '.join(dict.fromkeys(clauses))}" if clauses else statement
 
 
-def _asserts_of(error: BaseException, is_guarded: bool) -> tuple[FrameType, list[_Assert]]:
-    """Return the frame that has raised `error`, and the statements on that line."""
-    *_, (frame, line) = traceback.walk_tb(error.__traceback__)
-    return frame, _asserts_at(frame.f_code, frame.f_code.co_filename, line, is_guarded)
+def _asserts_of(error: BaseException, is_guarded: bool) -> tuple[TracebackType, list[_Assert]]:
+    """Return the last entry of the traceback of `error`, and the statements that it may be at."""
+    *_, entry = entries_of(error)
+    code = entry.tb_frame.f_code
+    asserts = _asserts_at(code, code.co_filename, entry.tb_lineno, is_guarded)
+    if len(asserts) > 1:
+        # Each instruction has two bytes.
+        line, _, column, _ = next(islice(code.co_positions(), entry.tb_lasti // 2, None))
+        if line is not None and column is not None:
+            asserts = [statement for statement in asserts if statement.has_position(line, column)]
+    return entry, asserts
 
 
 @lru_cache(maxsize=256)

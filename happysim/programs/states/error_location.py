@@ -13,17 +13,23 @@ from happysim.sandbox import error_marks
 from happysim.sandbox.finalizers import FINALIZERS
 
 
-def with_location(loop: Any, error: BaseException, task: str = "") -> Exception:
-    """Return `error` with its line and traceback attached. `task` is the name of its task."""
+def with_location(
+    loop: Any, error: BaseException, task: str = "", is_late: bool = True
+) -> Exception:
+    """Return `error` with its line and traceback attached. `task` is the name of its task.
+
+    If it `is_late`, other tasks or threads may have run since it was raised.
+    """
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
+        is_late = True
     line = place_of_error(error, loop.config.ownership)
     name = loop.config.name
     if _is_from_nested_run(error):
         raise ProgramError(f"program {name} {OWN_LOOP[0]} ({line}): {OWN_LOOP[1]}")
     at = with_traceback(line or "in no line of its own", error, loop, task)
     if is_from_assert(error):
-        at.assertion = exception_text(error)
+        at.assertion = exception_text(error, is_late)
         # The traceback would repeat that text, or have another one from pytest.
         at.stacks = (at.stacks[0]._replace(ending="AssertionError"), *at.stacks[1:])
     if hasattr(error, "pytrace"):

@@ -92,6 +92,8 @@ class Instance(SwappedRun):
         self.has_turned = False
         self.was_cancelled = self.has_exited = False
         self.failed = self.loop.failed
+        # Whether a failed assertion has ended a task or a future other than `main`.
+        self._has_other_failed = False
         if isolation.thread_data.holders and "threads" not in self.config.allows:
             self.sandbox.locks.on_use = self._check_lock
         # The key of the timer that a loop waits for after it has spun for long; see `_spin_on`.
@@ -329,6 +331,7 @@ class Instance(SwappedRun):
             return None
         # Not the tasks themselves, because `_report_unretrieved` counts the references to them.
         names = {id(each._exception): name_of(each) for each in ended}
+        self._has_other_failed |= any(is_assertion(e._exception) for e in ended if e is not main)
         if ended or self.failed:
             loop.tasks = [*filterfalse(asyncio.Future.done, loop.tasks)]
             self._report_unretrieved(ended)
@@ -351,7 +354,10 @@ class Instance(SwappedRun):
                 error = error or raised
         if isinstance(error, Discarded):
             raise loop.aborted_by or rejection(self.config.name, error)
-        return None if error is None else with_location(loop, error, names.get(id(error), ""))
+        if error is None:
+            return None
+        is_late = self._has_other_failed or loop.has_outlasted_main or error is not main._exception
+        return with_location(loop, error, names.get(id(error), ""), is_late)
 
     def _note_retrieved_bugs(self, tasks: list[Any]) -> None:
         """Note the likely bugs that ended `tasks`, and that `gather`, say, took for results."""

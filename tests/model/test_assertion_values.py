@@ -1,0 +1,212 @@
+"""The text of a failed assertion has only values that it had then, and writing it never raises."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+
+import pytest
+
+from happysim import World, always, explore, program
+from happysim.model.assertions.text import exception_text
+from happysim.spec.assertions.explanation import explain
+
+SOURCE = """
+def changed_by_finally():
+    held = ["x"]
+    try:
+        assert not held
+    finally:
+        held.clear()
+
+def bound_by_finally():
+    depth = 1
+    try:
+        assert depth == 0
+    finally:
+        depth = 99
+
+def changed_by_with():
+    held, wanted = ["x"], 0
+    with ExitStack() as stack:
+        stack.callback(held.append, "y")
+        assert len(held) == wanted
+
+def check(held):
+    assert not held
+
+def changed_by_caller():
+    held = ["x"]
+    try:
+        check(held)
+    except AssertionError:
+        held.append("y")
+        raise
+
+def changed_by_condition():
+    stack, wanted = [2], 1
+    assert stack.pop() == wanted
+
+def changed_by_message():
+    held = ["x", "y"]
+    assert not held, held.pop()
+
+def rebound_by_call():
+    count = 0
+    def bump():
+        nonlocal count
+        count += 1
+        return 5
+    assert count == bump()
+
+def after_cleanup():
+    held = ["x"]
+    with suppress(KeyError):
+        held.append("y")
+    assert not held
+
+def two_on_a_line():
+    a, b = 0, 1
+    assert a == 0; a = 1; assert b == 0
+
+def frozen_argument():
+    ballot = Ballot(1)
+    assert ballot.is_final()
+
+def huge():
+    a = 10 ** 5000
+    assert a == 0
+
+def huge_message():
+    assert False, 10 ** 5000
+
+def unbound_proxy():
+    proxy = Proxy()
+    assert proxy is None
+
+def compared(counter):
+    assert [counter] == [1]
+
+async def leaves(held):
+    assert not held
+
+async def grows(held):
+    held.append("y")
+
+async def changed_by_other_task():
+    held = ["x"]
+    first = asyncio.create_task(leaves(held))
+    await asyncio.create_task(grows(held))
+    await first
+
+async def changed_in_the_same_turn():
+    held, event = ["x"], asyncio.Event()
+    async def wakes():
+        event.set()
+        await asyncio.sleep(0)
+        held.append("y")
+    task = asyncio.create_task(wakes())
+    await event.wait()
+    assert not held
+
+async def after_all_tasks():
+    held = ["x"]
+    await asyncio.gather(grows(held), grows(held))
+    assert not held
+"""
+
+
+@dataclass(frozen=True)
+class Ballot:
+    number: int
+
+    def is_final(self):
+        return False
+
+
+class Proxy:
+    @property
+    def __class__(self):
+        raise RuntimeError("outside of a request")
+
+
+class Counter:
+    comparisons = 0
+    __hash__ = None
+
+    def __eq__(self, other):
+        self.comparisons += 1
+        return False
+
+
+@pytest.fixture
+def functions(tmp_path):
+    """Return the functions of `SOURCE`, whose assertions pytest has not rewritten."""
+    path = tmp_path / "handlers.py"
+    path.write_text(SOURCE)
+    names = {each.__name__: each for each in (asyncio, ExitStack, suppress, Ballot, Proxy)}
+    exec(compile(SOURCE, str(path), "exec"), names)
+    return names
+
+
+def _error_of(function, *arguments):
+    with pytest.raises(AssertionError) as caught:
+        function(*arguments)
+    return caught.value
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("changed_by_finally", "assert not held"),
+        ("bound_by_finally", "assert depth == 0"),
+        ("changed_by_with", "assert len(held) == wanted, where wanted = 0"),
+        ("changed_by_caller", "assert not held"),
+        ("changed_by_condition", "assert stack.pop() == wanted, where wanted = 1"),
+        ("changed_by_message", "y: assert not held"),
+        ("rebound_by_call", "assert count == bump()"),
+        ("after_cleanup", "assert not held, where held = ['x', 'y']"),
+        ("two_on_a_line", "assert b == 0, where b = 1"),
+        ("frozen_argument", "assert ballot.is_final(), where ballot = Ballot(number=1)"),
+    ],
+)
+def test_a_value_is_shown_only_if_it_cannot_have_changed(functions, name, expected):
+    assert exception_text(_error_of(functions[name])) == f"AssertionError: {expected}"
+
+
+def test_a_property_shows_no_value_that_its_cleanup_has_changed(functions):
+    assert explain(_error_of(functions["bound_by_finally"])) == "assert depth == 0"
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("changed_by_other_task", "assert not held ("),
+        ("changed_in_the_same_turn", "assert not held ("),
+        ("after_all_tasks", "assert not held, where held = ['x', 'y', 'y'] ("),
+    ],
+)
+def test_a_program_shows_no_value_that_another_task_has_changed(functions, name, expected):
+    prop = always(lambda: World.of(program("p", functions[name])))(bool)
+    reasons = [
+        each.reason for each in explore(prop.scenario, prop).verdicts.values() if each.broken
+    ]
+    assert expected in reasons[0]
+
+
+@pytest.mark.parametrize("write", [exception_text, explain])
+@pytest.mark.parametrize(
+    ("name", "statement"),
+    [("huge", "a == 0"), ("huge_message", "False"), ("unbound_proxy", "proxy is None")],
+)
+def test_a_value_that_cannot_be_written_does_not_hide_the_failure(
+    functions, write, name, statement
+):
+    assert f"assert {statement}" in write(_error_of(functions[name]))
+
+
+def test_the_comparison_of_a_mutable_object_does_not_run_again(functions):
+    counter = Counter()
+    exception_text(_error_of(functions["compared"], counter))
+    assert counter.comparisons == 1
