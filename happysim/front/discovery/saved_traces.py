@@ -1,7 +1,7 @@
 """Finds the saved traces of checked files, whichever front end has saved them, and wherever it ran.
 
-The command saves below the current folder, and imports `tests/test_m.py` as `tests.test_m`, or as
-`test_m` if it runs in `tests`. pytest saves below its rootdir, and names a module by its import
+The command saves below the current folder, and imports `tests/NAME.py` as `tests.NAME`, or as
+`NAME` if it runs in `tests`. pytest saves below its rootdir, and names a module by its import
 mode. So a trace is looked for in each of those folders, and its modules are known by their files.
 """
 
