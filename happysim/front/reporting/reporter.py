@@ -32,6 +32,7 @@ from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, susp
 from happysim.search.programs.run_script import RunScript
 from happysim.search.shrinking.deadline import NO_MEMORY, heartbeat
 from happysim.search.timing.early_timers import without_timer_note
+from happysim.search.verdict_run import run_of
 from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.run_rules import RunKind
 from happysim.spec.suite import invariant_of
@@ -277,11 +278,21 @@ class Reporter:
                 return replace(shrunk, notes=(*shrunk.notes, _CAPPED)) if is_late else shrunk
         except CutShort as cut:
             if not asked.is_set():
-                return _as_far_as(verdict, best, NO_MEMORY if cut.lacks_memory else _CAPPED)
+                return self._as_far_as(verdict, best, NO_MEMORY if cut.lacks_memory else _CAPPED)
             self.interrupt()
         except KeyboardInterrupt:
             self.interrupt()
-        return _as_far_as(verdict, best, _INTERRUPTED)
+        return self._as_far_as(verdict, best, _INTERRUPTED)
+
+    def _as_far_as(
+        self, verdict: Broken, schedules: Sequence[tuple[Choice, ...]], why: Note
+    ) -> Broken:
+        """Return `verdict` with the last of `schedules`: its own, and those from a shrinker."""
+        if len(schedules) > 1:
+            shorter = self.attempt(partial(_with_schedule, verdict, schedules[-1]), verdict)
+            if shorter is not None:
+                verdict = shorter
+        return replace(verdict, notes=(*verdict.notes, why))
 
     def shown(
         self,
@@ -379,15 +390,16 @@ class Reporter:
         self.write(self.screen.wrapped(totals(outcomes, *more)))
 
 
-def _as_far_as(verdict: Broken, schedules: Sequence[tuple[Choice, ...]], why: Note) -> Broken:
-    """Return `verdict` with the last of `schedules`: its own, and those from a shrinker."""
-    if len(schedules) == 1:
-        return replace(verdict, notes=(*verdict.notes, why))
-    best = schedules[-1]
+def _with_schedule(verdict: Broken, schedule: tuple[Choice, ...]) -> Broken:
+    """Return `verdict` with a `schedule` from a shrinker, and with the reason of that run."""
     # Shrinking moves faults, so the original run's continuation does not fit a shorter one.
-    course = Course(best[-1].at or 0) if best and verdict.rules.kind is RunKind.TIMED else None
-    notes = (*without_timer_note(verdict.notes), why)
-    return replace(verdict, schedule=best, course=course, notes=notes, continuation=0)
+    is_timed = schedule and verdict.rules.kind is RunKind.TIMED
+    course = Course(schedule[-1].at or 0) if is_timed else None
+    notes = (*without_timer_note(verdict.notes),)
+    shorter = replace(verdict, schedule=schedule, course=course, notes=notes, continuation=0)
+    if not verdict.reason:
+        return shorter
+    return replace(shorter, reason=run_of(shorter).wrong or verdict.reason)
 
 
 def _is_origin(note: Note) -> bool:
