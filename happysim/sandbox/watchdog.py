@@ -99,9 +99,9 @@ class Hang(str):
 
 
 class Stall(Hang):
-    """A `Watchdog.during` of a search that the cap has left without a usable sample."""
+    """A `Watchdog.during` of a search that a limit has left without a usable sample."""
 
-    warning = "the cap on time cut a part of the search that did not end"
+    warning = "a part of the search did not end by itself"
 
 
 class Limits(NamedTuple):

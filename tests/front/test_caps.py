@@ -1,7 +1,7 @@
 """The cap on time holds in every phase of a check, and the output says what it has cut short."""
 
 import re
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from types import SimpleNamespace
 
 import pytest
@@ -189,6 +189,32 @@ def test_user_code_cannot_swallow_the_cap(clock, catcher):
     assert report.stopped == "budget"
 
 
+@pytest.mark.slow
+def test_a_search_in_which_the_cap_got_lost_proves_nothing(clock, monkeypatch):
+    run_once = NodeProcess._run_once
+
+    def swallowing(*arguments):
+        with suppress(KeyboardInterrupt):
+            if not clock.now:
+                endless(clock)()
+        return run_once(*arguments)
+
+    class Switch(Node):
+        is_on: bool = False
+
+        @action
+        def turn_on(self, host):
+            self.is_on = True
+
+    monkeypatch.setattr(NodeProcess, "_run_once", swallowing)
+    monkeypatch.setattr(watchdog, "running_in", lambda *_: None)
+    monkeypatch.setattr(budgets.Budget, "decide", lambda *_: budgets.Decision.GO_ON)
+    holds = always(lambda: World.of(Switch("a")))(lambda world: True)
+    report = explore(holds.scenario, holds, budget=budgets.Budget(BUDGET))
+    assert report[holds].unknown
+    assert report.has_hung
+
+
 @pytest.mark.parametrize(
     ("owner", "name", "message"),
     [
@@ -224,10 +250,12 @@ def test_a_capped_shrinker_leaves_its_best_run(project, clock, monkeypatch, retu
         return is_kept
 
     monkeypatch.setattr(DeltaDebugger, "attempt", slow_after_a_gain)
-    _, text = checked(project, COUNTERS)
+    total = "assert world['a'].n < 4, f'total {sum(node.n for node in world.nodes(Counter))}.'"
+    _, text = checked(project, COUNTERS.replace('return world["a"].n < 4', total))
     found = int(text.partition("violated in ")[2].split()[0])
     drawn = int(text.partition("Broken (in ")[2].split()[0])
     assert drawn < found
+    assert re.findall(r"total (\d+)\.", text)[-1] == str(drawn)  # Each step adds 1.
     assert "1-minimal" not in text
     assert "`happysim shrink TRACE` goes on" in text
 

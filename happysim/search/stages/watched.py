@@ -22,6 +22,8 @@ from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.stop_reason import INTERRUPTED
+from happysim.spec.verdict import Unknown
 from happysim.worlds.world import World
 
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
@@ -88,6 +90,8 @@ def search_under_watchdog(
             report = Report.empty(scenario, properties, "interrupt")
             report = replace(report, seconds=watchdog.lasted)
     assert report is not None
+    if watchdog.ended is not None and report.stopped in (None, "done"):
+        report = _without_proofs(report, watchdog)
     if budget is not None and watchdog.ended == "budget":
         budget.stop_at_cap()
         if budget.has_stalled() and not isinstance(watchdog.during, Hang):
@@ -95,6 +99,24 @@ def search_under_watchdog(
     return EndedSearch(
         scenario, properties, bounds, progress, report, watchdog, clocks, branches, starts
     )
+
+
+def _without_proofs(report: Report, watchdog: Watchdog) -> Report:
+    """Withdraw the proofs of a search that has gone on although `watchdog` has interrupted it.
+
+    Some code has caught the exception, so the outcome of a step may be wrong.
+    """
+    unknown = {
+        prop: Unknown(prop, reason=INTERRUPTED)
+        for prop, verdict in report.verdicts.items()
+        if not verdict.unknown and verdict.schedule is None
+    }
+    if not unknown:
+        return report
+    if not isinstance(watchdog.during, Hang):
+        watchdog.during = Stall("some code caught the interrupt")
+    verdicts = {**report.verdicts, **unknown}
+    return replace(report, verdicts=verdicts, complete=False, stopped="interrupt")
 
 
 def _renew(*scenarios: Scenario) -> None:
