@@ -19,7 +19,7 @@ from happysim.front.reporting.long_summary import ListedFinding, LongSummary
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.rows import first_line_of
-from happysim.front.reporting.trace_commands import Origin
+from happysim.front.reporting.trace_commands import Origin, replayed_trace
 from happysim.front.saved_runs import SavedRuns
 from happysim.runner.series import Finding, Series
 from happysim.runner.worker_searches import Search
@@ -406,7 +406,9 @@ class Findings:
             drawn.add(verdict, "\n".join([shown.text, *command]))
         else:
             shown = self.reporter.line(verdict, "", source.origin)
-        self._offer(entry, shown, is_own=True)
+        folder = self.reporter.folder
+        is_earlier = folder is not None and replayed_trace(verdict, folder) is not None
+        self._offer(entry, shown, is_own=not is_earlier)
 
     def summary(self, seed: int, name_of: Callable[[Hashable], str] = str) -> LongSummary:
         """Return the findings of the check with `seed`. `name_of` gives a group a unique name."""

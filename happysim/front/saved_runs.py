@@ -62,10 +62,11 @@ class SavedRuns:
                 continue  # It names no property. Its replay reports the error.
         return traces
 
-    def has_name_of(self, scenario: Scenario) -> bool:
-        """Return whether a trace is of a scenario, in any module, with the name of `scenario`."""
-        name = scenario.name.partition(":")[2]
-        return any(trace.scenario.partition(":")[2] == name for trace in self.traces.values())
+    def may_have(self, scenario: Scenario, properties: Iterable[Property]) -> bool:
+        """Return whether a trace names `scenario` or one of its `properties`, in any module."""
+        names = {scenario.name.partition(":")[2], *(prop.name for prop in properties)}
+        saved = (name for trace in self.traces.values() for name in (trace.scenario, trace.prop))
+        return any(name.partition(":")[2] in names for name in saved)
 
     def of_property(self, home: str, scenario: Scenario) -> dict[Path, Trace]:
         """Return the traces of the property `home` over `scenario`, with this process's names."""

@@ -19,21 +19,23 @@ from typing import NamedTuple
 from happysim.errors import HappysimError
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.replay_text import verdict_of
-from happysim.front.reporting.trace_commands import quoted
+from happysim.front.reporting.trace_commands import ReplayedRun, quoted, replay_note
 from happysim.front.saved_runs import SavedRuns
-from happysim.model.note import UnfinishedReplay, info
+from happysim.model.note import Note, NoteKind, UnfinishedReplay, info
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.cap import Cap, CutShort
 from happysim.sandbox.watchdog import capped
 from happysim.search.jobs import budget_factor
 from happysim.spec.budget import cap_seconds_of
 from happysim.spec.property import Property, Sort, no_handler_raises
-from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.report import Report
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 from happysim.spec.witness import INCONCLUSIVE
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.format import ClassName, Trace
 from happysim.trace.file.record import home_of, own_arguments
-from happysim.trace.file.storage import newest_first
+from happysim.trace.file.rules import leaves_bound
+from happysim.trace.file.storage import NOT_SHRUNK, newest_first
 from happysim.trace.replay import replay
 from happysim.trace.replayed import Replayed
 from happysim.trace.shared_search import SharedSearch
@@ -48,11 +50,15 @@ Replay = Callable[[Trace, Path, Effort, SharedSearch], Replayed]
 
 
 class _SavedRun(NamedTuple):
-    """The `trace` of `prop` at `path`, with the names that this process uses."""
+    """The `trace` of `prop` at `path`, with the names that this process uses.
+
+    Unless it `is_current`, the file names another scenario.
+    """
 
     prop: Property
     trace: Trace
     path: Path
+    is_current: bool
 
 
 class SavedViolations:
@@ -67,6 +73,8 @@ class SavedViolations:
         self._saved = saved
         self._tests = tests
         self._replay = replay
+        # The properties whose search near a saved run was stopped.
+        self._stopped: set[Property] = set()
 
     def on_saved_steps(
         self, search: Search, seconds_left: float, replayed: Collection[Path] = ()
@@ -80,47 +88,63 @@ class SavedViolations:
             return {}
         verdicts: dict[Property, Verdict] = {}
         seconds = max(_STEPS_SECONDS_MIN, min(_seconds_of(search), seconds_left))
-        for run in self._replay_all(runs, Effort.STEPS, seconds, verdicts):
+        for run in self._replay_all(search, runs, Effort.STEPS, seconds, verdicts):
             is_of_all = run.prop.sort is Sort.NO_RAISE
             for prop in _meant_to_pass(search) if is_of_all else [run.prop]:
                 verdicts.setdefault(prop, _unfinished(prop, run.path, seconds))
         return _with_rest_if_raised(verdicts, search)
 
     def near_recent_runs(
-        self, search: Search, decided: Collection[Property], say: Callable[[str], None]
+        self, search: Search, decided: Collection[Property]
     ) -> dict[Property, Verdict]:
         """Return the violations near recent traces, of properties of `search` not yet `decided`.
 
-        `say` gets a line for the user if that takes too long.
+        If that takes too long, `with_warnings` says so.
         """
         folder = self._saved.folder
         search = replace(search, properties=[e for e in search.properties if e not in decided])
         runs = [run for run in self._runs_of(search) if run.path.is_relative_to(folder)]
         verdicts: dict[Property, Verdict] = {}
-        if self._replay_all(runs, Effort.NEARBY, _NEARBY_SECONDS, verdicts):
-            say(
-                f"its saved steps pass, but the search near them was stopped after "
-                f"{_NEARBY_SECONDS:g} s; `{_replay_command(folder)}` finishes that"
-            )
+        for run in self._replay_all(search, runs, Effort.NEARBY, _NEARBY_SECONDS, verdicts):
+            is_of_all = run.prop.sort is Sort.NO_RAISE
+            self._stopped.update(_meant_to_pass(search) if is_of_all else [run.prop])
         return _with_rest_if_raised(verdicts, search)
+
+    def with_warnings(self, report: Report) -> Report:
+        """Return `report` with a warning on each verdict that a stopped search leaves in doubt."""
+        text = (
+            f"its saved steps pass, but the search near them was stopped after "
+            f"{_NEARBY_SECONDS:g} s; `{_replay_command(self._saved.folder)}` finishes that"
+        )
+        warnings = [
+            Note(NoteKind.WARNING, text, "a saved bug may have moved", prop.name)
+            for prop, verdict in report.verdicts.items()
+            if prop in self._stopped and not verdict.broken and not is_proof(verdict)
+        ]
+        return report.with_warnings(warnings) if warnings else report
 
     def _runs_of(self, search: Search) -> Iterator[_SavedRun]:
         """Yield the saved runs of the properties of `search`, the newest of each first."""
         properties = _meant_to_pass(search)
         # `home_of` scans all loaded modules.
-        if not properties or not self._saved.has_name_of(search.scenario):
+        if not properties or not self._saved.may_have(search.scenario, properties):
             return
         for prop in (no_handler_raises(search.scenario), *properties):
             home = home_of(prop)
             traces = self._saved.of_property(home, prop.scenario)
             for path in newest_first(traces):
                 trace = traces[path]
+                is_of_other = trace.scenario != search.scenario.name
+                if is_of_other and not self._tests and prop.sort is not Sort.NO_RAISE:
+                    # The scenario may have been renamed. A violation is real in any case.
+                    trace = replace(trace, scenario=search.scenario.name)
                 is_wanted = not self._tests or trace.test in self._tests
                 if is_wanted and trace.scenario == search.scenario.name and _is_of(trace, prop):
-                    yield _SavedRun(prop, trace, path)
+                    yield _SavedRun(prop, trace, path, trace is traces[path])
 
     def _replay_all(
         self,
+        search: Search,
         runs: list[_SavedRun],
         effort: Effort,
         seconds: float,
@@ -134,7 +158,7 @@ class SavedViolations:
         try:
             with capped(Cap(seconds)):
                 while left:
-                    verdict = self._violation(left[0], effort, shared)
+                    verdict = self._violation(search, left[0], effort, shared)
                     if verdict is not None and verdict.of.sort is not Sort.NO_RAISE:
                         verdicts[left[0].prop] = verdict
                     elif verdict is not None and not _has_raised(verdicts):
@@ -144,7 +168,9 @@ class SavedViolations:
             return left
         return []
 
-    def _violation(self, run: _SavedRun, effort: Effort, shared: SharedSearch) -> Broken | None:
+    def _violation(
+        self, search: Search, run: _SavedRun, effort: Effort, shared: SharedSearch
+    ) -> Broken | None:
         """Return the counterexample that a replay of `run` finds, or None."""
         try:
             # The fixtures of the running test are those of the property.
@@ -159,10 +185,30 @@ class SavedViolations:
             return None
         verdict = verdict_of(replayed)
         assert isinstance(verdict, Broken)
-        note = info(f"found near the saved run in {short_path(run.path)}")
+        notes = [info(f"found near the saved run in {short_path(run.path)}")]
         if effort is Effort.STEPS:
-            note = info(f"found by replaying {short_path(run.path)}, without a new search")
-        return replace(verdict, notes=(*verdict.notes, note))
+            notes = [replay_note(run.path, _as_saved(run, replayed))]
+        depth_max = search.limit("max_depth")
+        is_too_long = depth_max is not None and len(verdict.schedule) > depth_max
+        if is_too_long or leaves_bound(replayed.run, failed):
+            notes.append(info("this run goes beyond the bounds of the search"))
+        return replace(verdict, notes=(*verdict.notes, *notes))
+
+
+def is_proof(verdict: Verdict) -> bool:
+    """Return whether `verdict` covers all runs, and so also those near a saved one."""
+    return isinstance(verdict, Holds) and verdict.exhaustive and not verdict.bounds
+
+
+def _as_saved(run: _SavedRun, replayed: Replayed) -> ReplayedRun | None:
+    """Describe `replayed` if the trace of `run` has just its steps and its failure."""
+    schedule = replayed.run.schedule
+    has_same_steps = not replayed.missing and len(schedule) == len(run.trace.steps)
+    if not has_same_steps or replayed.searched.found is not None or replayed.finds_other_failure:
+        return None
+    if run.trace.found == NOT_SHRUNK or not run.is_current:
+        return None
+    return ReplayedRun(run.path, replayed.prop.name, schedule)
 
 
 def _meant_to_pass(search: Search) -> list[Property]:

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -28,6 +29,8 @@ from happysim.front.reporting.rows import row_of
 from happysim.front.reporting.screen import Screen, is_unicode
 from happysim.front.reporting.state_growth import proved_bound_in
 from happysim.front.reporting.verdict_lines import verdict_lines
+from happysim.front.saved_runs import SavedRuns
+from happysim.front.saved_violations import SavedViolations
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.runner import Runner
@@ -49,6 +52,19 @@ class Verified(NamedTuple):
 
     verdicts: list[Verdict]
     failure: str = ""
+
+
+class _WithSavedRuns(Observer):
+    """Replays the saved traces of `properties` before their searches."""
+
+    def __init__(self, properties: list[Property]) -> None:
+        modules = (sys.modules.get(prop.module) for prop in properties)
+        files = filter(None, (getattr(module, "__file__", None) for module in modules))
+        self._saved = SavedViolations(SavedRuns(Path.cwd(), None, map(Path, files)))
+
+    def known_verdicts(self, queued: QueuedSearch) -> dict[Property, Verdict]:
+        """Return the verdicts of the saved traces; see `Observer`."""
+        return self._saved.on_saved_steps(queued.search, inf)
 
 
 def members_of(subject: object) -> list[Property]:
@@ -105,7 +121,7 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
     is_ascii = not is_unicode(getattr(sys.stderr, "encoding", None))
     screen = Screen(write, partial(ProgressLog, write=write), is_ascii=is_ascii)
     reporter = Reporter(screen, Path(TRACE_FOLDER))
-    observer = Observer()
+    observer = _WithSavedRuns(properties)
     observer.time_shares = reporter.time_shares
     reports = _reports_on(properties, options, observer)
     violations: dict[int, Failure] = {}

@@ -6,9 +6,12 @@ import time
 
 import pytest
 
+from happysim import uniform
 from happysim.cluster import job_pool
 from happysim.front import findings, saved_violations
 from happysim.front.cli import main
+from happysim.front.discovery.property_files import import_file
+from happysim.front.verification import members_of, verify_alone
 from happysim.trace.bug_search import BugSearch, Effort
 from tests.support.few_jobs import end_after_jobs
 from tests.support.project import fresh_imports
@@ -25,7 +28,7 @@ class Counter(Node):
         self.count += 1
         {in_handler}
 
-@bounded(by=uniform(runs=1, steps={steps}), unknown_passes=True)
+@bounded(by=uniform(runs=1, steps={steps}), unknown_passes={passes})
 def counter(kind=Counter):
     return World.of(kind("a"))
 
@@ -44,9 +47,9 @@ def run(pytester, capsys, monkeypatch):
     pytester.makeini("[pytest]")
     file = pytester.mkdir("tests") / "test_m.py"
 
-    def run(line, steps, in_handler="pass", in_property="pass", arguments=""):
+    def run(line, steps, in_handler="pass", in_property="pass", arguments="", passes=True):
         parts = {"in_handler": in_handler, "in_property": in_property, "arguments": arguments}
-        file.write_text(MODEL.format(steps=steps, **parts))
+        file.write_text(MODEL.format(steps=steps, passes=passes, **parts))
         folder, _, line = line.rpartition(": ")
         monkeypatch.chdir(pytester.path / folder)
         program, *words = line.split()
@@ -138,3 +141,54 @@ def test_a_long_check_finishes_or_reports_a_slow_replay(run, monkeypatch, slow, 
     code, text = run(line, 2)
     assert code == expected
     assert ("its saved run may still fail" in text) == (Effort.STEPS in slow)
+
+
+@pytest.mark.parametrize("checks", [CHECK, "pytest tests"])
+def test_a_replayed_failure_is_not_saved_again(run, pytester, checks):
+    run(CHECK, 6)
+    traces = [*pytester.path.rglob("*.trace")]
+    # Its states differ now, as they do in each process if they hold an address.
+    code, text = run(checks, 2, in_handler="self.count = float(self.count)")
+    assert (code, [*pytester.path.rglob("*.trace")]) == (1, traces)
+    assert f"saved: .happysim/test_m/{traces[0].name}" in text
+
+
+def test_a_replayed_failure_that_shrinks_keeps_its_first_trace(run, pytester):
+    run(CHECK, 6)
+    (first,) = pytester.path.rglob("*.trace")
+    run(CHECK, 2, in_handler="self.count += 1")
+    assert first.exists()
+    assert len([*pytester.path.rglob("*.trace")]) == 2
+
+
+def test_a_trace_counts_after_its_scenario_was_renamed(run, pytester):
+    run(CHECK, 6)
+    (path,) = pytester.path.rglob("*.trace")
+    path.write_text(path.read_text().replace("test_m:counter", "test_m:older"))
+    assert run(CHECK, 2)[0] == 1
+
+
+def test_a_saved_run_beyond_the_bounds_of_the_check_says_so(run):
+    run(CHECK, 6)
+    assert "beyond the bounds" not in run(f"{CHECK} --by bfs --max-depth 5", 2)[1]
+    assert "beyond the bounds" in run(f"{CHECK} --by bfs --max-depth 4", 2)[1]
+
+
+def test_an_undecided_long_check_fails_on_a_saved_run(run):
+    run(CHECK, 6)
+    assert run(LONG, 2, passes=False)[0] == 1
+
+
+def test_verify_outside_pytest_fails_on_a_saved_run(run, pytester):
+    run(CHECK, 6)
+    with fresh_imports(pytester.path):
+        module = import_file(pytester.path / "tests/test_m.py", pytester.path)
+        verified = verify_alone(members_of(module.test_is_low), {"by": uniform(runs=1, steps=2)})
+    assert "found by replaying" in verified.failure
+
+
+def test_a_test_in_every_order_says_that_its_failure_was_replayed(pytester):
+    test = "import pytest\n@pytest.mark.every_order\nasync def test_it():\n    assert False"
+    pytester.makepyfile(test)
+    assert "found by replaying" not in pytester.runpytest().stdout.str()
+    assert "found by replaying" in pytester.runpytest().stdout.str()

@@ -125,4 +125,4 @@ def test_only_the_search_near_a_run_that_passes_is_given_up_early(front, monkeyp
     assert front(_model(2))[0] == 1
     passed, text = front(_model(2, code="None"))
     assert passed == 2
-    assert "its saved steps pass, but the search near them was stopped" in text
+    assert "warning: its saved steps pass, but the search near them was stopped" in text

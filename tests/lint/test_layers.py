@@ -190,8 +190,9 @@ ORDERS = {
     "front": [
         "manual options reporting wrong_commands",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
-        "findings long_checks reproduction saved_runs verification",
-        "saved_violations",
+        "long_checks reproduction saved_runs",
+        "findings saved_violations",
+        "verification",
         "commands",
         "cli plugin",
         "pytest_plugin",

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -36,7 +36,7 @@ from happysim.front.reporting.state_growth import growth_in, needs_bound, proved
 from happysim.front.reporting.suite_errors import error_of_property
 from happysim.front.reporting.totals import Outcome
 from happysim.front.saved_runs import SavedRuns
-from happysim.front.saved_violations import SavedViolations
+from happysim.front.saved_violations import SavedViolations, is_proof
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.model.note import Note
 from happysim.runner.observer import Observer
@@ -157,19 +157,18 @@ class CheckResults(Observer):
         decided = [
             prop
             for prop in search.properties
-            if result_of(prop, report).status is not ResultStatus.PASSED or _is_proof(report[prop])
+            if result_of(prop, report).status is not ResultStatus.PASSED or is_proof(report[prop])
         ]
-        say = partial(self.on_overrun, search)
         try:
             with self.display(search.title):
-                found = self._saved_violations.near_recent_runs(search.search, decided, say)
+                found = self._saved_violations.near_recent_runs(search.search, decided)
         except KeyboardInterrupt:
             self.reporter.interrupt()
             return report
         if found:
             report = search.take(replace(report, verdicts={**report.verdicts, **found}))
             self.on_turn(search, report, search.scenario)
-        return report
+        return self._saved_violations.with_warnings(report)
 
     def may_fail(self, queued: ScenarioSearch, prop: Property) -> bool:
         """See `Observer`."""
@@ -452,10 +451,6 @@ class _Turn:
         if self.search.may_pass_as_sample:
             return ""
         return self.results.growth(self.search, self.scenario_copy)
-
-
-def _is_proof(verdict: Verdict) -> bool:
-    return isinstance(verdict, Holds) and verdict.exhaustive and not verdict.bounds
 
 
 def log(text: str) -> None:

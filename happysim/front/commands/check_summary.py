@@ -62,7 +62,7 @@ class CheckSummary:
             ended, with_inconclusive([e for _, e in ended]), strict=True
         ):
             search.report = report
-        passed: list[Property] = []
+        unfailed: list[Property] = []
         for search in searches:
             self.results.show_failures(search)
             if search.report is None:
@@ -77,7 +77,7 @@ class CheckSummary:
             checked = [each for each in results if error_behind(each.verdict) is None]
             codes.update(each.status.value for each in checked if not self._is_excused(each))
             unmarked = (each for each in checked if not each.is_marked)
-            passed += (each.prop for each in unmarked if each.status is ResultStatus.PASSED)
+            unfailed += (each.prop for each in unmarked if each.status is not ResultStatus.FAILED)
             summary.add([(self.results.row(each.prop, report), each) for each in checked], report)
         for prop in skipped:
             mark, home = self.results.expected[prop], self.results.homes[prop]
@@ -90,7 +90,7 @@ class CheckSummary:
         self.reporter.write(self._skipped_lines())
         if self.results.findings is not None:
             long_summary = self.results.findings.summary()
-            missed = self.results.findings.failing_traces(passed)
+            missed = self.results.findings.failing_traces(unfailed)
             long_summary.notes += [
                 f"{path} still fails, but no run found it again" for path in missed
             ]

@@ -21,7 +21,13 @@ from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.suite_errors import with_suite_advice
 from happysim.front.reporting.totals import Outcome, totals
-from happysim.front.reporting.trace_commands import Origin, Saved, is_long, saved_trace
+from happysim.front.reporting.trace_commands import (
+    Origin,
+    Saved,
+    is_long,
+    replayed_trace,
+    saved_trace,
+)
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import FOUND_IN, ORIGIN, Note, NoteKind
@@ -179,6 +185,8 @@ class Reporter:
 
         The next trace that is saved for the same failure replaces it.
         """
+        if self.folder is not None and replayed_trace(verdict, self.folder):
+            return  # It is saved, and must not be deleted as a kept trace is.
         kept, _ = self._kept.get(key := _key_of(verdict), (None, None))
         if kept != verdict.schedule and not self.is_hurried:
             self._kept[key] = verdict.schedule, self._saved(verdict, origin, NOT_SHRUNK)

@@ -11,6 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from happysim.front.reporting.errors_as_text import short_path
+from happysim.model.choice import Choice
+from happysim.model.note import Note, info
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.record import trace_of
@@ -77,8 +79,33 @@ class Saved(NamedTuple):
     page: str = ""
 
 
+class ReplayedRun(NamedTuple):
+    """The `detail` of a note on `Broken`: the trace at `path` has this run of `prop` already."""
+
+    path: Path
+    prop: str
+    schedule: tuple[Choice, ...]
+
+
+def replay_note(path: Path, run: ReplayedRun | None = None) -> Note:
+    """Return the note on a failure that the trace at `path` has led to."""
+    return info(f"found by replaying {short_path(path)}, without a new search", detail=run)
+
+
+def replayed_trace(verdict: Broken | Holds, folder: Path) -> Path | None:
+    """Return the trace in `folder` whose replay has given the run of `verdict`, if any."""
+    for note in verdict.notes:
+        run = note.detail
+        if isinstance(run, ReplayedRun) and (run.prop, run.schedule) == (
+            verdict.of.name,
+            verdict.schedule,
+        ):
+            return run.path if run.path.resolve().is_relative_to(folder.resolve()) else None
+    return None
+
+
 def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin, found: str = "") -> Saved:
-    """Save the trace of `verdict` in `folder`, unless no command could replay it.
+    """Save the trace of `verdict` in `folder`, unless it is there or no command could replay it.
 
     `found` replaces the header of that name.
     """
@@ -89,7 +116,10 @@ def saved_trace(verdict: Broken | Holds, folder: Path, origin: Origin, found: st
         if not origin.test:
             home = folder_to_replay(trace, verdict.of, origin.here or Path.cwd())
             origin = origin._replace(folder=home)
-        path = save(replace(trace, found=found or trace.found), folder)
+        # The states of one run may differ in each process, and with them the name of its trace.
+        path = replayed_trace(verdict, folder)
+        if path is None:
+            path = save(replace(trace, found=found or trace.found), folder)
     except TraceError as error:
         return Saved(None, f"not saved: {error}")
     text = f"saved: {origin.shown(path)}\n{origin.replay_line(path)}"

@@ -80,11 +80,16 @@ def _shared_names(tree: ast.Module) -> frozenset[str]:
 
 @lru_cache(maxsize=1024)
 def _blocks_at(code: CodeType, line: int) -> list[ast.stmt]:
-    """Return the `try` and `with` statements of `code` whose cleanup follows a raise on `line`."""
+    """Return the `cleanup_blocks` at `line` of `code`, or none if its source is missing."""
     syntax = syntax_of(code.co_filename)
+    return cleanup_blocks(syntax.tree, line) if syntax else []
+
+
+def cleanup_blocks(tree: ast.Module, line: int) -> list[ast.stmt]:
+    """Return the `try` and `with` statements that a raise on `line` passes in its function."""
     blocks: list[ast.stmt] = []
     # Breadth-first order puts a statement before those inside it.
-    for node in ast.walk(syntax.tree) if syntax else ():
+    for node in ast.walk(tree):
         if isinstance(node, _FUNCTIONS) and _contains(node.body, line):
             blocks.clear()
         elif isinstance(node, _WITHS) and _contains([node], line):

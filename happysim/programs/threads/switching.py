@@ -222,7 +222,8 @@ class ThreadScheduler:
             raise ProgramError(
                 f"program {self.loop.config.name}: {thread.title} has not reached a switch point "
                 f"for {HANG_SECONDS:g} s ({at}). If it polls a variable, give the program "
-                "preemptions=1; it cannot wait for anything real"
+                "preemptions=1; if it computes, give it a cheaper input or a stub. "
+                "It cannot wait for anything real"
             ) from None
         finally:
             if thread.strand.is_done:

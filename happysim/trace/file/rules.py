@@ -32,9 +32,13 @@ def constraint_of(run: Run, prop: Property) -> Predicate | None:
     The check that found the run may have had a wider bound.
     """
     rules = rules_of_scenario(prop.scenario, run.kind)
-    if rules.constraint is None:
-        return None
-    why_outside = bound(rules.constraint)
-    if all(why_outside(world) is None for world in run.worlds):
-        return rules.constraint
-    return rules.assumption
+    return rules.assumption if leaves_bound(run, prop) else rules.constraint
+
+
+def leaves_bound(run: Run, prop: Property) -> bool:
+    """Return whether some state of `run` is outside the constraint of the scenario of `prop`."""
+    constraint = rules_of_scenario(prop.scenario, run.kind).constraint
+    if constraint is None:
+        return False
+    why_outside = bound(constraint)
+    return any(why_outside(world) is not None for world in run.worlds)

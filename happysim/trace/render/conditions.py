@@ -9,6 +9,7 @@ import ast
 import re
 from collections.abc import Container, Iterator
 
+from happysim.model.assertions.staleness import cleanup_blocks
 from happysim.model.program_step import Ending, Slice
 from happysim.sandbox.source_files import syntax_of
 
@@ -24,6 +25,8 @@ def condition_of(part: Slice, watched: Container[str]) -> str:
         return ""
     (line, entered, values), has_failed = part.returned, part.ending is Ending.RAISES
     tests = [each for each in _tests(syntax.tree, line.number) if each.lineno >= entered]
+    if has_failed and tests and cleanup_blocks(syntax.tree, tests[-1].lineno):
+        return ""  # The values are those after the cleanup.
     changed = {name for each in part.edits for name in re.findall(r"\.(\w+)", each.path)}
     used = (e for test in tests[-1:] for e in ast.walk(test) if has_failed or hasattr(e, "attr"))
     paths = {e for e in map(ast.unparse, used) if e in values and e.split(".")[-1] not in changed}

@@ -111,6 +111,18 @@ def test_a_failed_assertion_of_a_program_shows_its_variables():
     assert "evaluates `got == wanted` with got = 4, wanted = 3" in text
 
 
+def test_variables_that_cleanup_may_have_changed_are_not_shown():
+    async def main():
+        held = ["x"]
+        try:
+            assert not held
+        finally:
+            held.clear()
+
+    text = report(always(lambda: World.of(program("app", main)))(lambda world: True))
+    assert "with held = []" not in text
+
+
 class Lease(Node):
     granted: float = 0.5
     renewals: int = 0

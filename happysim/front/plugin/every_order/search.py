@@ -26,6 +26,7 @@ from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
 from happysim.front.reporting.errors_as_text import causes_of
 from happysim.front.reporting.rows import headline_of
+from happysim.front.reporting.trace_commands import replay_note
 from happysim.model.note import NoteKind
 from happysim.model.program_control import WrongMerge
 from happysim.programs.errors import ProgramError
@@ -203,6 +204,8 @@ class Search:
     def _fail(self, found: Broken, path: Path | None) -> NoReturn:
         """Shrink a counterexample, and raise its exception. `path` is the trace that led to it."""
         config, found = self.item.config, replace(found, of=replace(found.of, name=self.item.name))
+        if path is not None:
+            found = replace(found, notes=(*found.notes, replay_note(path)))
         with self.traces.keeping(found):
             is_first = self.item.stash[FAILURE] is None  # Hypothesis tries many examples.
             announces = is_first and not self.item.get_closest_marker("xfail")
