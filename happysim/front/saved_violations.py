@@ -11,6 +11,7 @@ not searched, and neither is one whose replay is too slow to show whether it doe
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager
 from dataclasses import replace
 from math import inf
 from pathlib import Path
@@ -22,6 +23,7 @@ from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.trace_commands import ReplayedRun, quoted, replay_note
 from happysim.front.saved_runs import SavedRuns
 from happysim.model.note import Note, NoteKind, UnfinishedReplay, info
+from happysim.runner.time_shares import TimeShares
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.cap import Cap, CutShort
 from happysim.sandbox.watchdog import capped
@@ -43,7 +45,7 @@ from happysim.trace.shared_search import SharedSearch
 # The least CPU seconds for the saved steps of one scenario. A replay compares each state
 # with the recorded one, so it can take longer than a search with a short limit.
 _STEPS_SECONDS_MIN = 5.0
-# The CPU seconds for the runs near them. With slow handlers, those would take minutes.
+# The most CPU seconds for the runs near them. With slow handlers, those would take minutes.
 _NEARBY_SECONDS = 15.0
 
 Replay = Callable[[Trace, Path, Effort, SharedSearch], Replayed]
@@ -65,11 +67,17 @@ class SavedViolations:
     """Replays the traces among `saved` for the properties of a search.
 
     If `tests` are given, only the traces that name one of them count. `replay` may add a cache.
+    The search near a trace is one of the phases of `shares`.
     """
 
     def __init__(
-        self, saved: SavedRuns, tests: Collection[str] = (), replay: Replay = replay
+        self,
+        saved: SavedRuns,
+        shares: TimeShares,
+        tests: Collection[str] = (),
+        replay: Replay = replay,
     ) -> None:
+        self._shares = shares
         self._saved = saved
         self._tests = tests
         self._replay = replay
@@ -88,7 +96,7 @@ class SavedViolations:
             return {}
         verdicts: dict[Property, Verdict] = {}
         seconds = max(_STEPS_SECONDS_MIN, min(_seconds_of(search), seconds_left))
-        for run in self._replay_all(search, runs, Effort.STEPS, seconds, verdicts):
+        for run in self._replay_all(search, runs, Effort.STEPS, capped(Cap(seconds)), verdicts):
             is_of_all = run.prop.sort is Sort.NO_RAISE
             for prop in _meant_to_pass(search) if is_of_all else [run.prop]:
                 verdicts.setdefault(prop, _unfinished(prop, run.path, seconds))
@@ -105,7 +113,8 @@ class SavedViolations:
         search = replace(search, properties=[e for e in search.properties if e not in decided])
         runs = [run for run in self._runs_of(search) if run.path.is_relative_to(folder)]
         verdicts: dict[Property, Verdict] = {}
-        for run in self._replay_all(search, runs, Effort.NEARBY, _NEARBY_SECONDS, verdicts):
+        share = self._shares.phase(search.scenario, _NEARBY_SECONDS, is_replay=True)
+        for run in self._replay_all(search, runs, Effort.NEARBY, share, verdicts):
             is_of_all = run.prop.sort is Sort.NO_RAISE
             self._stopped.update(_meant_to_pass(search) if is_of_all else [run.prop])
         return _with_rest_if_raised(verdicts, search)
@@ -113,8 +122,8 @@ class SavedViolations:
     def with_warnings(self, report: Report) -> Report:
         """Return `report` with a warning on each verdict that a stopped search leaves in doubt."""
         text = (
-            f"its saved steps pass, but the search near them was stopped after "
-            f"{_NEARBY_SECONDS:g} s; `{_replay_command(self._saved.folder)}` finishes that"
+            f"its saved steps pass, but the search near them was stopped for lack of time; "
+            f"`{_replay_command(self._saved.folder)}` finishes that"
         )
         warnings = [
             Note(NoteKind.WARNING, text, "a saved bug may have moved", prop.name)
@@ -147,7 +156,7 @@ class SavedViolations:
         search: Search,
         runs: list[_SavedRun],
         effort: Effort,
-        seconds: float,
+        limit: AbstractContextManager[object],
         verdicts: dict[Property, Verdict],
     ) -> list[_SavedRun]:
         """Add the violations of `runs` to `verdicts`. Return the runs for which time ran out."""
@@ -156,7 +165,7 @@ class SavedViolations:
         left = runs
         shared = SharedSearch(self._saved.root, [run.path for run in left])
         try:
-            with capped(Cap(seconds)):
+            with limit:
                 while left:
                     verdict = self._violation(search, left[0], effort, shared)
                     if verdict is not None and verdict.of.sort is not Sort.NO_RAISE:

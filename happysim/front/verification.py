@@ -34,6 +34,7 @@ from happysim.front.saved_violations import SavedViolations
 from happysim.runner.observer import Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.runner import Runner
+from happysim.runner.time_shares import TimeShares
 from happysim.runner.worker_searches import Search
 from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec.budget import budget_sample_of
@@ -60,7 +61,7 @@ class _WithSavedRuns(Observer):
     def __init__(self, properties: list[Property]) -> None:
         modules = (sys.modules.get(prop.module) for prop in properties)
         files = filter(None, (getattr(module, "__file__", None) for module in modules))
-        self._saved = SavedViolations(SavedRuns(Path.cwd(), None, map(Path, files)))
+        self._saved = SavedViolations(SavedRuns(Path.cwd(), None, map(Path, files)), TimeShares())
 
     def known_verdicts(self, queued: QueuedSearch) -> dict[Property, Verdict]:
         """Return the verdicts of the saved traces; see `Observer`."""

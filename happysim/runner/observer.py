@@ -64,7 +64,9 @@ class Observer:
         if self.time_shares is None:
             return nullcontext()
         search = queued.search
-        return self.time_shares.searching(search.scenario, search.budget, search.has_budget)
+        return self.time_shares.searching(
+            search.scenario, search.budget, search.has_budget, queued.replay_seconds
+        )
 
     def listener(self, queued: Any, scenario: Scenario, display: Any, /) -> Progress | None:
         """Return the `progress` of one turn of `queued`, which searches this copy `scenario`."""

@@ -25,6 +25,7 @@ class QueuedSearch:
         is_skipped: Whether the front end has no more use for it.
         is_preflighted: Whether its first steps have been tried.
         known: The verdicts that it had before its first turn, or None until then.
+        replay_seconds: The time that those took, which counts for its cap on time.
         is_waiting: Whether it has gone on after its default budget, and may never end.
         overrun: The last reason to go on that the user was given.
         turns: The number of turns that it has had.
@@ -39,6 +40,7 @@ class QueuedSearch:
     is_skipped: bool = field(default=False, init=False)
     is_preflighted: bool = field(default=False, init=False)
     known: dict[Property, Verdict] | None = field(default=None, init=False)
+    replay_seconds: float = field(default=0.0, init=False)
     is_waiting: bool = field(default=False, init=False)
     overrun: Overrun | None = field(default=None, init=False)
     turns: int = field(default=0, init=False)

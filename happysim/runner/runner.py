@@ -35,6 +35,7 @@ from happysim.runner.samples import overrun_text
 from happysim.runner.stack_room import with_stack_room
 from happysim.runner.turns import Paused, TurnJob, TurnLimits, WatchedProgress, take_turn
 from happysim.runner.worker_searches import SearchesAhead
+from happysim.sandbox.cap import Cap
 from happysim.sandbox.watchdog import end_with
 from happysim.search.check import preflight
 from happysim.spec.budget import SECONDS, Awaited, Overrun
@@ -242,7 +243,8 @@ class Runner:
             seconds = FIRST_SECONDS
         elif must_yield and not queued.search.has_budget:
             seconds = TURN_SECONDS
-        return TurnLimits(seconds, inf, must_yield, self._log_for(queued, others))
+        log = self._log_for(queued, others)
+        return TurnLimits(seconds, inf, must_yield, log, queued.replay_seconds)
 
     def _log_for(self, queued: QueuedSearch, others: list[QueuedSearch]) -> RunLog:
         """Return the rules for the runs of programs of `queued`, while `others` are pending."""
@@ -322,13 +324,12 @@ class Runner:
     def _turn_of(self, queued: QueuedSearch) -> Report:
         """Let `queued` take its next turn, and return the report."""
         observer, scenario = self.observer, queued.search.scenario_copy()
-        with observer.timed(queued), observer.display(queued.title) as display:
-            if queued.known is None:
-                queued.known = observer.known_verdicts(queued)
-            known = queued.known
-            report = self._report_without_search(queued, known)
-            if report is None:
-                report = self._search(queued, known, scenario, display)
+        with observer.display(queued.title) as display:
+            known = self._known_verdicts(queued)
+            with observer.timed(queued):
+                report = self._report_without_search(queued, known)
+                if report is None:
+                    report = self._search(queued, known, scenario, display)
         if isinstance(report, Paused):
             queued.log = report.log
             self._show_assertion(queued, warnings_in_log(report.log))
@@ -340,6 +341,15 @@ class Runner:
         if report.stopped not in ("turn", "interrupt") and not report.has_failure:
             self._show_assertion(queued, warnings_among(report.notes))
         return report
+
+    def _known_verdicts(self, queued: QueuedSearch) -> dict[Property, Verdict]:
+        """Return the verdicts on `queued` that need no search, and record their time."""
+        if queued.known is None:
+            timer = Cap()
+            with self.observer.timed(queued):
+                queued.known = self.observer.known_verdicts(queued)
+            queued.replay_seconds = timer.used
+        return queued.known
 
     def _search(
         self,

@@ -3,6 +3,8 @@
 A counterexample is saved, shrunk, explained and drawn. Each phase counts its work, so it repeats on
 any machine, but no count sees how slow the user's code is. So a search and these phases together
 get one and a half caps. Each phase may take half of what is left, which leaves time for the next.
+
+The replays of saved runs are on the same account, and the search gets what they leave of its cap.
 """
 
 from __future__ import annotations
@@ -15,13 +17,15 @@ from dataclasses import dataclass
 from happysim.sandbox.cap import Cap
 from happysim.sandbox.watchdog import capped
 from happysim.search.jobs import budget_factor
-from happysim.spec.budget import cap_seconds_of
+from happysim.spec.budget import SEARCH_CAPS_MIN, cap_seconds_of
 from happysim.spec.scenario import Scenario
 
 # All of these are in caps. The sum that is shared out leaves room for the least shares.
 _TOTAL = 1.35
 # The most that counts of a search, which may have gone on for several budgets.
 _SEARCH_MAX = 1.1
+# What a replay leaves for the search after it, which may overrun its least part of a cap.
+_SEARCH_RESERVE = SEARCH_CAPS_MIN + 0.1
 # The least share, so that a quick phase ends even after many slow ones.
 _SHARE_MIN = 1 / 30
 
@@ -33,6 +37,7 @@ class _Account:
     budget: float
     # Counts the time of the search while that is running.
     search: Cap | None
+    replayed: float = 0.0
     searched: float = 0.0
     spent: float = 0.0
 
@@ -51,18 +56,18 @@ class TimeShares:
 
     @contextmanager
     def searching(
-        self, scenario: Scenario, budget: float | None, counts: bool = True
+        self, scenario: Scenario, budget: float | None, counts: bool = True, replayed: float = 0.0
     ) -> Iterator[None]:
         """Open a new account for `scenario`, which the block searches with the nominal `budget`.
 
-        Unless the time of the block `counts`, the later phases get all of it. That is for a search
-        with limits of its own.
+        `replayed` are the seconds of its saved runs. Unless that time and the block's `counts`, the
+        later phases get all of it. That is for a search with limits of its own.
         """
         if budget is None:
             self._accounts.pop(scenario.function, None)
             yield
             return
-        account = _Account(budget, Cap() if counts else None)
+        account = _Account(budget, Cap(), replayed) if counts else _Account(budget, None)
         self._accounts[scenario.function] = account
         try:
             yield
@@ -71,15 +76,23 @@ class TimeShares:
             account.search = None
 
     @contextmanager
-    def phase(self, scenario: Scenario | None, seconds_max: float = math.inf) -> Iterator[Cap]:
-        """Yield the cap of one phase for `scenario`, and raise `CutShort` from the block at it."""
+    def phase(
+        self, scenario: Scenario | None, seconds_max: float = math.inf, is_replay: bool = False
+    ) -> Iterator[Cap]:
+        """Yield the cap of one phase for `scenario`, and raise `CutShort` from the block at it.
+
+        If it `is_replay` and the search is still to come, it leaves time for that.
+        """
         account = None if scenario is None else self._accounts.get(scenario.function)
         if scenario is None or account is None:
             yield Cap()
             return
         searched = account.searched_so_far()
         whole = cap_seconds_of(budget_factor(scenario) * account.budget)
-        left = _TOTAL * whole - min(searched, _SEARCH_MAX * whole) - account.spent
+        used = account.replayed + min(searched, _SEARCH_MAX * whole) + account.spent
+        left = _TOTAL * whole - used
+        if is_replay and account.search is not None:
+            left -= _SEARCH_RESERVE * whole
         cap = Cap(min(seconds_max, max(left / 2, _SHARE_MIN * whole)))
         try:
             with capped(cap):

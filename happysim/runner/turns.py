@@ -45,12 +45,14 @@ class TurnLimits(NamedTuple):
         seconds_left: The part of a long check after which any search ends.
         must_yield: Whether the turn also ends with the default budget, because others are waiting.
         log: The rules for its runs of programs, and the runs that need no repeat.
+        replay_seconds: See `Budget`.
     """
 
     seconds: float = inf
     seconds_left: float = inf
     must_yield: bool = False
     log: RunLog | None = None
+    replay_seconds: float = 0.0
 
 
 @dataclass(frozen=True, repr=False)
@@ -135,6 +137,7 @@ def _turn(
     if search.budget is not None and search.has_budget:
         wants_proof = search.is_strict or search.limit("within") is not None
         budget = Budget(search.budget, wants_proof, limits.must_yield, on_overrun, on_pause)
+        budget.replay_seconds = limits.replay_seconds
         report = _explore(search, limits, progress, budget)
         if budget.has_yielded and report.stopped == "budget":
             report = replace(report, stopped="turn")

@@ -20,10 +20,10 @@ class Cap:
         self.seconds = seconds
         self.restart()
 
-    def restart(self) -> None:
-        """Count from now on."""
-        self._cpu_began = time.process_time()
-        self._wall_began = time.perf_counter()
+    def restart(self, used: float = 0.0) -> None:
+        """Count from now on, beginning with the seconds that earlier work has `used`."""
+        self._cpu_began = time.process_time() - used
+        self._wall_began = time.perf_counter() - used / WALL_CLOCK_SHARE
 
     def readings(self) -> tuple[float, float]:
         """Return the CPU time so far, and the part of the wall-clock time that counts."""

@@ -34,6 +34,8 @@ BUDGETS_FOR_EVIDENCE = 4
 CAP_FACTOR, _CAP_SECONDS_MIN = 3, 30.0
 # A turn gets this part of a cap more to end by itself, before the watchdog interrupts it.
 _CAP_GRACE = 1 / 16
+# The part of a cap that a search gets, however long the saved runs before it have taken.
+SEARCH_CAPS_MIN = 1 / 5
 # A search that the watchdog ends has stalled if its last turn took more than this part of a cap,
 _STALLED_TURN = 1 / 2
 # and if it has done less than this part of a budget's work.
@@ -133,6 +135,7 @@ class Budget:
         must_yield: Whether a search that would go on stops instead, because others are waiting.
         on_overrun: Is called once for each reason to go on.
         on_pause: Is called often between two turns of the engine, when other work may be done.
+        replay_seconds: The time of the saved runs that were replayed first. It counts for the cap.
         work: The work so far.
         outlook: The last one that the engine has given.
         keeps_growing: Whether a field seems to grow forever, or None if no run has shown that. It
@@ -154,6 +157,7 @@ class Budget:
     must_yield: bool = False
     on_overrun: Callable[[Overrun], None] | None = None
     on_pause: Callable[[], None] | None = None
+    replay_seconds: float = 0.0
     work: int = field(default=0, init=False)
     outlook: Outlook = field(default=Outlook.UNCLEAR, init=False)
     keeps_growing: bool | None = field(default=None, init=False)
@@ -179,9 +183,11 @@ class Budget:
         """Start to count the work of a search of `properties` with `factor` times the budget."""
         self.limit = max(1, round(factor * self.seconds * SECOND) - self.earlier_work)
         self.cap_seconds = cap_seconds_of(factor * self.seconds)
-        self.hard_cap.restart()
+        self._replay_caps = min(self.replay_seconds / self.cap_seconds, 1 - SEARCH_CAPS_MIN)
+        self.hard_cap.restart(self._replay_caps * self.cap_seconds)
         self._allow_first_cap(properties)
-        self._time_used, self._next_reading, self._next_outlook = 0.0, 0, 1
+        self._time_used = self._replay_caps
+        self._next_reading, self._next_outlook = 0, 1
         self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False
 
     @property
@@ -234,7 +240,8 @@ class Budget:
     def has_stalled(self) -> bool:
         """Return whether one turn has taken most of the time, so that too little was explored."""
         last_turn = self.hard_cap.used / self.cap_seconds - self._time_used
-        return last_turn > _STALLED_TURN and self.work < _STALLED_WORK * self.limit
+        is_long = last_turn > _STALLED_TURN * (1 - self._replay_caps)
+        return is_long and self.work < _STALLED_WORK * self.limit
 
     def _allow_first_cap(self, undecided: Iterable[Property]) -> None:
         self._awaits_run = any(map(_needs_run, undecided))

@@ -5,11 +5,14 @@ from __future__ import annotations
 import json
 import time
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from happysim.front import saved_violations
 from happysim.front.cli import main
+from happysim.sandbox import cap, watchdog
+from happysim.spec.budget import Budget, cap_seconds_of, default_seconds
 from happysim.trace.bug_search import BugSearch, Effort
 from tests.support.project import fresh_imports
 
@@ -126,3 +129,36 @@ def test_only_the_search_near_a_run_that_passes_is_given_up_early(front, monkeyp
     passed, text = front(_model(2, code="None"))
     assert passed == 2
     assert "warning: its saved steps pass, but the search near them was stopped" in text
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("replay_caps", [0.4, 0.95])
+def test_replays_and_the_search_share_one_and_a_half_caps(front, monkeypatch, replay_caps):
+    front(_model(5))
+    clock = SimpleNamespace(now=0.0)
+    times = SimpleNamespace(process_time=lambda: clock.now, perf_counter=lambda: 0.0)
+    monkeypatch.setattr(cap, "time", times)
+    whole = cap_seconds_of(default_seconds())
+    result = BugSearch.result
+    decide = Budget.decide
+
+    def slow_replay(search):
+        if search.effort is Effort.STEPS:
+            clock.now = max(clock.now, replay_caps * whole)
+        else:
+            clock.now += 0.99 * watchdog._HERE.watch.cap.left
+        return result(search)
+
+    def slow_search(budget, *arguments):
+        clock.now += whole / 32
+        budget._next_reading = 0
+        return decide(budget, *arguments)
+
+    monkeypatch.setattr(BugSearch, "result", slow_replay)
+    monkeypatch.setattr(Budget, "decide", slow_search)
+    monkeypatch.setattr("happysim.spec.budget.BUDGETS_TO_END", {})
+    endless = _model(None, code="None").replace("< 3", "< 40").replace("<= 3", "<= 40")
+    passed, _ = front(endless)
+    assert passed == 2
+    # The rest is for saving, shrinking and drawing.
+    assert whole < clock.now < 1.35 * whole

@@ -100,8 +100,8 @@ class CheckResults(Observer):
     def __post_init__(self) -> None:
         options = self.options
         self.saved_runs = SavedRuns(Path.cwd(), options.save, self.homes.values())
-        self._saved_violations = SavedViolations(self.saved_runs)
         self.time_shares = self.reporter.time_shares
+        self._saved_violations = SavedViolations(self.saved_runs, self.time_shares)
         self.runner = Runner(
             self,
             options.workers,

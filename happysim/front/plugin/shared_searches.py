@@ -121,7 +121,10 @@ class SharedSearches(Observer):
         self._entries = entries_of(config)
         self.saved_runs = _saved_runs_of(session)
         self._saved = SavedViolations(
-            self.saved_runs, calls, lambda *given: replay_with_cache(self._entries, *given).replayed
+            self.saved_runs,
+            self.time_shares,
+            calls,
+            lambda *given: replay_with_cache(self._entries, *given).replayed,
         )
         self._is_unshared = has_coverage_by_test(config) and not (of_call or self._is_long)
         self._tracebacks: dict[TestsSearch, TracebackType | None] = {}
