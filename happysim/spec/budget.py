@@ -183,8 +183,9 @@ class Budget:
         """Start to count the work of a search of `properties` with `factor` times the budget."""
         self.limit = max(1, round(factor * self.seconds * SECOND) - self.earlier_work)
         self.cap_seconds = cap_seconds_of(factor * self.seconds)
-        self._replay_caps = min(self.replay_seconds / self.cap_seconds, 1 - SEARCH_CAPS_MIN)
-        self.hard_cap.restart(self._replay_caps * self.cap_seconds)
+        replayed = min(self.replay_seconds, (1 - SEARCH_CAPS_MIN) * self.cap_seconds)
+        self._replay_caps = replayed / self.cap_seconds
+        self.hard_cap.restart(replayed)
         self._allow_first_cap(properties)
         self._time_used = self._replay_caps
         self._next_reading, self._next_outlook = 0, 1
