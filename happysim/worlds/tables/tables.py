@@ -22,7 +22,7 @@ from happysim.model.declared import Declared
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
-from happysim.model.program_node import ProgramNode
+from happysim.model.program_node import ProgramNode, is_searched_program
 from happysim.model.topology import Network
 from happysim.step.local_step import DOWN, UP
 from happysim.step.process import NodeProcess, Process
@@ -201,6 +201,8 @@ class Tables(LocalSteps):
 
     def can_move(self, slot: int, cell: int) -> bool:
         """Return whether process `slot` has an ordinary step, even one that needs a clock."""
+        if self.has_programs and self._has_program_event(slot, cell):
+            return True
         try:
             ordinary, _ = self.moves(slot, cell)
         except NoClock:
@@ -208,6 +210,15 @@ class Tables(LocalSteps):
             state = self.states[slot].values[self.state(slot, cell)]
             return getattr(state, "status", UP) != DOWN
         return bool(ordinary)
+
+    def _has_program_event(self, slot: int, cell: int) -> bool:
+        """Return whether `slot` is the one node of all searched programs, and has an event.
+
+        Each outcome of that event is an ordinary step, and to list them would run each of them.
+        """
+        if slot in self.joint or not is_searched_program(self.fixed_kinds[slot]):
+            return False
+        return any(event.kind == "fire" for event in self.events(slot, self.state(slot, cell)))
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
