@@ -57,9 +57,9 @@ _SHRINKING_PART = 0.75
 # The seconds after Ctrl-C at which shrinking ends, and at which saving and drawing end. The time of
 # each is linear in the length of a run, and a CI server kills a process soon after SIGTERM.
 _SHRINKING_SECONDS, _GRACE_SECONDS = 2.0, 5.0
-# At a terminal, one diagram gets longer, because the user can press Ctrl-C again.
+# At a terminal, one trace and its diagram get longer, because the user can press Ctrl-C again.
 _TERMINAL_GRACE_SECONDS = 60.0
-# Elsewhere it gets this many times `_GRACE_SECONDS`, except after SIGTERM.
+# Elsewhere they get this many times `_GRACE_SECONDS`, except after SIGTERM.
 _FIRST_DIAGRAM_FACTOR = 4
 _UNSAVED = "not saved: interrupted; check the property again to get its trace"
 _SLOW_TO_SAVE = "not saved: cut short by the cap on time; a larger budget has a larger cap"
@@ -112,6 +112,8 @@ class Reporter:
     _hurries_since: float | None = None
     # Whether a diagram has had the longer wait after Ctrl-C.
     _has_waited: bool = False
+    # Whether a trace has had it.
+    _has_waited_to_save: bool = False
     # By `_key_of`: each counterexample whose trace is saved as it was found, and that trace.
     _kept: dict[Hashable, tuple[tuple[Choice, ...], Saved]] = field(default_factory=dict)
     # The failures that have been announced, and those whose message has been printed too.
@@ -343,20 +345,48 @@ class Reporter:
         lines += [screen.styled(saved)] if saved else []
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
 
+    @property
+    def _may_wait(self) -> bool:
+        """Whether the longer wait after Ctrl-C is still to be had."""
+        is_urgent = self.is_hurried and was_sigterm() and not self.screen.is_terminal
+        return not (self._has_waited or is_urgent)
+
+    @contextmanager
+    def _longer_wait(self, verdict: Verdict) -> Iterator[None]:
+        """Limit the block to the longer wait after Ctrl-C, and to a share of the cap on time."""
+        seconds = _FIRST_DIAGRAM_FACTOR * _GRACE_SECONDS
+        if self.screen.is_terminal:
+            seconds = _TERMINAL_GRACE_SECONDS
+        with self._limited(seconds), self.time_shares.phase(verdict.of.scenario):
+            yield
+
+    def _attempt_to_save(self, save: Callable[[], Saved], verdict: Broken) -> Saved | None:
+        """Like `attempt`, but wait longer after Ctrl-C for one run that has no trace yet."""
+        _, kept = self._kept.get(_key_of(verdict), ((), Saved()))
+        if kept.path is not None or self._has_waited_to_save or not self._may_wait:
+            return self.attempt(save, verdict)
+        is_last_try = self._has_waited_to_save = self.is_hurried
+        try:
+            with self._longer_wait(verdict):
+                return save()
+        except CutShort:
+            return None
+        except KeyboardInterrupt:
+            self.interrupt()
+        if not is_last_try:
+            return self._attempt_to_save(save, verdict)
+        self._has_waited = True  # The time is up, or the user has pressed Ctrl-C again.
+        return None
+
     def _drawn(self, draw: Callable[[], str], verdict: Verdict) -> str | None:
         """Like `attempt`, but wait longer for the first diagram after Ctrl-C."""
-        is_terminal = self.screen.is_terminal
-        if self._has_waited or (self.is_hurried and was_sigterm() and not is_terminal):
+        if not self._may_wait:
             return self.attempt(draw, verdict)
         self._has_waited = self.is_hurried
-        if self.is_hurried and is_terminal:
+        if self.is_hurried and self.screen.is_terminal:
             self.write(self.screen.wrapped("drawing the run; press Ctrl-C again to skip that"))
-        seconds = _TERMINAL_GRACE_SECONDS if is_terminal else _FIRST_DIAGRAM_FACTOR * _GRACE_SECONDS
         try:
-            with (
-                self._limited(seconds),
-                self.time_shares.phase(verdict.of.scenario),
-            ):
+            with self._longer_wait(verdict):
                 return draw()
         except CutShort:
             return None
@@ -374,7 +404,7 @@ class Reporter:
         if self.folder is None or error_behind(verdict) is not None:
             return Saved()
         save = partial(saved_trace, verdict, self.folder, origin or Origin(), found)
-        new = save() if verdict.holds else self.attempt(save, verdict)
+        new = self._attempt_to_save(save, verdict) if isinstance(verdict, Broken) else save()
         if new is None:
             new = Saved(None, _UNSAVED if self.is_interrupted else _SLOW_TO_SAVE)
         _, old = self._kept.pop(_key_of(verdict), ((), Saved()))

@@ -2,6 +2,7 @@
 
 import json
 import threading
+from pathlib import Path
 
 import pytest
 from rich.console import Console
@@ -148,3 +149,12 @@ def test_a_terminal_waits_for_a_diagram_until_a_second_ctrl_c(
     assert "Ctrl-C again" in said.out
     assert ("not drawn" in said.out) == is_pressed_again
     assert said.code == 1
+
+
+def test_after_ctrl_c_the_first_trace_gets_as_long_as_the_first_diagram(project, monkeypatch):
+    in_turns(monkeypatch, stopped_by("interrupt"))
+    monkeypatch.setattr(Console, "is_terminal", True)
+    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.0)
+    project.count("p.py", SUITE)
+    assert project.run(*ONE).code == 1
+    assert len([*Path(".happysim").rglob("*.trace")]) == 1
