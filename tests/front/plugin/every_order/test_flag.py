@@ -93,10 +93,11 @@ pytestmark = pytest.mark.every_order
 
 @pytest.fixture
 def made_at():
-    return time.time()
+    return time.time(), time.monotonic()
 
 async def test_clock_goes_on_from_the_fixture(made_at):
-    assert 0 <= time.time() - made_at < 3600
+    assert 0 <= time.time() - made_at[0] < 3600
+    assert 0 <= time.monotonic() - made_at[1] < 3600
 
 @pytest.mark.every_order(samples=2)
 async def test_jitter():
