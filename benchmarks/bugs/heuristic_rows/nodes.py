@@ -88,8 +88,8 @@ ROWS = [
     ),
     Row(
         "capped runs",
-        "shipped_inventory",
-        default_on("benchmarks.planted.shipped_inventory", "inventories_converge"),
+        "moved_folders",
+        default_on("benchmarks.planted.moved_folders", "trees_converge"),
         partial(patch, f"{_GUIDED}.guided_search._CAPS", ()),
     ),
     Row(
