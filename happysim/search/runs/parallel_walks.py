@@ -159,9 +159,6 @@ class ParallelWalks:
     def _repeat(self, number: int, policy: RandomStrategy) -> None:
         search = copy(self._search)
         if (most := search.bounds.max_worlds) is not None:
-            if most == self.worlds:
-                self.stopped = "worlds"
-                return
             search.bounds = replace(search.bounds, max_worlds=most - self.worlds)
         walks = policy.walks(search, self._schedules)
         walks.run(number, policy)

@@ -82,3 +82,12 @@ def test_a_scout_in_this_process_stops_at_the_same_state(eager, max_worlds):
     plain = outcome([ends], policy, max_worlds=max_worlds)
     eager()
     assert outcome([ends], policy, max_worlds=max_worlds)[:-1] == plain[:-1]
+
+
+def test_each_run_counts_as_evidence_even_if_no_state_is_left_for_it(eager, monkeypatch):
+    counted = []
+    monkeypatch.setattr(parallel_walks, "count_run", lambda bounds, seen: counted.append(seen))
+    eager()
+    # Two runs of 4 steps visit 10 states, so the limit stops the third before its first.
+    report = explore(below(99).scenario, by=uniform(runs=6, steps=4, workers=1), max_worlds=10)
+    assert (report.worlds, report.runs, len(counted)) == (10, 3, 3)
