@@ -10,6 +10,7 @@ reach     Runs `make test` with probes, and records which test reaches which blo
           new tests to add them, or `-m slow` for `gaps`.
 sample    Draws faults at random, and runs on each the likeliest tests that reach it, for at most
           `--seconds`. It lists the survivors. A second call with the same seed tries only those.
+          `--within model/waiting` draws only from that folder or file of the package.
 together  Plants all survivors of a sample at once, and runs every test that reaches one of them.
           Each test that fails is then tried on each survivor alone.
 gaps      Lists the slow tests that reach the most new blocks for their cost, the costly tests that
@@ -38,6 +39,7 @@ from benchmarks.quality.faulty_core.copies import Copy
 from benchmarks.quality.faulty_core.faults import (
     Fault,
     batches,
+    faults_within,
     first_catch,
     planted,
     shared_faults,
@@ -57,6 +59,8 @@ class Sample:
         self.reach = Reach(options.folder / "reach")
         equivalent = tomllib.loads(EQUIVALENT.read_text())
         faults = shuffled_faults(self.copy.root, options.seed)
+        if options.within:
+            faults = faults_within(faults, options.within)
         if options.shared_with:
             faults = shared_faults(faults, self.copy.root, options.shared_with)
         self.faults = [fault for fault in faults if fault.name not in equivalent][: options.count]
@@ -135,6 +139,7 @@ def main() -> int:
     parser.add_argument(
         "--shared-with", type=Path, metavar="CHECKOUT", help="draw only faults that it has too"
     )
+    parser.add_argument("--within", metavar="PATH", help="draw only from this part of the core")
     parser.add_argument("--folder", type=Path, default=ROOT / "build" / "core_faults")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--count", type=int, default=60, help="the faults in a sample")

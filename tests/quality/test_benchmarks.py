@@ -83,3 +83,17 @@ def test_two_checkouts_share_the_faults_of_unchanged_functions(tmp_path):
     of_new = faults.shared_faults(faults.shuffled_faults(new, 1), new, old)
     assert [fault.name for fault in of_old] == [fault.name for fault in of_new]
     assert {fault.mutant.function for fault in of_new} == {"Queue.is_full"}
+
+
+def test_faults_can_be_drawn_from_one_folder(tmp_path):
+    pytest.importorskip("resource")
+    from benchmarks.quality.faulty_core import faults  # noqa: PLC0415 - it needs Unix
+
+    (tmp_path / "happysim/model/queue").mkdir(parents=True)
+    (tmp_path / "happysim/model/queue/sizes.py").write_text(OLD)
+    (tmp_path / "happysim/model/queues.py").write_text(OLD)
+    drawn = faults.shuffled_faults(tmp_path, 1)
+    inside = faults.faults_within(drawn, "model/queue")
+    assert {fault.file for fault in inside} == {"happysim/model/queue/sizes.py"}
+    with pytest.raises(SystemExit, match="no fault is in happysim/queue;"):
+        faults.faults_within(drawn, "queue")

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from happysim import Node, World, action, always, bfs, check, message, on
+from happysim import Node, World, action, always, bfs, check, explore, message, on
 from happysim.errors import DeterminismError, ScenarioError
 from happysim.invariants import agreement, logs_agree, monotonic
 from happysim.proofs import state_sets
@@ -155,3 +155,10 @@ def test_reduction_may_try_a_message_in_a_state_that_it_never_meets(deed):
 
     world = World.of(Sender("sender"), Receiver("receiver"))
     assert check(always(world)(lambda world: True), by=bfs(reduce=True)).holds
+
+
+def test_a_search_without_properties_rejects_a_change_in_a_reachable_state():
+    world = pair(on_surplus=sets_a_global, copies=2)
+    with pytest.raises(DeterminismError, match="FLAG"):
+        explore(world, by=bfs(reduce=True))
+    assert not FLAG

@@ -60,6 +60,23 @@ def test_a_search_stops_at_the_lower_of_its_own_limit_and_the_declared_one():
     assert (declared.worlds, own.worlds, own.runs, own.is_complete) == (10, 20, 0, False)
 
 
+def test_no_sample_beyond_the_bound_follows_a_search():
+    turns = set()
+
+    @bounded(within=lambda world: world["a"].turns < 2)
+    def limited():
+        return World.of(Dial("a"))
+
+    @always(limited)
+    def notes_turns(world):
+        turns.add(world["a"].turns)
+        return True
+
+    (result,) = search_worlds([notes_turns], 9, 1.0)
+    assert result.is_complete
+    assert 3 not in turns
+
+
 def test_declared_random_runs_follow_only_an_incomplete_search():
     sampled = _holding(lambda: World.of(Dial("a")), by=uniform(runs=2, steps=5), max_worlds=2)
     (complete,), (partial,) = (search_worlds([sampled], limit, 1.0) for limit in (9, 3))

@@ -236,6 +236,16 @@ def test_a_misuse_of_connections_is_an_error(nodes, options, advice):
         explore(world, by=bfs(), max_worlds=100)
 
 
+def test_a_connection_is_closed_only_by_its_number():
+    class Closing(Peer):
+        def write(self, host):
+            host.disconnect("b", "first")
+
+    world = World.of(Closing("a"), Peer("b"), network=tcp())
+    (verdict,) = explore(world, by=bfs(), max_worlds=100).verdicts.values()
+    assert "'first' is not a number from host.connection" in verdict.reason
+
+
 @pytest.mark.parametrize(
     ("network", "faults", "advice"),
     [

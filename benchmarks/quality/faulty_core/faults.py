@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 from benchmarks.quality.faulty_core.copies import Copy
 from benchmarks.quality.faulty_core.probes import core_files
@@ -44,6 +44,15 @@ def shuffled_faults(root: Path, seed: int) -> list[Fault]:
         return hashlib.sha256(f"{seed} {fault.name}".encode()).digest()
 
     return sorted(faults, key=draw)
+
+
+def faults_within(faults: Sequence[Fault], path: str) -> list[Fault]:
+    """Return those `faults` that are in `path`, a folder or file relative to the package."""
+    part = PurePosixPath("happysim", path)
+    inside = [fault for fault in faults if PurePosixPath(fault.file).is_relative_to(part)]
+    if not inside:
+        raise SystemExit(f"no fault is in {part}; give a part of the core, such as model/waiting")
+    return inside
 
 
 def shared_faults(faults: Sequence[Fault], root: Path, other: Path) -> list[Fault]:

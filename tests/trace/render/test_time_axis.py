@@ -36,5 +36,10 @@ def test_ticks_keep_their_distance_and_name_the_end() -> None:
     assert all(later - sooner >= 0.06 for (sooner, _), (later, _) in pairwise(ticks))
 
 
+def test_ticks_may_be_exactly_their_distance_apart() -> None:
+    ticks = TimeAxis(range(5), is_timed=False).ticks(0.25)
+    assert [text for _, text in ticks] == ["0", "1", "2", "3", "4"]
+
+
 def test_a_run_in_which_nothing_happens_has_an_axis() -> None:
     assert TimeAxis([], is_timed=True).ticks(0.1) == [(0.0, "0")]

@@ -160,6 +160,26 @@ def test_the_host_is_read_in_order_with_the_awaits():
     assert final(Drawer("n"))["n"].seen == ("n", 1)
 
 
+def test_a_guard_may_wait_and_the_next_case_sees_the_same_subject():
+    class Matcher(Node):
+        number: int = 1
+        seen: tuple = ()
+
+        async def declines(self, host):
+            await host.sleep(1)
+            self.number += 1
+            return False
+
+        async def on_start(self, host):
+            match self.number:
+                case 1 if await self.declines(host):
+                    self.seen = ("first",)
+                case captured:
+                    self.seen = "second", captured, self.number
+
+    assert final(Matcher("n"))["n"].seen == ("second", 1, 2)
+
+
 def retried(times):
     def decorate(method):
         @functools.wraps(method)
