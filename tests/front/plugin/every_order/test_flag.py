@@ -90,14 +90,16 @@ import asyncio, random, threading, time
 import pytest
 
 pytestmark = pytest.mark.every_order
+# A time in a string is not converted to a virtual one.
+IMPORTED_AT = str(time.monotonic())
 
 @pytest.fixture
 def made_at():
-    return time.time(), time.monotonic()
+    return time.time()
 
 async def test_clock_goes_on_from_the_fixture(made_at):
-    assert 0 <= time.time() - made_at[0] < 3600
-    assert 0 <= time.monotonic() - made_at[1] < 3600
+    assert 0 <= time.time() - made_at < 3600
+    assert 0 <= time.monotonic() - float(IMPORTED_AT) < 3600
 
 @pytest.mark.every_order(samples=2)
 async def test_jitter():
