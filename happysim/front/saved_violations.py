@@ -54,7 +54,7 @@ Replay = Callable[[Trace, Path, Effort, SharedSearch], Replayed]
 class _SavedRun(NamedTuple):
     """The `trace` of `prop` at `path`, with the names that this process uses.
 
-    Unless it `is_current`, the file names another scenario.
+    Unless it `is_current`, the file was edited or has outdated names.
     """
 
     prop: Property
@@ -149,7 +149,8 @@ class SavedViolations:
                     trace = replace(trace, scenario=search.scenario.name)
                 is_wanted = not self._tests or trace.test in self._tests
                 if is_wanted and trace.scenario == search.scenario.name and _is_of(trace, prop):
-                    yield _SavedRun(prop, trace, path, trace is traces[path])
+                    is_current = not is_of_other and self._saved.traces[path].is_as_saved
+                    yield _SavedRun(prop, trace, path, is_current)
 
     def _replay_all(
         self,
