@@ -119,6 +119,23 @@ def test_each_search_notices_a_difference(by, options, monkeypatch):
         check(always(cluster(**options))(anything), by=by)
 
 
+def test_each_history_on_real_coroutines_has_a_step_that_no_earlier_one_had(monkeypatch):
+    histories = []
+    confirm = step_log.confirm
+
+    def noting(steps):
+        histories.append(steps)
+        confirm(steps)
+
+    monkeypatch.setattr(step_log, "confirm", noting)
+    assert check(always(cluster())(anything), by=bfs()).holds
+    assert len(histories) > 1
+    seen = set()
+    for steps in histories:
+        assert not seen.issuperset(steps)
+        seen.update(steps)
+
+
 def test_a_search_for_liveness_notices_a_difference(monkeypatch):
     lose_identity(monkeypatch)
     with pytest.raises(HandlerDiffers):

@@ -221,6 +221,13 @@ def test_only_starved_runs_get_capped_ones_between_them(monkeypatch, runs_of, mo
     assert kept == [run for run in without_caps if run.quiet_runs is not None][: len(kept)]
 
 
+def test_the_first_episode_of_one_node_runs_alone_for_longer(monkeypatch, runs_of):
+    prop = always(lambda: World.of(Grower("a")))(lambda world: True)
+    usual = runs_of(prop)
+    monkeypatch.setattr(guided_search, "_WORK_FIRST", 1)
+    assert runs_of(prop) == usual
+
+
 @pytest.mark.slow
 def test_the_order_of_small_runs_does_not_depend_on_workers(runs_of):
     assert runs_of(anything(), workers=2) == runs_of(anything())

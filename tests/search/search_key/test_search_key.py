@@ -200,6 +200,20 @@ def _has_rewritten_asserts(world):
     assert sys.maxsize > getattr(world["a"], os.name, 0)
 
 
+def test_a_variable_that_a_library_looks_up_by_its_name_is_in_the_key(tmp_path, monkeypatch):
+    library = tmp_path / "site-packages" / "keyed_finder.py"
+    library.parent.mkdir()
+    library.write_text(
+        "def find(module, name):\n    import sys\n    return vars(sys.modules[module])[name]\n"
+    )
+    monkeypatch.syspath_prepend(library.parent)
+    design = "from keyed_finder import find\nSIZE = $N\ndef step(): return find(__name__, 'SIZE')"
+    try:
+        assert key_of_design(design, 1).digest != key_of_design(design, 2).digest
+    finally:
+        sys.modules.pop("keyed_finder", None)
+
+
 def test_a_module_in_an_assert_of_a_test_file_does_not_escape():
     with loaded("") as (prop,):
         checked = always(prop.scenario.function)(_has_rewritten_asserts)

@@ -311,3 +311,10 @@ def test_ctrl_c_ends_it_with_what_it_has_proved() -> None:
     report = explore(prop.scenario, prop, by=BY, progress=progress)
     assert report.stopped == "interrupt"
     assert any("proved while" in each for each in report[prop].notes)
+
+
+def test_a_search_that_never_began_has_not_used_up_its_states():
+    prop = always(lambda: World.of(Node("a")))(lambda world: True)
+    report = explore(prop.scenario, prop, by=state_sets(), within=lambda world: False, max_worlds=1)
+    assert report[prop].unknown
+    assert report.stopped == "done"

@@ -397,6 +397,20 @@ def test_a_run_looks_like_its_golden_file(name: str) -> None:
 EXAMPLES = settings(max_examples=sized(6, 40))
 
 
+@pytest.mark.parametrize(("left_out", "is_whole"), [(20, False), (21, True)])
+def test_more_than_twenty_steps_without_a_row_get_a_second_line(left_out: int, is_whole: bool):
+    class Walker(Node):
+        steps: int = 0
+
+        @action
+        def takes_one_more_step(self, host: Host) -> None:
+            self.steps += 1
+
+    last = left_out + 1
+    run = follow(World.of(Walker("a")), ["act a takes_one_more_step"] * last)
+    assert ("times" in diagram(run, width=44, shown={last}, fold=False)) == is_whole
+
+
 def number_of(line: str, run: Run) -> int | None:
     """The number at the left of a row."""
     digits = len(str(len(run.schedule)))
