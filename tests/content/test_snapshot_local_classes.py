@@ -4,6 +4,7 @@ import abc
 import collections
 import dataclasses
 import functools
+import types
 
 import pytest
 
@@ -173,6 +174,15 @@ class Maker:
 
 
 UNSET = Maker().plain()
+BY_NAME = {"unset": [Maker().plain()]}
+KIND = type(Maker().plain())
+ELSEWHERE = types.ModuleType("elsewhere")
+ELSEWHERE.UNSET = Maker().plain()
+
+
+@functools.cache
+def cached_default():
+    return Maker().plain()
 
 
 @pytest.mark.parametrize(
@@ -182,6 +192,23 @@ def test_a_class_is_not_copied_if_the_copy_would_differ(method):
     maker = Maker()
     maker.made = getattr(maker, method)()
     assert type(snapshot(maker).copy().made) is type(maker.made)
+
+
+@pytest.mark.parametrize(
+    "kind",
+    [
+        pytest.param(lambda: type(BY_NAME["unset"][0]), id="container"),
+        pytest.param(lambda: type(ELSEWHERE.UNSET), id="module"),
+        pytest.param(lambda: type(cached_default()), id="cache"),
+        pytest.param(lambda: KIND, id="class"),
+    ],
+)
+def test_a_class_is_not_copied_if_a_global_leads_to_it(kind):
+    class Holder(Maker): ...
+
+    holder = Holder()
+    holder.made = kind()()
+    assert type(snapshot(holder).copy().made) is kind()
 
 
 def test_what_code_does_to_a_copied_class_is_kept():

@@ -7,7 +7,7 @@ attribute `__class__`, with all that the body of that class has defined.
 A copy is not the original, so only a plain class is copied:
 
 - a method of an object in the snapshot defines it, and only calls it or uses its attributes;
-- no global of that method's module, and no attribute of its class, is an instance of it;
+- no global or class attribute leads to it, directly or through modules, containers or caches;
 - it has only methods, ordinary attributes, slots and a docstring, and no `__eq__`.
 
 Any other class is shared. If each run of a handler makes it again, the determinism check names it.
@@ -15,16 +15,17 @@ Any other class is shared. If each run of a handler makes it again, the determin
 
 from __future__ import annotations
 
+import gc
 import inspect
 import sys
 from abc import ABCMeta, _get_dump  # type: ignore[attr-defined]
 from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache
-from types import CodeType, FunctionType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any
 from weakref import WeakSet
 
-from happysim.content.snapshots.tree import CELL, Tree
+from happysim.content.snapshots.tree import CELL, Tree, address_of
 from happysim.sandbox.cpython import base_in_c, instructions, nested_code
 
 CLASS_ATTRIBUTE = "__class__"
@@ -48,6 +49,11 @@ _NOT_COPIED = frozenset(
 _OF_ATTRIBUTE = ("LOAD_ATTR", "LOAD_METHOD", "STORE_ATTR")
 # Where the `PUSH_NULL` of a call is, relative to the instruction that loads the callee.
 _NULL_OFFSET = 1 if sys.version_info >= (3, 13) else -1
+# The ways from a global to a shared object. Other objects are not entered, because one of them may
+# be the original of the snapshot.
+_HOLDS_CONSTANTS = (dict, list, tuple, set, frozenset, ModuleType, FunctionType, type(cache(len)))
+# The references that are followed: enough for a nested container in another module.
+_DEPTH_OF_CONSTANTS = 4
 _TEMPLATES: WeakSet[type] = WeakSet()
 _COPIES: WeakSet[type] = WeakSet()
 
@@ -80,7 +86,32 @@ def _is_private(kind: type, holder: type) -> bool:
     if method is None:
         return False
     spaces = [method.__globals__, *map(vars, holder.__mro__)]
-    return not any(type(value) is kind for space in spaces for value in space.values())
+    if any(type(value) is kind for space in spaces for value in space.values()):
+        return False
+    return kind not in _classes_of_constants(holder, method, kind.__qualname__)
+
+
+@lru_cache(maxsize=4096)
+def _classes_of_constants(holder: type, method: FunctionType, qualname: str) -> frozenset[type]:
+    """Return the classes `qualname` that the globals of `method`, or the class `holder`, lead to.
+
+    That is too slow for each snapshot, so it describes the time when the first one was seen.
+    """
+    spaces = [method.__globals__, *map(vars, holder.__mro__)]
+    values = [value for space in spaces for value in space.values()]
+    entered: dict[int, object] = {}
+    kinds: set[type] = set()
+    for _ in range(_DEPTH_OF_CONSTANTS + 1):
+        holders = []
+        for value in values:
+            kind = value if issubclass(type(value), type) else type(value)
+            if type(kind) in (type, ABCMeta) and kind.__qualname__ == qualname:
+                kinds.add(kind)
+            elif issubclass(type(value), _HOLDS_CONSTANTS) and address_of(value) not in entered:
+                entered[address_of(value)] = value
+                holders.append(value)
+        values = gc.get_referents(*holders)
+    return frozenset(kinds)
 
 
 def _is_plain(kind: type) -> bool:
