@@ -1,5 +1,6 @@
 """The cap on time holds in every phase of a check, and the output says what it has cut short."""
 
+import itertools
 import re
 from contextlib import nullcontext, suppress
 from types import SimpleNamespace
@@ -10,6 +11,7 @@ from happysim import Broken, Node, World, action, always, explore
 from happysim.front.reporting import reporter, trace_commands
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.screen import Screen
+from happysim.runner.samples import as_sample
 from happysim.runner.time_shares import TimeShares
 from happysim.sandbox import cap, watchdog
 from happysim.search.liveness.graph_search import GraphSearch
@@ -129,6 +131,31 @@ def test_a_search_that_spends_its_cap_on_one_step_is_inconclusive(project):
     assert said.code == 3
     assert re.search(r"Dice.roll.* had over [\d,]+ outcomes in one step", text)
     assert "may be infinite" not in text
+
+
+@pytest.mark.slow
+def test_a_search_whose_time_ends_inside_its_first_step_is_not_a_sample(monkeypatch):
+    run_once = NodeProcess._run_once
+    calls = itertools.count()
+
+    def late_after_many_outcomes(*arguments):
+        if next(calls) == 1000:
+            watchdog.end_with("seconds", "")  # As at the end of a long check.
+        return run_once(*arguments)
+
+    class Dice(Node):
+        total: int = 0
+
+        @action
+        def roll(self, host):
+            self.total = sum(host.choose(range(6)) for _ in range(30))
+
+    monkeypatch.setattr(NodeProcess, "_run_once", late_after_many_outcomes)
+    holds = always(lambda: World.of(Dice("dice")))(lambda world: True)
+    budget = budgets.Budget(BUDGET)
+    report = as_sample(explore(holds.scenario, holds, budget=budget), budget)
+    assert report.stopped == "seconds"
+    assert budgets.budget_sample_of(report[holds]) is None
 
 
 @pytest.mark.parametrize(

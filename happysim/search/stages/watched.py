@@ -96,9 +96,18 @@ def search_under_watchdog(
         budget.stop_at_cap()
         if budget.has_stalled() and not isinstance(watchdog.during, Hang):
             watchdog.during = Stall(watchdog.during or "a few steps took most of its time")
+    if budget is not None and _has_ended_in_first_step(report, watchdog):
+        watchdog.during = Stall(watchdog.during)
     return EndedSearch(
         scenario, properties, bounds, progress, report, watchdog, clocks, branches, starts
     )
+
+
+def _has_ended_in_first_step(report: Report, watchdog: Watchdog) -> bool:
+    """Return whether a time limit has interrupted user code before any step was checked."""
+    if watchdog.ended != "seconds" or not watchdog.during or isinstance(watchdog.during, Hang):
+        return False
+    return not (report.steps or report.runs)
 
 
 def _without_proofs(report: Report, watchdog: Watchdog) -> Report:
