@@ -42,4 +42,4 @@ def is_assertion(error: BaseException | None) -> bool:
     """Return True if `error` is a failed `assert` or pytest check, or a group with one."""
     if isinstance(error, BaseExceptionGroup):
         return any(map(is_assertion, error.exceptions))
-    return isinstance(error, AssertionError) or hasattr(error, "pytrace")
+    return isinstance(error, AssertionError) or (error is not None and "pytrace" in vars(error))

@@ -210,3 +210,20 @@ def test_the_comparison_of_a_mutable_object_does_not_run_again(functions):
     counter = Counter()
     exception_text(_error_of(functions["compared"], counter))
     assert counter.comparisons == 1
+
+
+class AnyAttribute(Exception):
+    def __getattr__(self, name):
+        return None
+
+
+def raises_any_attribute():
+    raise AnyAttribute("no such key")
+
+
+def test_an_exception_that_has_every_attribute_is_not_taken_for_an_assertion():
+    prop = always(lambda: World.of(program("p", raises_any_attribute)))(bool)
+    reasons = [
+        each.reason for each in explore(prop.scenario, prop).verdicts.values() if each.broken
+    ]
+    assert "AnyAttribute: no such key" in reasons[0]

@@ -32,7 +32,7 @@ def with_location(
         at.assertion = exception_text(error, is_late)
         # The traceback would repeat that text, or have another one from pytest.
         at.stacks = (at.stacks[0]._replace(ending="AssertionError"), *at.stacks[1:])
-    if hasattr(error, "pytrace"):
+    if "pytrace" in vars(error):
         error = AssertionError(str(error))
     found = error if isinstance(error, Exception) else RuntimeError(f"it ends by {error!r}")
     error_marks.PLACE.put(found, at)
