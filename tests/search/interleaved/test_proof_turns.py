@@ -15,9 +15,9 @@ from happysim import (
     check,
     explore,
     monitor,
+    no_deadlock,
     ordered,
     portfolio,
-    quiescent,
 )
 from happysim.kernel.switch import VARIABLE
 from happysim.networks import causal
@@ -66,7 +66,8 @@ def test_a_property_that_it_declines_does_not_keep_the_others_from_their_proofs(
     def scenario() -> World:
         return writer_and_disk(most=2)
 
-    safe, at_rest = always(scenario)(confirmed_is_stored), quiescent(scenario)(confirmed_is_stored)
+    safe = always(scenario)(confirmed_is_stored)
+    at_rest = no_deadlock(scenario)
     report = explore(scenario, safe, at_rest, by=EARLY, budget=Budget(0.1))
     assert report[safe].exhaustive
     assert any("cannot check it, because quiescence" in each for each in report[at_rest].notes)
