@@ -180,7 +180,7 @@ def failed_check(function, **fields):
 def test_saved_digests_are_the_same_on_every_python():
     found = [failed_check(function, twice=VALUES[0]).digests for function in WAYS]
     assert " ".join(map("-".join, found)) == (
-        "9b35 e0a7 ac05 aea5-47d8 f6b1 c704-74c2 98fc 8817-ef54-b237 c68f-ef54 d1f3 "
+        "9b35 e0a7 ac05 aea5-47d8 f6b1 c704-74c2-1338 98fc 8817-ef54-b237 c68f-ef54 d1f3 "
         "2777-cf5a 888e 2777-b646-040f aea5-2367-5848 6637-ebbe-d2a2"
     )
 

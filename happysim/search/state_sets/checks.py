@@ -189,13 +189,12 @@ class ConstraintCheck(Check):
             quantity, size = leaving.excess
             self.cuts[quantity] = min(size, self.cuts.get(quantity, size))
             return PASSED
+        self.has_cut |= leaving is not None
         if self._region.is_per_node:
-            self.has_cut |= leaving is not None
             return PASSED
         result = self._evaluation(classes)
         if result is None:
             return REFINED
-        self.has_cut |= leaving is not None
         expected = (None,) if leaving is None else (OUTSIDE_BOUND, RULED_OUT)
         if result.local and result.wrong in expected:
             return PASSED

@@ -104,5 +104,5 @@ class Asserter(Node):
 def test_pytest_explains_a_failed_assertion():
     verdict = check(always(lambda: World.of(Asserter("n")))(lambda world: True), by=bfs())
     line = Asserter.fail.__code__.co_firstlineno + 1
-    assert "assert 1 == 2" in str(verdict)
+    assert "== wanted, which was 1 == 2" in str(verdict)
     assert f"test_user_lines.py, line {line}, in fail" in str(verdict)
