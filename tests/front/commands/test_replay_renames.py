@@ -185,10 +185,12 @@ def test_a_key_matches_whole_names_and_their_members(old: str, new: str) -> None
 def test_traces_go_to_the_folder_of_a_package_only_on_request(
     project: Project, old_trace: Path
 ) -> None:
-    check = "check", "properties/time/safety.py", "--save", "traces"
-    assert "saved: traces/safety/bounded--" in project.run(*check).out
+    check = "check", "properties/time/safety.py", "--save"
+    assert "saved: traces/safety/bounded--" in project.run(*check, "traces").out
     project.write("happysim.toml", f'traces_by_package = ["properties"]\n{TABLE}')
-    assert "saved: traces/time/bounded--" in project.run(*check).out
+    # In the same folder, the failure would keep the trace that it has been replayed from.
+    assert "saved: new/time/bounded--" in project.run(*check, "new").out
+    (project.root / "new/time").rename(project.root / "traces/time")
     with project.imported("properties/time/safety.py"):
         found = saved("properties.time.safety:bounded", project.root / "traces")
     assert [path.parent.name for path in found] == ["clock", "safety", "time"]

@@ -264,4 +264,4 @@ def test_a_search_of_states_draws_a_caught_assertion(check):
     scenario = 'def one():\n    return World.of(program("a", Server(), "asserts"))\n'
     code, output = check(f"{scenario}low = below(1)(one)")
     assert code == 0
-    assert re.search(r"raised AssertionError \(p\.py, line \d+, in run\)", output)
+    assert re.search(r"raised AssertionError: assert .* \(p\.py,\s+line \d+, in run\)", output)
