@@ -221,7 +221,7 @@ def checks_then_acts():
 def test_a_pause_falls_between_a_check_of_the_clock_and_the_request(pauses, holds) -> None:
     verdict = verdict_on(program("ann", checks_then_acts), faults=Faults(pauses=pauses))
     assert verdict.holds == holds
-    assert holds or "assert None" in str(verdict)  # And not a timeout of the socket.
+    assert holds or 'assert store.get("lease")' in str(verdict)  # Not a timeout of the socket.
 
 
 async def consumes(name, nap):
