@@ -201,6 +201,11 @@ def difference(world, node, host):
     got = {field: getattr(world["n"], field) for field in FIELDS}
     got["calls"] = sorted(requests_in(world))
     wanted = {**vars(node), "calls": sorted(host.calls)}
+    if sys.version_info < (3, 12):
+        # Comprehensions are compiled inline, as from Python 3.12 on. Before that, one raises a
+        # plain NameError if it reads a deleted local.
+        for state in got, wanted:
+            state["log"] = [line.replace("UnboundLocalError", "NameError") for line in state["log"]]
     for key, value in got.items():
         if value != wanted[key]:
             return f"{key} is {value}, not {wanted[key]}"

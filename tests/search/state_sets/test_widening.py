@@ -269,4 +269,5 @@ def test_plain_output_says_why_a_sample_has_no_proof(tmp_path, monkeypatch, caps
     monkeypatch.chdir(tmp_path)
     (tmp_path / "talker.py").write_text(TALKER)
     main(["check", "talker.py", "--budget", "0.5", "--workers", "1"])
-    assert capsys.readouterr().out.count("; even the smallest bound takes longer;") == 1
+    output = " ".join(capsys.readouterr().out.split())
+    assert output.count("; even the smallest bound takes longer;") == 1
