@@ -1,7 +1,8 @@
 """Designs that retry forever are proved, unless they could tell the two lowerings apart."""
 
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import asdict, fields, replace
+from operator import attrgetter
 
 import pytest
 
@@ -26,6 +27,7 @@ from happysim.model.waiting.retries.crowds import CrowdScheduler
 from happysim.networks import ordered, tcp
 from happysim.search.runs.work import SECOND
 from happysim.search.state_sets.provers import prover_for
+from happysim.search.state_sets.retries.differences import difference_in
 from tests.oracles import retries_designs as designs
 
 FAULTS = Faults(crashes=1, drops=1)
@@ -228,7 +230,7 @@ timers = Past(0, lambda most, node: max(most, len(node.timers)), of=Worker)
         (always(workers)(lambda w: len(w["a"].timers) < 9), "it reads the timers"),
         (always(workers)(lambda w: len(w["a"].waiting_in("retry")) < 9), "the waiting runs"),
         (always(workers)(timers.reader(lambda w: timers.of(w, "a") < 9)), "a history variable"),
-        (always(workers, kind=Peeking)(one_winner), "Peeking reads its own waits"),
+        (always(workers, kind=Peeking)(one_winner), "Peeking may read its own waits"),
         (always(with_liar)(one_winner), "a Byzantine node"),
         (always(designs.numbers)(has_log), "host.operation"),
         (always(designs.cancelling)(has_log), "host.cancel"),
@@ -238,6 +240,52 @@ timers = Past(0, lambda most, node: max(most, len(node.timers)), of=Worker)
 )
 def test_it_declines(prop, why):
     assert "there is no proof for any number of retries" in says(prop, why)
+
+
+NUMBERS = "call_numbers"
+TEMPLATE = "it has {node.call_numbers}"
+numbers_of = attrgetter(NUMBERS)
+
+
+def matched_numbers(node):
+    match node:
+        case Worker(call_numbers=numbers):
+            return numbers
+
+
+@pytest.mark.parametrize(
+    "read",
+    [
+        lambda node: getattr(node, "call_numbers", ()),
+        lambda node: getattr(node, NUMBERS),
+        lambda node: [*vars(node).values()],
+        lambda node: asdict(node).values(),
+        lambda node: [getattr(node, field.name) for field in fields(node)],
+        lambda node: TEMPLATE.format(node=node),
+        numbers_of,
+        matched_numbers,
+    ],
+    ids=["getattr", "a global", "vars", "asdict", "fields", "format", "attrgetter", "match"],
+)
+def test_it_declines_a_node_that_reads_its_waits_indirectly(read):
+    class Prying(Worker):
+        @action(when=lambda self: "60" in str(read(self)))  # after that many calls
+        def give_up(self, host):
+            self.has_won = True
+
+    assert difference_in(workers(Prying).tables) == "Prying may read its own waits"
+
+
+def test_a_computed_name_or_a_docstring_is_no_read_of_the_waits():
+    class Reflecting(Worker):
+        async def on_start(self, host):
+            """Claim, awaiting the answer."""
+            request = getattr(Database, self.method)()
+            self.has_won = await self.retry(host, "db", request)
+
+        method = "claim"
+
+    assert not difference_in(workers(Reflecting).tables)
 
 
 def test_it_declines_a_constraint_on_timers():

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from happysim.model.used_names import names_used_by
+from happysim.model.used_names import may_read
 from happysim.search.state_sets.checks import Check
 from happysim.spec.property import Property
 from happysim.worlds.tables.tables import Tables
@@ -26,8 +26,8 @@ def difference_in(tables: Tables) -> str:
                 return "a Byzantine node may forge the number of a call"
             if kind.happysim_routines is None:
                 continue
-            if not names_used_by(kind).isdisjoint(DIFFERING_FIELDS):
-                return f"{kind.__name__} reads its own waits"
+            if may_read(kind, DIFFERING_FIELDS):
+                return f"{kind.__name__} may read its own waits"
     return ""
 
 
