@@ -2,7 +2,7 @@
 
 import pytest
 
-from happysim import Node, Script, World, action, call, on
+from happysim import Node, Script, World, action, always, call, check, on
 from happysim.errors import ProtocolError
 from happysim.model.client_role import Role
 from happysim.objects import Read
@@ -83,3 +83,26 @@ def test_the_keyword_takes_a_bool():
 
         class Wrong(Node, client="yes"):
             pass
+
+
+def test_an_attribute_in_place_of_the_keyword_gets_a_warning():
+    class ByAttribute(Node):
+        client = True
+
+    class ByField(Node):
+        client: bool = True
+
+    class Reading(ByAttribute):
+        def on_start(self, host):
+            assert self.client
+
+    class Declaring(ByAttribute, client=True):
+        pass
+
+    def warnings(kind):
+        return " ".join(check(always(lambda: World.of(kind("a")))(lambda world: True)).notes)
+
+    assert "class ByAttribute(Node, client=True)" in warnings(ByAttribute)
+    assert "class ByField(Node, client=True)" in warnings(ByField)
+    assert "client=True" not in warnings(Reading)
+    assert "client=True" not in warnings(Declaring)

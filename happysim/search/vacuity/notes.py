@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -28,7 +29,11 @@ from happysim.search.vacuity.sources import (
     unused_parameters,
 )
 from happysim.search.vacuity.unheard_broadcasts import unheard_broadcasts
-from happysim.search.vacuity.unused_methods import unused_in_monitor, unused_in_node
+from happysim.search.vacuity.unused_methods import (
+    unused_client_attribute,
+    unused_in_monitor,
+    unused_in_node,
+)
 from happysim.search.vacuity.witnesses import has_checkpoint
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.memoization.memoized_property import MemoizedProperty
@@ -44,6 +49,10 @@ from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 # How many worlds the function of a property is given.
 _WORLDS = {Sort.ALWAYS: 1, Sort.QUIESCENT: 1, Sort.STEP_ALWAYS: 2}
+_NO_ASSERTIONS = unexplored(
+    "no `assert` was checked, because Python has removed them; run it without -O or PYTHONOPTIMIZE",
+    "assertions, which -O removes",
+)
 
 
 class Absent(NamedTuple):
@@ -87,6 +96,9 @@ def with_vacuity_notes(
     classes = classes_in(starts)
     users = [scenario.function, bounds.within, *(prop.function for prop in properties)]
     notes = [note for kind in classes for note in unused_in_node(kind, users)]
+    notes += (note for kind in classes for note in unused_client_attribute(kind, users))
+    if sys.flags.optimize:
+        notes.append(_NO_ASSERTIONS)
     if not report.is_simulated and any(start.tables.faults.may_stay_cut for start in starts):
         notes += _skipped_behind_cuts(passing)
     if starts:

@@ -52,6 +52,19 @@ def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
             yield _note(base, name, f"did you mean {meant}?" if meant else advice)
 
 
+def unused_client_attribute(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
+    """Yield a warning if `kind` has `client = True` in its body, where only a keyword counts."""
+    if kind.happysim_client is not None or getattr(kind, "client", None) is not True:
+        return
+    reached = ReachableCode([*users, *_methods(kind.__mro__)]).functions
+    # The methods that `dataclass` writes name every field.
+    written = (it.__code__ for it in reached if not it.__name__.startswith("__"))
+    if not any("client" in names_in(code) for code in written):
+        name = next(base.__name__ for base in kind.__mro__ if "client" in vars(base))
+        said = f"`client = True` in the body of {name} has no effect"
+        yield vacuous(f"{said}; write `class {name}(Node, client=True):`", said)
+
+
 def unused_in_monitor(prop: Property) -> Iterator[Note]:
     """Yield a warning if a monitor seems meant to have the method `is_hot`, and does not."""
     kind = prop.function

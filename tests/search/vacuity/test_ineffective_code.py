@@ -1,6 +1,8 @@
 """Checks that can never fail because of how they are written, each beside its correct form."""
 
 import runpy
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -109,6 +111,25 @@ def test_an_assertion_of_a_tuple_is_vacuous(tmp_path):
     with pytest.warns(SyntaxWarning):
         idle = runpy.run_path(str(path))["idle"]
     assert "line 2 asserts a tuple" in warnings(always(pair)(idle))
+
+
+ASSERTING = """
+from happysim import Node, World, action, always, check
+
+class Failing(Node):
+    @action
+    def fail(self, host):
+        assert False
+
+print(*check(always(lambda: World.of(Failing("a")))(lambda world: world["a"].is_up)).notes)
+"""
+
+
+@pytest.mark.slow
+def test_a_pass_says_if_python_has_removed_the_assertions():
+    command = [sys.executable, "-O", "-c", ASSERTING]
+    output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    assert "no `assert` was checked" in output
 
 
 class Store(Node):
