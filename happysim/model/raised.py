@@ -11,6 +11,7 @@ from types import FrameType
 from typing import NamedTuple
 
 from happysim.errors import HandlerPassedBadArgument, HandlerRaised
+from happysim.model.exception_texts import class_and_message
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 
 # Python 3.11 is slow to look up a member of an enum.
@@ -203,8 +204,7 @@ def error_stack(title: str, error: BaseException, ownership: Ownership) -> Stack
             related.append(("while handling", error.__context__))
         causes = (stack(*each, depth - 1) for each in related if depth and id(each[1]) not in seen)
         lines = lines_of(traceback.walk_tb(error.__traceback__), ownership)
-        text = "".join(traceback.format_exception_only(error)).strip()
-        return Stack(title, lines, text, tuple(causes))
+        return Stack(title, lines, class_and_message(error), tuple(causes))
 
     return stack(title, error, _CAUSES_MAX)
 

@@ -69,6 +69,18 @@ def loaded_sources() -> dict[str, SourceFile]:
     return sources
 
 
+def loaded_source(home: dict[str, Any]) -> SourceFile | None:
+    """Return the source of the user's loaded module whose name is in the globals `home`."""
+    name = str(home.get("__name__"))
+    module = sys.modules.get(name)
+    if type(module) is not ModuleType or name.partition(".")[0] in _NOT_THE_USERS:
+        return None
+    # Only the spec is compared, because `id` has other results while a handler is repeated.
+    if name not in _SEEN or _SEEN[name].spec is not vars(module).get("__spec__"):
+        _record(name, module)
+    return _SEEN[name].source
+
+
 def record_sources() -> None:
     """Read the files of the user's modules that were imported since the last call.
 

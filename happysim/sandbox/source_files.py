@@ -1,8 +1,9 @@
 """The one reader of the user's source files: their text, their lines and their syntax trees.
 
-A file is read again if it has changed, so it may differ from the code that was imported. The text
-comes from `linecache`, which also has the cells of notebooks and the files that a worker was sent.
-Trees are shared between callers, so copy one before you change it.
+A file is read again if it has changed, so it may differ from the code that was imported; only
+`source_at` knows the earlier text. The text comes from `linecache`, which also has the cells of
+notebooks and the files that a worker was sent. Trees are shared between callers, so copy one
+before you change it.
 """
 
 from __future__ import annotations
@@ -11,10 +12,12 @@ import ast
 import linecache  # noqa: TID251 - this is its one reader
 import warnings
 from functools import lru_cache
-from types import CodeType
+from importlib.util import decode_source
+from types import CodeType, FrameType
 from typing import Any, NamedTuple
 
 from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.loaded_sources import loaded_source
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda
 # The globals of a module, whose loader is asked for a source that is not in a file.
@@ -38,6 +41,12 @@ class Syntax(NamedTuple):
 def source_of(file: str, home: _Globals = None, *, refreshes: bool = True) -> str:
     """Return the text of `file`, or "". Unless it `refreshes`, that may be an earlier text."""
     return "".join(sandboxed(None, _lines_of, file, home, refreshes))
+
+
+def source_at(frame: FrameType) -> str:
+    """Return the text of the file that `frame` runs, as it was when a check first saw it loaded."""
+    text: str = sandboxed(None, _loaded_text, frame.f_code.co_filename, frame.f_globals)
+    return text
 
 
 def source_line(file: str, number: int, home: _Globals = None) -> str:
@@ -95,3 +104,20 @@ def _lines_of(file: str, home: _Globals, refreshes: bool) -> list[str]:
     if refreshes:
         linecache.checkcache(file)
     return linecache.getlines(file, home)
+
+
+def _loaded_text(file: str, home: dict[str, Any]) -> str:
+    # A worker's copy of a file has no time of modification. Its disk may have another text.
+    is_copy = linecache.cache.get(file, ())[1:2] == (None,)
+    loaded = None if is_copy else loaded_source(home)
+    if loaded is not None and loaded.path == file and (text := _decoded(loaded.text)):
+        return text
+    return "".join(_lines_of(file, home, refreshes=True))
+
+
+@lru_cache(maxsize=32)
+def _decoded(source: bytes) -> str:
+    try:
+        return decode_source(source)
+    except (SyntaxError, UnicodeError):  # The file was edited before the first check.
+        return ""

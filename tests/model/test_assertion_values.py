@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from happysim import World, always, explore, program
+from happysim import Node, World, always, check, explore, program
 from happysim.model.assertions.text import exception_text
 from happysim.spec.assertions.explanation import explain
 
@@ -87,6 +87,76 @@ def unbound_proxy():
 
 def compared(counter):
     assert [counter] == [1]
+
+def cleared_by_message():
+    held = ["x"]
+    assert not held, held.insert(0, "y")
+
+def read_by_message():
+    held = ["x"]
+    assert not held, "has " + ", ".join(sorted(held))
+
+def beside_other_handlers():
+    held = ["x"]
+    try:
+        assert not held
+    except (KeyError, asyncio.CancelledError):
+        held.append("y")
+
+def beside_a_wider_handler():
+    held = ["x"]
+    try:
+        assert not held
+    except KeyError:
+        pass
+    except (OSError, Exception):
+        held.append("y")
+        raise
+
+def beside_a_rebound_handler():
+    held, KeyError = ["x"], Exception
+    try:
+        assert not held
+    except KeyError:
+        held, KeyError = ["y"], OSError
+        raise
+
+def raised_later():
+    held = ["x"]
+    try:
+        assert not held
+    except AssertionError as error:
+        failure = error
+    held.append("y")
+    raise failure
+
+def unpacked_iterator():
+    parts = [iter([1, 2])]
+    assert sum(*parts) == 9
+
+def like_an_address():
+    place = "block at 0xff"
+    assert place == "block at 0x00"
+
+def with_an_address():
+    assert False, f"no {object()}"
+
+def counted():
+    counts = []
+    def count():
+        counts.append(1)
+        return len(counts)
+    wanted = 0
+    assert count() == wanted
+
+def looked_up(value):
+    assert value["key"] == 0
+
+def read(value):
+    assert value.number == 0
+
+def written(value):
+    assert str(value) == ""
 
 async def leaves(held):
     assert not held
@@ -169,6 +239,13 @@ def _error_of(function, *arguments):
         ("after_cleanup", "assert not held, where held = ['x', 'y']"),
         ("two_on_a_line", "assert b == 0, where b = 1"),
         ("frozen_argument", "assert ballot.is_final(), where ballot = Ballot(number=1)"),
+        ("cleared_by_message", "None: assert not held"),
+        ("read_by_message", "has x: assert not held, where held = ['x']"),
+        ("beside_other_handlers", "assert not held, where held = ['x']"),
+        ("beside_a_wider_handler", "assert not held"),
+        ("beside_a_rebound_handler", "assert not held"),
+        ("raised_later", "assert not held"),
+        ("unpacked_iterator", "assert sum(*parts) == 9"),
     ],
 )
 def test_a_value_is_shown_only_if_it_cannot_have_changed(functions, name, expected):
@@ -212,6 +289,39 @@ def test_the_comparison_of_a_mutable_object_does_not_run_again(functions):
     assert counter.comparisons == 1
 
 
+def test_a_property_shows_no_result_that_changes_with_each_evaluation(functions):
+    assert explain(_error_of(functions["counted"])) == "assert count() == wanted, where wanted = 0"
+
+
+def test_only_the_address_of_an_object_is_left_out(functions):
+    text = exception_text(_error_of(functions["like_an_address"]))
+    assert text.endswith("""== "block at 0x00", where place = 'block at 0xff'""")
+    assert "no <object object>: " in exception_text(_error_of(functions["with_an_address"]))
+
+
+@pytest.mark.parametrize(
+    ("name", "base", "hook"),
+    [
+        ("looked_up", dict, "__missing__"),
+        ("read", object, "__getattribute__"),
+        ("written", object, "__str__"),
+        ("written", object, "__repr__"),
+    ],
+)
+def test_no_hook_of_an_object_runs_again(functions, name, base, hook):
+    calls = []
+
+    def record(self, *arguments):
+        if arguments not in [(), ("key",), ("number",)]:
+            return object.__getattribute__(self, *arguments)
+        calls.append(arguments)
+        return "1"
+
+    value = type("Hooked", (base,), {hook: record, "number": 1})()
+    exception_text(_error_of(functions[name], value))
+    assert len(calls) == 1
+
+
 class AnyAttribute(Exception):
     def __getattr__(self, name):
         return None
@@ -227,3 +337,35 @@ def test_an_exception_that_has_every_attribute_is_not_taken_for_an_assertion():
         each.reason for each in explore(prop.scenario, prop).verdicts.values() if each.broken
     ]
     assert "AnyAttribute: no such key" in reasons[0]
+
+
+class Details(Exception):
+    def __getattr__(self, name):
+        return {"code": 7}[name]
+
+
+class Defaults(Exception):
+    def __getattr__(self, name):
+        return "unknown"
+
+
+@pytest.mark.parametrize("is_program", [False, True])
+@pytest.mark.parametrize(
+    ("make", "expected"),
+    [
+        (lambda: Details("full"), "Details: full ("),
+        (lambda: Defaults("full"), "Defaults: full ("),
+        (lambda: ValueError(f"no {object()}"), "ValueError: no <object object> ("),
+    ],
+)
+def test_any_exception_is_a_violation_with_a_text_that_repeats(make, expected, is_program):
+    class Raising(Node):
+        async def on_start(self, host):
+            await host.sleep(1)
+            raise make()
+
+    async def main():
+        raise make()
+
+    process = program("p", main) if is_program else Raising("p")
+    assert expected in check(always(lambda: World.of(process))(bool)).reason

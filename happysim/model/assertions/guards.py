@@ -6,6 +6,7 @@ length of a program's object may query a database. Each guard raises `MayHaveEff
 
 from __future__ import annotations
 
+import ast
 import inspect
 from collections.abc import Callable, Iterator
 from functools import cached_property
@@ -25,8 +26,12 @@ _PURE_METHODS = frozenset(
     {"count", "endswith", "get", "index", "items", "keys", "startswith", "values"}
     | {"difference", "intersection", "isdisjoint", "issubset", "issuperset", "union"}
 )
+# The calls that a message may have. They are known by name, because it is not evaluated again.
+_PURE_NAMES = _PURE_METHODS.union(
+    [function.__name__ for function in _PURE_FUNCTIONS], ["format", "join", "map", "repr"]
+)
 # A lazy collection computes its items in these.
-_LAZY_OPERATORS = ("__bool__", "__contains__", "__getitem__", "__iter__", "__len__")
+_LAZY_OPERATORS = ("__bool__", "__contains__", "__getitem__", "__iter__", "__len__", "__missing__")
 # A mutable object may change itself in these.
 _OPERATORS = frozenset(
     f"__{name}__"
@@ -42,6 +47,13 @@ class MayHaveEffect(Exception):
     """The next operation may change something, or give another result than it has before."""
 
 
+def may_have_effect(node: ast.expr) -> bool:
+    """Return whether the expression `node` calls anything but built-ins that only read."""
+    called = (part.func for part in ast.walk(node) if isinstance(part, ast.Call))
+    names = (getattr(name, "id", None) or getattr(name, "attr", None) for name in called)
+    return not _PURE_NAMES.issuperset(names)
+
+
 def attribute(owner: object, name: str) -> Any:
     """Return the attribute `name` of `owner`, if that is stored, or `owner` is part of a model."""
     is_of_model = isinstance(owner, Node) or hasattr(type(owner), "happysim_parts")
@@ -49,6 +61,8 @@ def attribute(owner: object, name: str) -> Any:
         found = inspect.getattr_static(owner, name, _ABSENT)
         is_computed = isinstance(found, property | cached_property)
         if found is _ABSENT or is_computed or _is_foreign(type(found), "__get__"):
+            raise MayHaveEffect
+        if _is_foreign(type(owner), "__getattribute__"):
             raise MayHaveEffect
     return getattr(owner, name)
 
@@ -59,15 +73,20 @@ def call(function: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> A
     is_method = is_method and isinstance(getattr(function, "__self__", None), _CONTAINERS)
     if "key" in keywords or not (is_method or any(function is e for e in _PURE_FUNCTIONS)):
         raise MayHaveEffect
+    if function is str and not is_immutable(arguments):  # It would call `__str__` or `__repr__`.
+        raise MayHaveEffect
     return function(*arguments, **keywords)
 
 
 def operand(value: Any) -> Any:
-    """Return `value`, unless it is an iterator, or an operator on it may have an effect."""
-    if isinstance(value, Iterator) or any(_is_foreign(type(value), e) for e in _LAZY_OPERATORS):
+    """Return `value`, unless it has an iterator, or an operator on it may have an effect."""
+    if any(_is_foreign(type(value), name) for name in _LAZY_OPERATORS):
         raise MayHaveEffect
-    if any(_has_foreign_operator(type(part)) and not is_immutable(part) for part in _parts(value)):
-        raise MayHaveEffect
+    for part in _parts(value):
+        if isinstance(part, Iterator):
+            raise MayHaveEffect
+        if _has_foreign_operator(type(part)) and not is_immutable(part):
+            raise MayHaveEffect
     return value
 
 

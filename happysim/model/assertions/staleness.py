@@ -11,11 +11,11 @@ import dataclasses
 from collections.abc import Sequence
 from enum import Enum
 from functools import lru_cache
-from types import CodeType, FrameType, TracebackType
+from types import FrameType, ModuleType, TracebackType
 from typing import Any
 
 from happysim.sandbox.internal_errors import entries_of
-from happysim.sandbox.source_files import syntax_of
+from happysim.sandbox.source_files import parsed, source_at
 
 _SCALARS = (type(None), bool, int, float, complex, str, bytes, range)
 _TRIES = (ast.Try, ast.TryStar)
@@ -33,7 +33,7 @@ def has_code_run_since(error: BaseException) -> bool:
     del callers[:1]  # It has caught the error.
     while callers and _package_of(callers[0].tb_frame) in _CALLERS:
         del callers[0]
-    return any(_blocks_at(entry.tb_frame.f_code, entry.tb_lineno) for entry in (*callers, last))
+    return any(map(_blocks_run_in, (*callers, last)))
 
 
 def unchanged_locals(entry: TracebackType, statement: ast.Assert, tree: ast.Module) -> set[str]:
@@ -42,7 +42,7 @@ def unchanged_locals(entry: TracebackType, statement: ast.Assert, tree: ast.Modu
     `tree` is that of its file. This holds whatever the statement or later code has called.
     """
     frame = entry.tb_frame
-    if any(isinstance(block, _TRIES) for block in _blocks_at(frame.f_code, entry.tb_lineno)):
+    if any(isinstance(block, _TRIES) for block in _blocks_run_in(entry)):
         return set()
     rebound = {node.target.id for node in ast.walk(statement) if isinstance(node, ast.NamedExpr)}
     rebound |= _shared_names(tree)
@@ -78,10 +78,40 @@ def _shared_names(tree: ast.Module) -> frozenset[str]:
     return frozenset(name for node in declarations for name in node.names)
 
 
+def _blocks_run_in(entry: TracebackType) -> list[ast.stmt]:
+    """Return the `cleanup_blocks` at `entry` whose code a failed assertion may have run."""
+    blocks = _blocks_at(source_at(entry.tb_frame), entry.tb_lineno)
+    return [block for block in blocks if not _lets_pass(block, entry.tb_frame)]
+
+
+def _lets_pass(block: ast.stmt, frame: FrameType) -> bool:
+    """Return whether `block` is a `try` in `frame` that runs nothing for a failed assertion."""
+    if not isinstance(block, _TRIES) or block.finalbody:
+        return False
+    for handler in block.handlers:
+        names = handler.type.elts if isinstance(handler.type, ast.Tuple) else [handler.type]
+        for kind in (_global_at(name, frame) for name in names):
+            if type(kind) is not type or kind in AssertionError.__mro__:
+                return False
+    return True
+
+
+def _global_at(node: ast.expr | None, frame: FrameType) -> object:
+    """Return the value of `node` if it is a global of `frame` or a module's, and otherwise None."""
+    if isinstance(node, ast.Attribute):
+        owner = _global_at(node.value, frame)
+        return vars(owner).get(node.attr) if type(owner) is ModuleType else None
+    code = frame.f_code
+    variables = (*code.co_varnames, *code.co_cellvars, *code.co_freevars)
+    if not isinstance(node, ast.Name) or node.id in variables:
+        return None
+    return frame.f_globals.get(node.id, frame.f_builtins.get(node.id))
+
+
 @lru_cache(maxsize=1024)
-def _blocks_at(code: CodeType, line: int) -> list[ast.stmt]:
-    """Return the `cleanup_blocks` at `line` of `code`, or none if its source is missing."""
-    syntax = syntax_of(code.co_filename)
+def _blocks_at(source: str, line: int) -> list[ast.stmt]:
+    """Return the `cleanup_blocks` at `line` of the module `source`, or none if that is missing."""
+    syntax = parsed(source)
     return cleanup_blocks(syntax.tree, line) if syntax else []
 
 

@@ -10,18 +10,18 @@ from __future__ import annotations
 
 import ast
 import re
-import traceback
 from functools import lru_cache
 from itertools import islice
-from types import CodeType, TracebackType
+from types import TracebackType
 
 from happysim.model.assertions.evaluation import Condition, compiled_expression, is_consuming
+from happysim.model.assertions.guards import may_have_effect
 from happysim.model.assertions.staleness import has_code_run_since, unchanged_locals
 from happysim.model.assertions.values import Clauses, ValueWriter
+from happysim.model.exception_texts import class_and_message, without_addresses
 from happysim.sandbox.internal_errors import entries_of
-from happysim.sandbox.source_files import Syntax, syntax_of
+from happysim.sandbox.source_files import Syntax, parsed, source_at
 
-_ADDRESS = re.compile(r" at 0x[0-9a-fA-F]+")
 # What pytest adds to the message of an assertion that it has rewritten.
 _OF_PYTEST = re.compile(r"(?:^|\n)assert (?P<values>.*)(?:\n(?:[ +~].*)?)*\Z")
 
@@ -38,11 +38,13 @@ def text_in_property(error: BaseException, writer: ValueWriter) -> str:
     entry, (statement,) = _asserts_of(error, is_guarded=False)
     variables = {**entry.tb_frame.f_globals, **entry.tb_frame.f_locals}
     try:
-        if has_code_run_since(error):
+        is_stale = has_code_run_since(error)
+        found = None if is_stale else statement.with_values(variables, writer)
+        # A helper that counts its calls has another result each time, and had a third one then.
+        if is_stale or found != statement.with_values(variables, writer):
             text = statement.with_locals(entry, writer)
             message = _parts_of(error, entry)[0]
             return on_one_line(f"{message}: {text}" if message else text)
-        found = statement.with_values(variables, writer)
         if found is not None and (said := statement.message(variables, writer)) is not None:
             return on_one_line(f"{said}: {found}" if said else found)
     except Exception:  # Any value may raise while it is written, and the failure must not be lost.
@@ -56,7 +58,7 @@ def exception_text(error: BaseException, is_late: bool = False) -> str:
     If it `is_late`, other tasks or threads may have run since.
     """
     if not is_from_assert(error):
-        return "".join(traceback.format_exception_only(error)).strip()
+        return class_and_message(error)
     entry, (statement,) = _asserts_of(error, is_guarded=True)
     try:
         text = _text_in_handler(error, entry, statement, is_late)
@@ -89,7 +91,7 @@ def _parts_of(error: BaseException, entry: TracebackType) -> tuple[str, str]:
 
 def on_one_line(text: str) -> str:
     """Return `text` without line breaks and addresses."""
-    return _ADDRESS.sub("", " ".join(line.strip() for line in text.splitlines()))
+    return without_addresses(" ".join(line.strip() for line in text.splitlines()))
 
 
 class _Assert:
@@ -100,7 +102,9 @@ class _Assert:
         self._node = node
         self._file = file
         self._condition = Condition(node.test, file, is_guarded)
-        self._has_consuming_message = node.msg is not None and is_consuming(node.msg)
+        may_change = may_have_effect if is_guarded else is_consuming
+        # The message was evaluated after the condition.
+        self._has_changing_message = node.msg is not None and may_change(node.msg)
 
     def has_position(self, line: int, column: int) -> bool:
         """Return whether the statement includes this position of its file."""
@@ -119,7 +123,7 @@ class _Assert:
 
     def with_values(self, variables: dict[str, object], writer: ValueWriter) -> str | None:
         """Return the statement with its values, or None if it does not fail under `variables`."""
-        values = None if self._has_consuming_message else self._condition.values_in(variables)
+        values = None if self._has_changing_message else self._condition.values_in(variables)
         if values is None:
             return None
         clauses = Clauses(values, writer, self._source).of_test(self._node.test)
@@ -156,7 +160,7 @@ def _asserts_of(error: BaseException, is_guarded: bool) -> tuple[TracebackType, 
     """Return the last entry of the traceback of `error`, and the statements that it may be at."""
     *_, entry = entries_of(error)
     code = entry.tb_frame.f_code
-    asserts = _asserts_at(code, code.co_filename, entry.tb_lineno, is_guarded)
+    asserts = _asserts_at(source_at(entry.tb_frame), code.co_filename, entry.tb_lineno, is_guarded)
     if len(asserts) > 1:
         # Each instruction has two bytes.
         line, _, column, _ = next(islice(code.co_positions(), entry.tb_lasti // 2, None))
@@ -166,9 +170,9 @@ def _asserts_of(error: BaseException, is_guarded: bool) -> tuple[TracebackType, 
 
 
 @lru_cache(maxsize=256)
-def _asserts_at(code: CodeType, file: str, line: int, is_guarded: bool) -> list[_Assert]:
-    """Return the asserts on `line`. `code` is a cache key, because the file may be edited."""
-    syntax = syntax_of(file)
+def _asserts_at(source: str, file: str, line: int, is_guarded: bool) -> list[_Assert]:
+    """Return the asserts on `line` of `file`, whose text is `source`."""
+    syntax = parsed(source)
     if not syntax:
         return []
     return [

@@ -17,10 +17,8 @@ from happysim.model.draws import TOKEN, TOKEN_BITS, Draw
 from happysim.programs.comprehensions import COMPREHENSIONS
 from happysim.programs.frames import callers
 from happysim.programs.scheduler import Scheduler
-from happysim.sandbox.intercept import sandboxed
-from happysim.sandbox.loaded_sources import loaded_sources
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.source_files import source_line
+from happysim.sandbox.source_files import source_at
 from happysim.sandbox.virtual_system import FLOAT_OUTCOMES
 
 # A step records this many draws of one site. One more is the seed of all further ones.
@@ -94,15 +92,12 @@ def _line_of(frame: FrameType) -> tuple[str, bytes]:
     code = frame.f_code
     key = id(code), frame.f_lasti
     if key not in _LINES:
-        line = _LAYOUT.sub("", sandboxed(None, _source_line, frame))
+        line = _LAYOUT.sub("", _source_line(frame))
         _LINES[key] = code, _name_of(code), line.encode(errors="replace")
     return _LINES[key][1:]
 
 
 def _source_line(frame: FrameType) -> str:
     """Return the current line of `frame` as it was loaded, or "" if it has no source."""
-    file, number = frame.f_code.co_filename, frame.f_lineno or 0
-    source = loaded_sources().get(frame.f_globals.get("__name__", ""))
-    if source is not None and source.path == file:
-        return b"".join(source.text.splitlines()[number - 1 : number]).decode(errors="replace")
-    return source_line(file, number, frame.f_globals)
+    number = frame.f_lineno or 0
+    return "".join(source_at(frame).split("\n")[number - 1 : number])

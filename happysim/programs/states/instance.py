@@ -347,7 +347,8 @@ class Instance(SwappedRun):
                 error = error or RuntimeError("its main task was cancelled")
         elif main.done() and not self.has_exited:
             raised = main.exception()
-            if hasattr(raised, "pytrace") and (how := _PYTEST_OUTCOMES.get(type(raised).__name__)):
+            how = _PYTEST_OUTCOMES.get(type(raised).__name__)
+            if how and "pytrace" in vars(raised):
                 text = f"a run was ended by pytest.{how}: {raised}"
                 loop.note(Note(NoteKind.PYTEST_OUTCOME, text, detail=(how, str(raised))))
             else:

@@ -9,12 +9,11 @@ from __future__ import annotations
 import ast
 from functools import lru_cache
 from itertools import pairwise
-from types import CodeType
 
 from happysim.model.assertions.text import is_from_assert
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.ownership import is_installed
-from happysim.sandbox.source_files import syntax_of
+from happysim.sandbox.source_files import parsed, source_at
 from happysim.spec.assertions.explanation import explain
 
 # Traces have this text, so it cannot be reworded.
@@ -28,21 +27,19 @@ def explain_with_calls(error: BaseException) -> str:
         return reason
     calls: list[str] = []
     for caller, called in pairwise(entries_of(error)):
-        code = caller.tb_frame.f_code
+        if is_installed(caller.tb_frame.f_code.co_filename):
+            continue
         helper = called.tb_frame.f_code.co_name
-        call = _one_of_several_calls(code, code.co_filename, caller.tb_lineno, helper)
+        call = _one_of_several_calls(source_at(caller.tb_frame), caller.tb_lineno, helper)
         if call and call not in calls:
             calls.append(call)
     return BEFORE_CALL.join([reason, *reversed(calls)])
 
 
 @lru_cache(maxsize=256)
-def _one_of_several_calls(code: CodeType, file: str, line: int, helper: str) -> str:
-    """Return the call of `helper` on `line` if its function has another one, or else "".
-
-    `code` is a cache key, because `file` may be edited.
-    """
-    syntax = None if is_installed(file) else syntax_of(file)
+def _one_of_several_calls(source: str, line: int, helper: str) -> str:
+    """Return the call of `helper` on `line` if its function has another one, or else ""."""
+    syntax = parsed(source)
     if syntax is None:
         return ""
     functions = [
