@@ -77,3 +77,13 @@ def test_no_delay_is_drawn_if_a_fault_has_changed_a_link():
     schedule = [*SCHEDULE, Choice.parse("link a -> b slow", 1000)]
     for number in range(20):
         assert set(fates(variation(number, False, schedule=schedule))) == set(RECORDED)
+
+
+def test_on_connections_no_message_is_lost_and_each_delay_is_recorded_or_drawn():
+    trips = [trip for trip in TRIPS if trip.came is not None]
+    kinds = set()
+    for number in range(30):
+        varied = Variation(Guide(SCHEDULE, trips, [RESUME]), Course(9000), number, False)
+        varied.ignore_stalls()
+        kinds.add(frozenset(varied.trip("a", "b", "Other()", 0) for _ in range(2)))
+    assert kinds == {frozenset({(False, 5), (False, 7)}), frozenset({(False, None)})}
