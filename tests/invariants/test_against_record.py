@@ -236,7 +236,7 @@ def shortest_violations(start):
 def test_an_exhaustive_search_finds_what_the_record_shows(kernel, monkeypatch):
     if kernel == "reference":
         monkeypatch.setenv("HAPPYSIM_KERNEL", kernel)
-    for seed in range(kernel == "reference", sized(2, 60), 3):
+    for seed in range(kernel == "reference", sized(10, 60), 3):
         props = invariants(seed, False)
         report = explore(props["led"].scenario, *props.values(), by=bfs())
         found = {name: len(report[p].schedule) for name, p in props.items() if report[p].broken}

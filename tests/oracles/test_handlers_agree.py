@@ -242,7 +242,7 @@ def first_difference(seed):
 
 @one_kernel
 def test_random_handlers_agree_with_real_coroutines():
-    assert list(filter(None, map(first_difference, range(sized(5, 300))))) == []
+    assert list(filter(None, map(first_difference, range(sized(12, 300))))) == []
 
 
 def read_operands_late(monkeypatch):

@@ -171,7 +171,7 @@ def lasting_waits(graph):
 @pytest.mark.parametrize("setting", ["plain", *map(slow_case, [*SETTINGS][1:])])
 def test_only_lasting_waits_are_reported_and_each_deadlock_is_found(setting):
     verdicts = Counter()
-    for seed in range(sized(12, 100)):
+    for seed in range(sized(25, 100)):
         graph = graph_of(design(seed, setting))
         if graph is None:
             continue

@@ -182,7 +182,7 @@ def missing_state(seed):
 
 @one_kernel
 def test_the_model_has_each_state_of_asyncio():
-    results = list(map(missing_state, range(sized(15, 300))))
+    results = list(map(missing_state, range(sized(60, 300))))
     assert list(filter(None, results)) == []
     assert results.count(None) <= len(results) / 5
 

@@ -122,7 +122,7 @@ def test_zones_reach_the_untimed_states_if_all_can_happen_at_once():
 
 
 def test_timed_runs_pass_their_validation_and_match_their_worlds():
-    for seed in range(sized(12, 100)):
+    for seed in range(sized(40, 100)):
         world = random_world(seed, timing=Timing(latency=(1, 2)))
         follower = Follower(world, reachable(world)(lambda now: False), TIMED)
         moment = follower.steps.first((EXACT,) * len(world.cells))

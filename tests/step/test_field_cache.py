@@ -144,7 +144,7 @@ def test_the_deliveries_of_runs_bypass_it(
 
 def test_random_models_give_the_same_steps(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     numbered = 0
-    for seed in range(sized(4, 70)):
+    for seed in range(sized(16, 70)):
         path = tmp_path / f"model_{seed}.py"
         path.write_text(source_of(seed))
         scenario, found = runpy.run_path(str(path))["scenario"], []

@@ -20,7 +20,7 @@ pytestmark = one_kernel
 
 @pytest.mark.parametrize(
     ("models", "count"),
-    [slow_case(random_models, sized(5, 50)), (element_models, sized(2, 35))],
+    [slow_case(random_models, sized(5, 50)), (element_models, sized(8, 35))],
     ids=["fields", "elements"],
 )
 def test_random_models_give_the_same_counts_verdicts_and_schedules(

@@ -105,7 +105,7 @@ def shortest_stem(case: Case) -> int | None:
 
 
 def test_a_valid_lasso_is_found_exactly_if_brute_force_finds_one() -> None:
-    cases = sized(250, 2_500)
+    cases = sized(1_000, 2_500)
     seen: Counter[str] = Counter()
     for seed in range(cases):
         case = drawn(seed, 5)

@@ -70,7 +70,6 @@ def racing(rounds=6, is_wrong=True):
     return World.of(program("p", overtakes, rounds, is_wrong, slow=0.05, overlaps=0))
 
 
-@pytest.mark.slow
 def test_a_bug_at_the_end_of_a_run_is_found_before_the_search_gets_there():
     prop = no_deadlock(racing)
     verdict, report = until_raised(racing, max_worlds=128)
@@ -93,7 +92,6 @@ def runs_of(scenario, *properties, **places):
     return CompleteRuns(CheckedSearch(scenario_of(scenario), properties, Bounds()), 1, **places)
 
 
-@pytest.mark.slow
 def test_later_runs_take_no_fingerprints(monkeypatch):
     runs = runs_of(lambda: racing(2, is_wrong=False))
     next(runs.advance(1))
@@ -155,7 +153,6 @@ def test_a_program_with_one_schedule_gets_one_run_at_most(count, runs):
     assert (verdict.holds, report.runs) == (True, runs)
 
 
-@pytest.mark.slow
 def test_a_state_budget_is_followed_by_a_run_to_the_end_of_a_long_program():
     verdict, _ = until_raised(lambda: World.of(program("p", sleeps, 150, True)), max_worlds=16)
     assert len(verdict.schedule) == 151
@@ -190,7 +187,6 @@ def reads_half_a_pair():
         each.join()
 
 
-@pytest.mark.slow
 def test_the_twins_of_a_preempted_thread_are_held_back_with_it():
     runs = runs_of(lambda: World.of(program("p", reads_half_a_pair, preemptions=1)), workers=1)
     assert any(runs.found for _ in runs.advance(4000))
@@ -296,7 +292,7 @@ def assert_repeats(scenario, names, read, count):
     assert len(set(ends)) > 1
 
 
-@pytest.mark.parametrize("count", [sized(3, 20)])
+@pytest.mark.parametrize("count", [sized(10, 20)])
 @pytest.mark.parametrize("name", sized(["network faults"], WORLDS))
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
@@ -313,7 +309,6 @@ def miscounts_in_redis():
     assert connect().incr("count") == 1
 
 
-@pytest.mark.slow
 @needs_redis
 def test_with_a_server_only_an_invariant_is_searched_past_an_exception(monkeypatch):
     def world():
@@ -340,7 +335,6 @@ def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(fault
     assert_repeats(scenario, "ab", lambda: log, count)
 
 
-@pytest.mark.slow
 def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
     def fails_if_live(running, happened, scheduler):
         return real(running, happened, scheduler) or with_location(running.loop, ValueError())
@@ -352,7 +346,6 @@ def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeyp
     assert [each.kind for each in report.warnings] == [NoteKind.WARNING]
 
 
-@pytest.mark.slow
 def test_a_property_of_steps_sees_the_state_before_and_the_one_after():
     @step_always(WORLDS["twins"])
     def never_the_last_entry(before, after):
@@ -370,7 +363,6 @@ def series(**places):
     return [runs.work for _ in runs.advance(400)], runs._profile, runs.search.tables.held_fixed
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "place",
     ["workers", *(slow_case(each) for each in ("threads", "processes"))],
@@ -440,7 +432,6 @@ def test_pct_keeps_to_a_state_budget():
 # -- shrinking -------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 def test_a_run_loses_its_needless_faults():
     @always(pair, drops=2, duplicates=2, partitions=1)
     def never_ends(world):

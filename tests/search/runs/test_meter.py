@@ -79,7 +79,7 @@ def test_both_kernels_have_the_same_counts_at_each_pause(monkeypatch, prop):
 
 @needs_native
 def test_both_kernels_have_the_same_counts_in_random_protocols():
-    @drawn(sized(2, 40))
+    @drawn(sized(10, 40))
     @given(cases(), st.booleans(), st.sampled_from([None, 4]))
     def compare(case, uses_up, max_depth):
         measure = partial(measured, uses_up=uses_up, max_depth=max_depth)

@@ -52,7 +52,7 @@ def everything(found: Linearization) -> Any:
 @needs_native
 def test_both_searches_find_the_same_order_and_the_same_dead_end(monkeypatch, rules) -> None:
     random = Random(3, "searches")
-    for number in range(sized(40, 300)):
+    for number in range(sized(150, 300)):
         kind = KINDS[[*KINDS][number % len(KINDS)]]
         calls = some_calls(random, kind, 30)
         options = {"budget": random.choice((None, None, 20)), "late_effects": random.below(3) > 0}
@@ -137,7 +137,6 @@ def test_the_next_read_rules_out_orders_before_it_may_come(kernel: str) -> None:
         )
 
 
-@pytest.mark.slow
 def test_more_calls_may_be_open_than_a_word_has_bits(kernel: str) -> None:
     opened = [(f"o{at:03}", Write(at), 0, None, None) for at in range(200)]
     reads = [

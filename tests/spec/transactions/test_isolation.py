@@ -324,7 +324,6 @@ The history does satisfy snapshot isolation."""
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["append", "w"])
 def test_one_old_read_in_a_long_history_is_found(kind: str) -> None:
     history = served(500, kind)
@@ -369,7 +368,7 @@ def disagreements(seeds: range, largest: int) -> list[int]:
 
 
 def test_brute_force_agrees() -> None:
-    assert not disagreements(range(sized(150, 2000)), largest=8)
+    assert not disagreements(range(sized(700, 2000)), largest=8)
 
 
 @pytest.mark.slow
