@@ -21,24 +21,8 @@ from tests.support.tables import slow_case
 
 RUNS = Path(__file__).parent / "recorded" / "runs"
 IS_RECORDING = os.environ.get("GOLDEN") == "write"
-# These are costly, and reach no code that the other tests of `make test` miss.
-SLOW = {
-    "budget_one_node",
-    "budget_shards",
-    "budget_window",
-    "cluster_election",
-    "count_heap",
-    "count_money",
-    "count_window",
-    "edit_double_booking",
-    "edit_not_durable_timed",
-    "fixed_lease",
-    "half_fix_lost_vote",
-    "stall_rivals",
-    "stuck_quic",
-    "timed_shedlock",
-    "whole_fix_double_vote",
-}
+# These are costly, and reach little code that the other tests of `make test` miss.
+SLOW = {"budget_window", "fixed_lease", "half_fix_lost_vote"}
 
 CHANGED = """\
 The runs of a seed have changed in the case {name}:

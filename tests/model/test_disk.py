@@ -235,7 +235,6 @@ def test_a_disk_fault_needs_a_budget_of_crashes_or_restarts(name: str) -> None:
         Faults(**{name: 1})  # type: ignore[arg-type]
 
 
-@pytest.mark.slow
 def test_a_search_with_every_disk_fault_is_finite_and_each_of_them_happens() -> None:
     class Small(Node):
         log: list[int] = durable([])

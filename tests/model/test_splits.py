@@ -143,7 +143,6 @@ def broadcast() -> World:
     return World.of(Sensor("n0", alerts=(*NAMES[1:],)), *map(Sensor, NAMES[1:]), faults=faults)
 
 
-@pytest.mark.slow
 def test_a_partial_broadcast_to_many_nodes_is_found_and_any_other_replays() -> None:
     prop = quiescent(broadcast)(lambda world: world["n1"].has_heard == has_heard(world))
     assert len(check(prop, by=bfs()).schedule) == 2

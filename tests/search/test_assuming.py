@@ -139,7 +139,6 @@ def test_hypothesis_draws_only_runs_that_obey_it(timing: Timing | None) -> None:
     assert max(lengths) > 1
 
 
-@pytest.mark.slow
 def test_a_checkpoint_belongs_to_its_assumption(tmp_path, kernel) -> None:
     if kernel != "native":
         pytest.skip("only the native kernel has checkpoints")

@@ -276,7 +276,6 @@ def test_a_long_counterexample_shrinks_to_the_steps_that_its_order_needs():
 NEEDED = "a -> c Note(text='x')", "a -> b Note(text='y')", "b -> c Note(text='z')"
 
 
-@pytest.mark.slow
 @one_kernel
 def test_a_trace_is_saved_and_replays(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)

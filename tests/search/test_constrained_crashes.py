@@ -213,7 +213,6 @@ def test_a_bound_on_synced_fields_adds_no_step() -> None:
     assert constrained.steps == explore(shop, by=bfs()).steps
 
 
-@pytest.mark.slow
 def test_a_checkpoint_has_the_crash(tmp_path: Path) -> None:
     if kernel().name != "native":
         pytest.skip("only the native kernel has checkpoints")

@@ -84,7 +84,6 @@ def test_a_proof_does_not_accept_a_bound_on_messages() -> None:
     assert not check(few_beats, by=smt()).holds
 
 
-@pytest.mark.slow
 @needs_native
 @one_kernel
 def test_a_search_starts_over_from_a_checkpoint_whose_bound_counted_ignored_messages(
@@ -177,7 +176,6 @@ def test_an_invariant_of_fields_needs_no_such_crash() -> None:
 
 @needs_native
 @one_kernel
-@pytest.mark.slow
 def test_a_search_that_has_restarted_for_such_crashes_resumes(tmp_path: Path) -> None:
     world, file = asking(), str(tmp_path / "search.checkpoint")
     prop = always(world)(lambda world: len(world.in_flight) < 2)

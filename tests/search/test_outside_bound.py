@@ -121,7 +121,6 @@ def test_such_a_step_is_still_a_violation_inside_the_bound() -> None:
     assert [each.what for each in verdict.schedule] == ["advance", "advance", "set"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("declare", [always, step_always])
 def test_a_large_model_in_one_node_gets_the_warning(declare: Any) -> None:
     class Counters(Node):

@@ -109,7 +109,6 @@ def test_a_shrunk_run_crosses_no_link_that_loses_everything(fate, delivery) -> N
     assert not any("discarded" in each for each in shrunk.notes)
 
 
-@pytest.mark.slow
 def test_a_simulated_run_keeps_its_timing_when_it_is_shrunk() -> None:
     found = check(always(planted.timed)(planted.is_not_late), by=simulated(until=20, workers=1))
     assert [each.what for each in shrink(found).schedule] == ["quick", "Ping()", "slow"]

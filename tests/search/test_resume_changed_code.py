@@ -194,7 +194,6 @@ def test_after_any_other_change_a_resumed_search_matches_a_new_one(
     assert found(resumed) == found(project.search(bfs()))
 
 
-@pytest.mark.slow
 def test_properties_are_reevaluated_only_if_some_source_has_changed(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -233,7 +232,6 @@ def test_a_search_starts_over_from_a_checkpoint_that_lacks_crash_points(tmp_path
     assert any("the search started over" in note for note in verdict.notes)
 
 
-@pytest.mark.slow
 def test_a_search_starts_over_from_a_checkpoint_with_the_old_monotonic_clock(tmp_path, monkeypatch):
     file = shutil.copy(CHECKPOINTS / "stamping.checkpoint", tmp_path)
     with monkeypatch.context() as patch:

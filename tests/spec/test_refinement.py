@@ -94,7 +94,6 @@ def test_a_failure_shows_both_abstract_states_and_the_possible_steps() -> None:
 STRATEGIES = [bfs(), dfs(), uniform(seed=0, runs=5), guided(seed=0, runs=5), simulated(until=5)]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("by", STRATEGIES, ids=lambda by: type(by).__name__)
 def test_every_strategy_checks_steps_and_initial_states(by: Any) -> None:
     prop = refines(ring, lock)(as_lock)

@@ -79,7 +79,6 @@ one_bounded_visit = one_visit.over(bounded_house)
 one_untimed_visit = one_visit.over(bounded_house, is_timed=False)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("prop", [one_visit, one_bounded_visit])
 def test_a_loaded_timed_run_is_shrunk_under_the_constraint_of_its_scenario(prop):
     loaded = verdict_of(replayed(check(prop, workers=1)))

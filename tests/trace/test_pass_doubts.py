@@ -94,13 +94,11 @@ def test_a_change_that_kills_the_tasks_is_not_a_fix(tmp_path):
     assert not warning_after(tmp_path, SHOP, "stock[0] -= 1", "stock[0] -= stock[0] > 0")
 
 
-@pytest.mark.slow
 def test_tasks_that_die_under_gather_are_not_a_fix(tmp_path):
     source = SHOP.replace("asyncio.sleep(2)", "asyncio.gather(*tasks, return_exceptions=True)")
     assert "NameError" in warning_after(tmp_path, source, "sleep(1)", "sleep(delay)")
 
 
-@pytest.mark.slow
 def test_threads_that_die_are_not_a_fix(tmp_path):
     source = SHOP.replace("asyncio.create_task(sell())", "threading.Thread(target=sell).start()")
     source = source.replace("async ", "").replace("await asyncio", "time")
@@ -200,7 +198,6 @@ def test_a_likely_bug_that_gather_returns_is_not_a_fix(tmp_path, typo, name):
     assert name in warning_after(tmp_path, PAYMENTS, "sleep(1)", typo)
 
 
-@pytest.mark.slow
 def test_a_fix_that_raises_on_purpose_is_quiet_also_under_another_hash_seed(tmp_path, monkeypatch):
     monkeypatch.setattr(other_hash_seeds, "_replayed", replayed_in_new_process)
     racy = "if event not in charged:\n        await asyncio.sleep(1)\n    "

@@ -293,7 +293,6 @@ def test_a_missing_choice_is_reported_with_the_enabled_ones(project: Project) ->
     assert len(gone.missing) == 5
 
 
-@pytest.mark.slow
 def test_a_changed_message_does_not_look_like_a_fix(project: Project) -> None:
     trace = project.trace()
     project.change("Put(self.sent)", "Put(self.sent * 10)")
@@ -308,7 +307,6 @@ def test_a_changed_message_does_not_look_like_a_fix(project: Project) -> None:
     assert not project.replay(trace).broken
 
 
-@pytest.mark.slow
 def test_a_trace_with_stale_names_does_not_look_like_a_fix(project: Project) -> None:
     trace = project.trace()
     project.change("Put", "Add")

@@ -46,7 +46,6 @@ def test_a_comprehension_is_a_part_of_its_function_as_in_3_14(kind) -> None:
     assert text == (SAVED / f"comprehensions_{kind}.txt").read_text()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("way", ["tasks", "threads", "timed"])
 def test_a_trace_that_names_a_comprehension_replays_on_the_python_that_saved_it(way) -> None:
     again = replay(loads((SAVED / f"old_names_{way}.txt").read_text()), SAVED.parents[2])
@@ -54,7 +53,6 @@ def test_a_trace_that_names_a_comprehension_replays_on_the_python_that_saved_it(
     assert again.exact == (sys.version_info < (3, 12))
 
 
-@pytest.mark.slow
 def test_a_trace_of_a_suite_whose_threads_switched_at_each_lock_replays() -> None:
     again = replay(loads((SAVED / "old_pace.txt").read_text()), SAVED.parents[2])
     assert again.prop.scenario.has_old_pace

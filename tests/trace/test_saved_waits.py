@@ -75,7 +75,6 @@ def test_it_is_not_as_recorded_after_an_edit_that_changes_a_request(project):
     assert not is_as_recorded(project)
 
 
-@pytest.mark.slow
 def test_a_fixed_trace_passes_and_its_answers_are_not_taken_for_stale_names(project):
     project.write("model.py", SOURCE.replace("min(self.puts + 1, 2)", "1"))
     said = project.run("replay", "saved.trace")

@@ -2,8 +2,6 @@
 
 import json
 
-import pytest
-
 SUITE = """
 from happysim import program, suites
 
@@ -14,7 +12,6 @@ lock = suites.server_lock(program("s", server), acquire=lambda: 0, release=id, e
 """
 
 
-@pytest.mark.slow
 def test_it_does_not_say_that_the_suite_goes_on(project):
     project.write("mine.py", SUITE)
     said = project.run("check", "mine.py", "-x", "--workers", "1")

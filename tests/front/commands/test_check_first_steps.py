@@ -54,7 +54,6 @@ def test_an_exception_in_the_first_steps_is_one_violation_with_a_script(project,
         assert (shown.code, ".receive(" in shown.out) == (0, True)
 
 
-@pytest.mark.slow
 def test_the_function_check_gives_that_violation_too():
     glue = {}
     exec(LIBRARY.replace("pass  # submit", "1 // 0") + GLUE.replace("from pinger", "#"), glue)

@@ -117,7 +117,6 @@ def test_needless_faults_in_a_sampled_run_do_not_make_a_bug_new(project, strateg
     assert (code, [finding["known"] for finding in document["findings"]]) == (0, [True])
 
 
-@pytest.mark.slow
 def test_needless_faults_in_the_saved_run_do_not_make_a_bug_new(project):
     write(project, STRATEGY="uniform(runs=50, steps=30)")
     with project.imported("model.py") as module:

@@ -72,7 +72,6 @@ def test_a_saved_lasso_replays_and_shrinks_to_itself(
     assert f"saved: {path}" in project.run("shrink", path).out
 
 
-@pytest.mark.slow
 def test_the_page_and_the_plot_show_the_cycle(project: Project) -> None:
     path = saved(project)
     for option, file, mark in (
@@ -83,7 +82,6 @@ def test_the_page_and_the_plot_show_the_cycle(project: Project) -> None:
         assert mark in Path(file).read_text(encoding="utf-8")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "code", "said"),
     [
@@ -144,7 +142,6 @@ def test_an_unfair_cycle_is_not_a_counterexample() -> None:
     assert lasso_of(follow(world, found.schedule[:-1]), found.of) is None
 
 
-@pytest.mark.slow
 def test_a_replay_notices_that_a_timer_is_no_longer_reset(project: Project) -> None:
     source = Path(test_timer_resets.__file__).read_text(encoding="utf-8")
     project.write("p.py", source)
@@ -154,7 +151,6 @@ def test_a_replay_notices_that_a_timer_is_no_longer_reset(project: Project) -> N
     assert "no longer violated" in project.run("replay", path).out
 
 
-@pytest.mark.slow
 def test_a_cycle_in_which_messages_pile_up_replays(project: Project) -> None:
     project.write("p.py", Path(endless_retries.__file__).read_text(encoding="utf-8"))
     said = project.run("replay", str(project.trace("p.py::answered"))).out

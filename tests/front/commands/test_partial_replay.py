@@ -25,7 +25,6 @@ def details(project: Project, path: Path) -> tuple[int, bool]:
     return result["details"]["followed_steps"], bool(result["details"]["warning"])
 
 
-@pytest.mark.slow
 def test_it_warns_until_the_trace_accepts_as_few_steps(project: Project) -> None:
     path = saved_trace(project)
     project.edit("store.py", FIX)

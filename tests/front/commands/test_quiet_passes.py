@@ -165,7 +165,6 @@ def test_a_fix_passes_quietly_in_a_suite_unless_its_faults_are_gone(project: Pro
     assert "the scenario has changed (its faults" in warning(project, path)
 
 
-@pytest.mark.slow
 def test_a_fix_passes_quietly_under_a_timing(project: Project) -> None:
     path = saved(project, ("faults=Faults(drops=1)", "timing=Timing(latency=(0, 5))"))
     project.edit("shop.py", FIX)
@@ -200,7 +199,6 @@ def test_a_trace_without_a_size_warns(project: Project) -> None:
     assert "the search was not exhaustive, so the bug may be hidden" in warning(project, path)
 
 
-@pytest.mark.slow
 def test_a_replay_makes_as_many_runs_as_found_the_bug(project: Project) -> None:
     path = saved(project, by("uniform(runs=50, steps=20)"))
     set_size(path, SearchSize(45, Unit.RUNS))
@@ -210,7 +208,6 @@ def test_a_replay_makes_as_many_runs_as_found_the_bug(project: Project) -> None:
     assert "warning" not in said
 
 
-@pytest.mark.slow
 def test_that_larger_search_can_fail_the_trace(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -238,14 +235,12 @@ def test_a_changed_scenario_warns(project: Project, change: tuple[str, str], par
     assert f"the scenario has changed (its {part}" in warning(project, path)
 
 
-@pytest.mark.slow
 def test_a_scenario_that_hides_the_bug_warns(project: Project) -> None:
     path = saved(project)
     project.edit("shop.py", ('Shop("shop")', 'Shop("shop", stock=5)'))
     assert "the scenario has changed" in warning(project, path)
 
 
-@pytest.mark.slow
 def test_renames_comments_and_new_fields_leave_the_scenario_unchanged(project: Project) -> None:
     path = saved(project)
     comment = "def market():\n", 'def market():\n    """Two buyers."""\n    # One shop.\n'
@@ -283,7 +278,6 @@ def test_a_simulation_that_is_shrunk_without_its_times_saves_a_readable_trace(
     assert trace.search_size == shrunk.search_size
 
 
-@pytest.mark.slow
 def test_a_job_of_a_long_check_saves_its_number(project: Project) -> None:
     path = saved(project, by("uniform(runs=50, steps=20)"), options=("--job", "3", "--seed", "1"))
     assert read(path).search_size == SearchSize(3, Unit.JOBS)

@@ -110,7 +110,6 @@ def test_the_captions_of_a_program_s_events_do_not_matter(project: Project, name
     assert len(found.run.schedule) == len(found.trace.steps)
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("short_replays")
 def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
     path = saved(project, FAILURES["paid twice"].source)

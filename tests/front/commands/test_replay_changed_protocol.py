@@ -34,7 +34,6 @@ def test_a_change_that_keeps_the_bug_keeps_the_trace_failing(project: Project, c
         assert end["c"].log[: len(end["a"].acked)] != end["a"].acked
 
 
-@pytest.mark.slow
 def test_guided_runs_continue_from_the_states_of_the_trace(
     project: Project, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -78,7 +78,6 @@ def test_a_trace_replays_after_a_chain_of_renames(project: Project, old_trace: P
     assert replayed.trace.is_as_saved
 
 
-@pytest.mark.slow
 def test_a_raising_handler_follows_its_scenario_into_another_module(project: Project) -> None:
     raising = MODEL.replace("self.ticks = 9", "raise ValueError")
     project.write("properties/clock.py", raising)
@@ -181,7 +180,6 @@ def test_a_key_matches_whole_names_and_their_members(old: str, new: str) -> None
     assert (old in table.former(new)) == (old != new)
 
 
-@pytest.mark.slow
 def test_traces_go_to_the_folder_of_a_package_only_on_request(
     project: Project, old_trace: Path
 ) -> None:

@@ -132,7 +132,6 @@ def test_a_trace_fails_until_the_bug_is_fixed(project: Project, change: str, how
         assert project.run("replay", "--in-time", trace).code == code
 
 
-@pytest.mark.slow
 def test_half_a_fix_of_a_timeout_is_shown_and_recorded_at_its_new_time(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = kept(project, "yard.py")
@@ -153,7 +152,6 @@ def few_runs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(bug_search, "SIMULATED_STEPS_MAX", 100)
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("few_runs")
 def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
@@ -166,7 +164,6 @@ def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
     assert "warning" not in project.run("replay", trace).out
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("few_runs")
 def test_update_accepts_a_fix_that_leads_through_other_states(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
@@ -289,7 +286,6 @@ def all_is_done(world):
 """
 
 
-@pytest.mark.slow
 def test_messages_lost_in_a_partition_are_shown_with_the_partition(project: Project) -> None:
     project.write("jobs.py", JOBS)
     said = project.run("replay", kept(project, "jobs.py"))

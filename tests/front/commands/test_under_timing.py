@@ -75,7 +75,6 @@ def test_it_fails_after_half_a_fix_and_is_recorded_again(project: Project, trace
     assert "as recorded" in project.run("replay", str(updated)).flat
 
 
-@pytest.mark.slow
 def test_a_trace_from_before_the_timing_is_given_times(project: Project) -> None:
     timing = ", timing=Timing(latency=(0, 2))"
     project.write(FILE, SOURCE.replace(timing, ""))
@@ -88,7 +87,6 @@ def test_a_trace_from_before_the_timing_is_given_times(project: Project) -> None
     assert (said.code, "no times were found" in said.flat) == (0, True)
 
 
-@pytest.mark.slow
 def test_diff_compares_times_and_graph_says_that_it_has_none(project: Project, trace: str) -> None:
     text = Path(trace).read_text(encoding="utf-8")
     assert " at 0.001 s" in text

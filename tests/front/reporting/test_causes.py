@@ -92,7 +92,6 @@ def _shorter_evidence(monkeypatch):
     monkeypatch.setattr(dead_states, "_LONG_WORK", 2000)
 
 
-@pytest.mark.slow
 def test_a_stuck_run_goes_on_to_the_damage_and_folds_the_polls_before_it() -> None:
     stays = eventually_always(club, fair=eventual_synchrony())(lambda w: w["member"].is_in)
     verdict = check(stays, by=replay(["act warden expel"]))
@@ -105,7 +104,6 @@ def test_a_stuck_run_goes_on_to_the_damage_and_folds_the_polls_before_it() -> No
     assert show(verdict, fold=False).count("fire poll") == 20
 
 
-@pytest.mark.slow
 def test_the_aftermath_of_recovers_begins_with_the_repairs() -> None:
     can = recovers(club, calm_worlds=10)(lambda w: not w["warden"].has_sent)
     text = flat(show(check(can, by=replay(["crash member", "act warden expel"])), ascii=True))
@@ -268,7 +266,6 @@ async def canvasses():
         await rpc.call("voter", *request, timeout=5)
 
 
-@pytest.mark.slow
 def test_a_cluster_shows_the_changes_of_variables_that_the_property_does_not_read() -> None:
     def cluster():
         return World.of(program("voter", Voter(), daemon=True), program("other", canvasses))

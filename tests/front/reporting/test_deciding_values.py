@@ -160,7 +160,6 @@ async def poller():
         await asyncio.gather(*calls, return_exceptions=True)
 
 
-@pytest.mark.slow
 def test_a_cluster_names_all_receivers_and_all_timeouts_of_a_step():
     def cluster():
         return World.of(program("a", poller), *(program(e, Slow(), daemon=True) for e in "bc"))
@@ -199,7 +198,6 @@ def test_the_requests_of_a_suite_read_as_calls():
     assert unwrapped(given.format("write", "'c1-1'")) == "write('x', value='c1-1')"
 
 
-@pytest.mark.slow
 def test_a_pause_at_the_end_of_a_with_block_says_so() -> None:
     def main():
         lock, queue, done = threading.Lock(), [1], []

@@ -77,7 +77,6 @@ class Counter:
         self.count = 1
 
 
-@pytest.mark.slow
 def test_the_goal_of_a_program_has_its_values():
     def scenario():
         return World.of(program("p", Counter()))

@@ -104,7 +104,6 @@ class Visitor:
         await asyncio.sleep(1)
 
 
-@pytest.mark.slow
 def test_an_abridged_run_of_programs_keeps_the_values_that_the_property_reads():
     names = "ann", "bob"
 

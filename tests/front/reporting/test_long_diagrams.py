@@ -173,7 +173,6 @@ def is_served(world):
     return world["a"].is_served
 
 
-@pytest.mark.slow
 def test_a_stuck_run_shows_the_lost_message_in_its_middle() -> None:
     by = simulated(until=300, faults=[at(30, Crash("b"))])
     drawn = show(check(is_served, by=by), ascii=True)

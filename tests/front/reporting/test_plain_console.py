@@ -61,7 +61,6 @@ def test_every_command_shows_odd_texts_as_they_are(project: Project) -> None:
         assert_plain(each.out + each.err)
 
 
-@pytest.mark.slow
 def test_pages_and_plots_show_odd_texts_as_they_are(project: Project) -> None:
     pytest.importorskip("matplotlib")
     project.run("check", "properties/odd.py::dear", "--save", "traces")

@@ -254,7 +254,6 @@ def test_handlers_that_wait_answer_scripts(keeps):
     assert check(every_call_is_answered(scenario), workers=1).holds
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("options", [{"equivocates": 1}, {"traitor": True, "equivocates": 1}])
 @pytest.mark.parametrize("is_voting", [False, True])
 def test_a_byzantine_callee_can_lie_in_its_answer(options, is_voting):

@@ -41,7 +41,6 @@ def shown(state: tuple[int, ...], result: Any) -> Any:
     return [*result[0]], [dict(enumerate(state)) | each for each in writes]
 
 
-@pytest.mark.slow
 def test_each_answer_of_the_cache_is_that_of_an_uncached_run(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

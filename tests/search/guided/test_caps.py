@@ -147,7 +147,6 @@ def test_capped_runs_deliver_beyond_the_cap():
     assert max(sizes) == 4
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "make",
     [
@@ -171,7 +170,6 @@ def test_updates_run_out_if_another_property_needs_that():
     assert {len(schedule) for schedule in schedules_of(made, 5)} == {4 * 9}
 
 
-@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize("growth", [None, 2])
 def test_both_kernels_make_the_same_runs(monkeypatch, growth):
@@ -228,6 +226,5 @@ def test_the_first_episode_of_one_node_runs_alone_for_longer(monkeypatch, runs_o
     assert runs_of(prop) == usual
 
 
-@pytest.mark.slow
 def test_the_order_of_small_runs_does_not_depend_on_workers(runs_of):
     assert runs_of(anything(), workers=2) == runs_of(anything())

@@ -5,8 +5,6 @@ from __future__ import annotations
 import time
 from datetime import datetime
 
-import pytest
-
 from happysim import World, always, check, guided, monitor, reachable, replay
 from happysim.content.snapshots.attributes import attributes
 from happysim.content.snapshots.snapshot import Snapshot
@@ -26,7 +24,6 @@ def candidate():
     return World.of(connect(Candidate, tick="poll", seconds=0.01)("a"))
 
 
-@pytest.mark.slow
 def test_a_deadline_takes_a_few_steps_of_a_run_and_all_its_ticks_in_the_schedule() -> None:
     prop = always(candidate)(lambda world: world["a"].impl.term < 1)
     verdict = check(prop, by=guided(workers=1), max_worlds=20)

@@ -242,7 +242,6 @@ class Attempts(Node):
             host.send(self.name, News(-self.number))
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("small_is_large")
 def test_dead_messages_are_kept_if_testing_them_takes_the_square_of_the_search() -> None:
     prop = always(lambda: World.of(Attempts("s"), Newest("a")))(lambda w: w["s"].number >= 0)
@@ -295,7 +294,6 @@ def test_reduce_does_not_hide_replicas_that_differ_forever() -> None:
     assert "reduce" in [each.detail for each in verdict.notes if each.kind is NoteKind.IGNORED]
 
 
-@pytest.mark.slow
 @needs_native
 def test_a_checkpoint_says_that_it_checks_only_quiescent_replicas(tmp_path, monkeypatch) -> None:
     monkeypatch.setenv("HAPPYSIM_KERNEL", "native")

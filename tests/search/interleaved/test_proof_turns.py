@@ -39,7 +39,6 @@ class Content:
         return True
 
 
-@pytest.mark.slow
 def test_the_default_proves_a_scenario_with_resends() -> None:
     prop = stored(most=3)
     report = explore(prop.scenario, prop, by=EARLY)
@@ -61,7 +60,6 @@ def test_a_limit_on_states_that_stops_the_other_searches_at_once_leaves_it_a_tur
     assert check(stored(most=3), max_worlds=1000).unknown
 
 
-@pytest.mark.slow
 def test_a_property_that_it_declines_does_not_keep_the_others_from_their_proofs() -> None:
     def scenario() -> World:
         return writer_and_disk(most=2)
@@ -100,7 +98,6 @@ def test_a_sample_says_why_it_has_no_proof(prop, why: str) -> None:
     assert sum(f"cannot check it, because {why}" in each for each in verdict.notes) == 1
 
 
-@pytest.mark.slow
 def test_a_bound_that_leaves_a_field_growing_is_not_waited_for() -> None:
     prop, budget = stored(most=None), Budget(0.05, wants_proof=True)
     report = explore(prop.scenario, prop, by=EARLY, within=lambda world: True, budget=budget)
@@ -128,7 +125,6 @@ def test_a_breadth_first_search_that_may_end_keeps_its_whole_budget() -> None:
     assert states(None) >= states(ordered())
 
 
-@pytest.mark.slow
 def test_a_wanted_proof_gets_more_than_the_budget() -> None:
     prop, budget = stored(most=None), Budget(0.01, wants_proof=True)
     within = lambda world: world["writer"].written <= 12  # noqa: E731
@@ -136,7 +132,6 @@ def test_a_wanted_proof_gets_more_than_the_budget() -> None:
     assert budget.used > 2
 
 
-@pytest.mark.slow
 @needs_native
 @one_kernel
 def test_both_kernels_reach_the_same_bound_with_the_same_work(monkeypatch) -> None:

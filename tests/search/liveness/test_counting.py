@@ -53,7 +53,6 @@ def test_no_other_count_is_called_stuck(model):
     assert at_first(goal(model)).unknown
 
 
-@pytest.mark.slow
 def test_a_goal_may_have_the_only_condition():
     class Counts(m.Counting):
         def has_counted(self, host):
@@ -97,7 +96,6 @@ def test_a_count_that_cannot_be_moved_gets_a_warning(by):
     assert "waiter.misses" in warning
 
 
-@pytest.mark.slow
 def test_recovers_has_the_same_rule():
     prop = recovers(lambda: MODELS["in_for_loop"](False), calm_worlds=20)(m.is_done)
     verdict = check(prop, by=replay([]))

@@ -170,7 +170,6 @@ def test_each_strategy_names_the_action(by):
     assert advice_on(follows(), by=by) == "unfair('reprice')"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("office", "advice"), [(Repeats, ""), (SendsOnce, "unfair('reprice')")])
 def test_an_action_is_not_named_just_because_the_goal_needs_it_twice(office, advice):
     declare = eventually(shop, fair=eventual_synchrony(), office=office)

@@ -70,7 +70,6 @@ def test_it_must_hold_again_after_the_last_fault(crashes: float, holds: bool) ->
     assert check(prop).holds == holds
 
 
-@pytest.mark.slow
 def test_a_view_makes_the_graph_finite() -> None:
     def view(world: World) -> Any:
         return world["lamp"].blinks, world["lamp"].is_on

@@ -330,7 +330,6 @@ def test_under_a_view_newer_messages_do_not_pay_for_an_old_one() -> None:
     assert not check(prop.assuming("strong")).broken
 
 
-@pytest.mark.slow
 def test_a_run_that_stays_hot_is_reported_by_random_runs_and_said_to_be_unproved() -> None:
     verdict = shrink(check(done(Climber("n")), by=uniform(1, runs=1, steps=5)))
     assert (verdict.schedule, verdict.hot) == ((), 1000)
@@ -428,7 +427,6 @@ class Stumbler(Node):
         assert self.count < 3
 
 
-@pytest.mark.slow
 def test_a_handler_that_raises_while_a_run_goes_on_fairly_is_reported() -> None:
     prop = eventually(World.of(Stumbler("a")))(lambda world: False)
     report = explore(prop.scenario, prop, by=uniform(1, runs=1, steps=1))

@@ -124,7 +124,6 @@ def test_the_counterexample_obeys_patience_and_the_budget(network):
     assert sum(each.is_fault for each in verdict.schedule) == 1
 
 
-@pytest.mark.slow
 def test_no_message_is_lost_without_a_budget():
     prop = eventually(lambda: m.retries(faults=Faults(duplicates=1)), fair=TIMELY)(m.is_granted)
     assert not check(prop, **FEW).broken
@@ -170,7 +169,6 @@ def test_timed_runs_that_decide_little_get_a_warning():
     assert any("too long to decide" in each for each in verdict.notes)
 
 
-@pytest.mark.slow
 def test_a_delay_that_doubles_for_ever_is_no_excuse():
     assert check(KINDS["eventually"](growth=2), **FEW).stall is not None
 
@@ -202,7 +200,6 @@ def test_only_declared_delays_can_make_a_timeout_too_short(beat, timeout, is_dea
     assert is_dead_at_first(prop) == is_dead
 
 
-@pytest.mark.slow
 def test_a_lasso_with_an_early_timer_names_the_rule():
     prop = eventually_always(m.detection, fair=patient(), beat=0.1, timeout=0.3)(m.trusts)
     verdict = shrink(check(prop))
@@ -295,7 +292,6 @@ def calls(ignored):
     return World.of(Ignoring("server", ignored=ignored), *clients)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("ignored", ["", "c1", "c2"])
 def test_one_client_may_starve_while_another_is_served(ignored):
     prop = every_call_is_answered(calls, fair=TIMELY, ignored=ignored)
@@ -329,7 +325,6 @@ def test_an_exception_in_a_timed_run_is_reported_with_its_steps():
     assert texts(verdict).count("fire client retry") == 40
 
 
-@pytest.mark.slow
 def test_recovers_reports_a_dead_state_and_no_other():
     prop = recovers(m.retries, calm_worlds=20)(m.is_granted)
     verdict = check(prop, **FEW)
@@ -338,7 +333,6 @@ def test_recovers_reports_a_dead_state_and_no_other():
     assert not check(prop.over(m.retries, forgets=False), **FEW).broken
 
 
-@pytest.mark.slow
 def test_recovers_is_unknown_if_it_gives_up():
     prop = recovers(m.waits, calm_worlds=20, kind=m.CountsUp)(m.is_done)
     verdict = check(prop, max_depth=1)
@@ -361,7 +355,6 @@ def test_a_checkpoint_survives_the_timed_runs_of_recovers(tmp_path):
     assert check(prop, by=bfs(resume=file), max_depth=5).holds
 
 
-@pytest.mark.slow
 @needs_native
 @pytest.mark.parametrize("fair", [TIMELY, patient()], ids=str)
 @pytest.mark.parametrize("network", [unordered, ordered, duplicating])

@@ -47,7 +47,6 @@ def test_workers_give_the_result_of_plain_runs(eager, strategy, properties, boun
     assert outcome(properties, policy(workers=3), **bounds) == alone
 
 
-@pytest.mark.slow
 def test_the_runs_are_made_in_other_processes(eager, monkeypatch, tmp_path):
     def call(self, index):
         (tmp_path / str(os.getpid())).touch()

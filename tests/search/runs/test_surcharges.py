@@ -153,7 +153,6 @@ def test_the_counts_depend_on_neither_the_kernel_nor_an_earlier_search(kind, mon
     assert counts_of(prop) == first
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("work_of_step", [guided_work, random_work])
 @one_kernel
 def test_runs_cost_the_same_on_both_kernels(work_of_step, monkeypatch):

@@ -231,7 +231,6 @@ class Misbehaves(Voter):
         raise RuntimeError
 
 
-@pytest.mark.slow
 def test_other_bugs_near_the_counterexample_are_ignored() -> None:
     prop = always(voters, kind=Misbehaves)(a_wins_at_most_four)
     assert len(searched(prop, NEEDLESS)[-1].schedule) == SHORTEST
@@ -289,7 +288,6 @@ def test_a_repair_repeats_the_campaign_that_got_no_vote() -> None:
     assert ["act b campaign", "act a campaign", *election("a", "b", 2)] in repaired
 
 
-@pytest.mark.slow
 def test_a_delivery_that_only_clears_a_fifo_link_is_put_back() -> None:
     prop = always(voters, network=ordered())(lambda world: world["a"].wins == 0)
     schedule = ["act b campaign", *["act a campaign"] * 2, "deliver a -> b Ask(term=1)"]

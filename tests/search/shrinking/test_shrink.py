@@ -316,7 +316,6 @@ class Fails(Busy):
             raise RuntimeError("three")
 
 
-@pytest.mark.slow
 def test_an_exception_stays_in_the_same_handler() -> None:
     scenario = always(lambda: World.of(Fails("a"), Fails("b")))(bool).scenario
     schedule = ["start b choosing 'fast'", "fire b tick", "act b work", *["fire b tick"] * 2]

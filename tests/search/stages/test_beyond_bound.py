@@ -93,7 +93,6 @@ def test_runs_find_what_is_too_deep_for_a_breadth_first_search(seed: int) -> Non
     assert prop(counters(names).after(*note.detail)) is False
 
 
-@pytest.mark.slow
 def test_the_report_is_otherwise_unchanged() -> None:
     class Late(Counter):
         @action(when=lambda self: self.count == 4)

@@ -110,7 +110,6 @@ REFUSAL = (Vote, (bool, False))
 GRANT = (Vote, (bool, True))
 
 
-@pytest.mark.slow
 def test_refusals_become_free_but_not_the_votes_that_the_invariant_needs(used):
     assert checked(one_leader).holds
     assert REFUSAL in used[-1].kinds
@@ -118,14 +117,12 @@ def test_refusals_become_free_but_not_the_votes_that_the_invariant_needs(used):
     assert set(used[-1].resets) == {0, 1, 2}
 
 
-@pytest.mark.slow
 def test_a_kind_is_given_up_if_it_raises_a_false_alarm_within_the_wider_bound(used):
     assert checked(last_term_has_a_campaign).holds
     assert any(REFUSAL in mode.kinds for mode in used)
     assert REFUSAL not in used[-1].kinds
 
 
-@pytest.mark.slow
 def test_a_field_that_only_the_wider_bound_reads_is_not_lost(used):
     assert checked(one_leader, CountsOldVotesLater).broken
     assert used[0].resets

@@ -86,7 +86,6 @@ def test_a_timeout_in_ticks_is_admitted_at_once_and_alone():
     assert bounded_proof_of(verdict).text == "every `term` is at most 1"
 
 
-@pytest.mark.slow
 def test_a_bound_is_offered_once_it_has_a_second_leader():
     prop = single_leader_per_term(members, term="term", leads="leads", ticks=1)
     assert "no second leader" in after_bounds(prop, 1).notes[0]

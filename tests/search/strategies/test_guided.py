@@ -305,7 +305,6 @@ def test_state_outside_the_fields_is_noticed_in_a_worker():
         check(prop, by=guided(workers=2), max_worlds=3000)
 
 
-@pytest.mark.slow
 def test_coverage_counts_what_the_runs_did():
     prop = always(gossip, crashes=1)(lambda world: True)
     report = explore(prop.scenario, prop, by=guided(runs=200), coverage=True)
@@ -313,7 +312,6 @@ def test_coverage_counts_what_the_runs_did():
     assert all(report.handlers.values())
 
 
-@pytest.mark.slow
 def test_external_nodes_are_searched():
     assert check(one_wins.over(election, order="hasty"), by=guided(runs=20_000)).broken
 
@@ -335,7 +333,6 @@ def test_the_time_limit_holds_before_workers_start():
     assert (report.stopped, report.runs) == ("seconds", 0)
 
 
-@pytest.mark.slow
 def test_the_portfolios_workers_apply_to_monitors_too(monkeypatch):
     asked = []
 

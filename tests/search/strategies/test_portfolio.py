@@ -191,14 +191,12 @@ def test_a_growing_field_is_named_even_if_runs_went_ahead() -> None:
     assert growth_in(prop.scenario).startswith("Dial.at has grown to 75,")
 
 
-@pytest.mark.slow
 def test_runs_keep_to_within_and_go_beyond_max_depth() -> None:
     prop = always(dials, count=5)(lambda world: turns(world) < 15)
     assert check(prop, by=EAGER, within=lambda world: turns(world) < 7).holds
     assert check(prop, by=EAGER, max_depth=7).broken
 
 
-@pytest.mark.slow
 def test_a_handler_that_raises_in_a_run_is_reported() -> None:
     assert "jammed" in str(check(below(2000, jams_at=12), by=EAGER, max_worlds=4000))
 

@@ -58,7 +58,6 @@ def with_arguments(trace, **arguments):
     )
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("reads_clock", [False, True])
 def test_a_restart_that_forgets_to_end_the_lease_is_stuck(reads_clock):
     prop = models.is_granted.over(lending, forgets=True, reads_clock=reads_clock)
@@ -102,7 +101,6 @@ def test_a_lasso_counts_only_if_it_can_repeat_in_time_without_bad_luck(prop, is_
     assert verdict.cycle if is_broken else "it fails if time is ignored" in verdict.reason
 
 
-@pytest.mark.slow
 def test_a_patient_timer_does_not_wait_for_a_minimum_latency():
     slow, quick = (
         eventually(calling, fair=patient(), latency=(e, 0.7))(models.is_done) for e in (0.6, 0)
@@ -112,7 +110,6 @@ def test_a_patient_timer_does_not_wait_for_a_minimum_latency():
     assert checked(quick).holds
 
 
-@pytest.mark.slow
 def test_a_message_that_expires_during_a_crash_is_lost():
     verdict = checked(eventually(asking, fair=weakly_fair("restart"), crashes=1)(models.is_done))
     assert "the run can stop here" in verdict.reason
@@ -150,7 +147,6 @@ class Detector(Node):
         host.set_timer("poll", seconds=1)
 
 
-@pytest.mark.slow
 def test_the_steps_after_a_dead_state_are_drawn_although_they_read_the_clock():
     world = World.of(Detector("d"), timing=Timing())
     found = shrink(checked(eventually_always(world)(lambda world: world["d"].is_alive)))

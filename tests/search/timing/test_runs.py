@@ -96,7 +96,6 @@ def test_a_reading_must_be_that_of_the_clock():
     assert "the clock of lender shows 1 s" in forbidden_by_timing(clock_lease(), schedule).why
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "others"),
     [
@@ -160,7 +159,6 @@ def test_a_plan_that_waits_for_a_timer_that_is_always_reset_ends():
     assert len([*islice(points, 10_000)]) < 10_000
 
 
-@pytest.mark.slow
 def test_the_schedules_that_a_shrinker_reports_are_counterexamples():
     prop, reported = one_holder.over(clock_lease, skew=3), []
     shrink(check(prop, by=guided(seed=2)), progress=reported.append)

@@ -75,7 +75,6 @@ def test_an_unsound_lease_is_broken_by_a_possible_run(arguments, by):
     assert forbidden_step(verdict) is None
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("by", [guided(runs=40), uniform(runs=40)], ids=["guided", "uniform"])
 def test_random_runs_do_not_accuse_a_sound_lease(by):
     assert "no violation in 40 timed runs" in check(one_holder, by=by).reason
@@ -104,7 +103,6 @@ def test_nothing_is_proved_once_another_search_has_seen_a_handler_raise():
     assert "a handler raised" in report.verdicts[prop].reason
 
 
-@pytest.mark.slow
 def test_a_model_that_reads_its_clock_is_only_sampled():
     assert check(one_holder.over(clock_lease, skew=3)).broken
     sampled = check(one_holder.over(clock_lease, skew=0.9), max_worlds=300)
@@ -147,7 +145,6 @@ def test_a_property_may_read_the_time():
     assert "only sampled" in check(by(9), max_worlds=300).reason
 
 
-@pytest.mark.slow
 def test_a_goal_that_time_rules_out_is_not_reached():
     def is_early(world):
         return world["a"].phase == "holding" and not world["lender"].is_lent
@@ -157,7 +154,6 @@ def test_a_goal_that_time_rules_out_is_not_reached():
     assert late.schedule[-1].at >= 10 * 10**9
 
 
-@pytest.mark.slow
 def test_step_properties_and_monitors_obey_the_timing():
     @step_always(lease)
     def is_free_at_expiry(before, after):
@@ -321,7 +317,6 @@ def test_a_replayed_schedule_counts_only_at_possible_times():
         assert check(one_holder, by=replay(schedule)).unknown
 
 
-@pytest.mark.slow
 def test_a_seed_gives_the_same_run():
     prop = one_holder.over(clock_lease, skew=3)
     one, other = ([(str(e), e.at) for e in check(prop).schedule] for _ in range(2))

@@ -67,7 +67,6 @@ def test_an_endless_model_gets_one_untimed_search_and_a_proof_within_a_bound(mon
     assert len(started) == 1
 
 
-@pytest.mark.slow
 def test_a_property_that_reads_the_time_leaves_the_others_their_proof():
     prop = always(writing, most=2)(confirmed_is_stored)
     of_time = always(prop.scenario)(lambda world: world.now >= 0)

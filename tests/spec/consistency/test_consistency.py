@@ -69,7 +69,6 @@ def test_brute_force_agrees() -> None:
         assert {holds for kind, holds in found if kind.startswith(model)} == {True, False}
 
 
-@pytest.mark.slow
 def test_brute_force_agrees_on_many() -> None:
     found = compare(seed=1, count=sized(800, 2_000))
     assert len(found) == 2 * 16
@@ -111,7 +110,6 @@ def test_keys_that_are_sequentially_consistent_each_need_not_be_together() -> No
     assert len(checked(f"c z=1, {STORE_BUFFER}, c z?1").calls) == 4
 
 
-@pytest.mark.slow
 def test_a_write_that_comes_too_early_is_taken_back_at_once() -> None:
     history = History.timed(lagging_reads(clients=20, keys=8, count=1_000))
     assert consistency(history, KeyValue(0), budget=60_000).holds
@@ -127,7 +125,6 @@ def test_known_limit_a_long_history_of_few_values_may_stay_unknown() -> None:
         assert consistency(History.timed(recorded), KeyValue(0), contract, budget=20_000).unknown
 
 
-@pytest.mark.slow
 def test_a_few_wrong_calls_are_found_among_many() -> None:
     recorded = lagging_reads(clients=4, keys=3, count=600)
     assert linearize(History.timed(recorded), KeyValue(0)).broken

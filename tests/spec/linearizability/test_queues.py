@@ -20,7 +20,6 @@ class SearchedQueue(Queue):
     """The patterns are not applied to a subclass."""
 
 
-@pytest.mark.slow
 def test_four_patterns_cover_all_violations_of_a_queue() -> None:
     """They are complete if all calls have returned, and sound even with open calls."""
     draw, seen = random.Random(8), Counter[tuple[bool, bool]]()

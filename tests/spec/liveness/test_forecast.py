@@ -39,7 +39,6 @@ def test_a_count_is_followed_to_its_limit(limit):
     assert forecast_for(Exact("waiter", limit=limit)).outlook is Outlook.RECOVERS
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("limit", [20, 2003])
 def test_a_run_is_stuck_once_it_has_passed_its_limit_in_vain(limit):
     stuck = forecast_for(Exact("waiter", limit=limit, never=True))
@@ -54,7 +53,6 @@ def test_a_limit_too_far_for_a_jump_decides_nothing_unless_it_is_beyond_the_hori
     assert forecast_for(Exact("waiter", limit=limit)).outlook is outlook
 
 
-@pytest.mark.slow
 def test_a_count_that_no_jump_moves_is_undecided_and_its_line_is_named():
     result = forecast_for(slow_recoveries.GrowingList("waiter"))
     line = slow_recoveries.GrowingList.is_ready.__code__.co_firstlineno + 2

@@ -119,7 +119,6 @@ def test_a_step_that_raises_has_no_state() -> None:
     assert "ValueError: jammed" in mermaid(run).splitlines()[-1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_timed", [False, True])
 def test_programs_are_exported_by_their_own_names(is_timed: bool) -> None:
     run = run_for(never_done, simulated() if is_timed else None)

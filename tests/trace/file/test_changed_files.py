@@ -68,7 +68,6 @@ def changes_of_text(draw: st.DrawFn) -> tuple[int, int, str]:
     return place, length, draw(st.sampled_from(["", *PIECES]))
 
 
-@pytest.mark.slow
 @given(change=changes_of_text())
 @example(change=(0, 0, "\ufeff"))
 @settings(max_examples=sized(100, 400), derandomize=True, deadline=None)

@@ -75,7 +75,6 @@ def test_choices_that_were_taken_out_are_found_again(
     assert replayed.run.world["sum"].total == 6
 
 
-@pytest.mark.slow
 def test_a_fixed_property_passes_although_the_file_was_edited(
     lines: tuple[Path, list[str]], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -81,7 +81,6 @@ def test_a_size_is_read_from_a_saved_run(shape):
     assert _sizes_in_saved_run(scenario, lambda world: len(world["a"].marks) < 5) == [5]
 
 
-@pytest.mark.slow
 def test_a_size_is_read_from_a_connected_object():
     server = connect(lambda name, peers: Clock(), receive="receive", outbox="outbox", tick="tick")
     sizes = _sizes_in_saved_run(lambda: World.of(server("a")), lambda w: w["a"].impl.ticks < 5)

@@ -3,8 +3,6 @@
 import asyncio
 from contextlib import suppress
 
-import pytest
-
 from happysim import Faults, Node, World, action, program, recorded, show
 from happysim.objects import Read, Write
 from happysim.search.schedule import follow
@@ -49,7 +47,6 @@ async def retry():
     await recorded(Write(2), asyncio.sleep(1))
 
 
-@pytest.mark.slow
 def test_a_program_may_give_up_one_call_and_invoke_another_in_one_step():
     world = World.of(program("p", retry))
     text = show(follow(world, ["fire p next"] * 3), width=200)

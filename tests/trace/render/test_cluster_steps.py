@@ -83,7 +83,6 @@ def report(prop):
     return " ".join(text.replace("│", " ").split())
 
 
-@pytest.mark.slow
 def test_a_long_run_shows_the_calls_timeouts_and_values_that_matter() -> None:
     text = report(single_leader_per_term(voters, term="app.term", leads="app.leads"))
     assert text.count("leads = True") == 2
@@ -104,7 +103,6 @@ def test_the_changes_that_a_property_reads_and_their_causes_rank_first() -> None
     assert_golden("cluster", "\n".join(lines))
 
 
-@pytest.mark.slow
 def test_an_accessor_that_reads_no_plain_value_shows_its_result() -> None:
     def leads(each):
         return copy.deepcopy(each.app).leads
@@ -124,7 +122,6 @@ def ask_xml():
     return max(xmlrpc.client.ServerProxy("http://server").put("k", each) for each in range(5))
 
 
-@pytest.mark.slow
 def test_xmlrpc_over_http_shows_its_method_arguments_and_result() -> None:
     @always(lambda: World.of(program("server", serve_xml), program("client", ask_xml)))
     def never_ends(world):
@@ -135,7 +132,6 @@ def test_xmlrpc_over_http_shows_its_method_arguments_and_result() -> None:
     assert "200 OK returns 5" in text
 
 
-@pytest.mark.slow
 def test_a_long_diagram_of_a_search_leaves_out_what_tasks_do() -> None:
     class Counter:
         count = 0
@@ -231,7 +227,6 @@ class Beater:
     def hear(self, word): ...
 
 
-@pytest.mark.slow
 def test_every_fault_is_drawn_and_a_message_only_if_it_is_new_on_its_link():
     @always(lambda: World.of(program("a", Beater(), "b"), program("b", Beater(), "a")))
     def never_leads(world):
@@ -244,7 +239,6 @@ def test_every_fault_is_drawn_and_a_message_only_if_it_is_new_on_its_link():
     assert len(re.findall(r"\d hear\('usual'\)", text)) == 2
 
 
-@pytest.mark.slow
 def test_more_faults_than_a_diagram_has_lines_are_all_drawn():
     @always(lambda: World.of(program("a", Beater(), "b"), program("b", Beater(), "a")))
     def never_leads(world):
@@ -267,7 +261,6 @@ class Usurper(Beater):
         await asyncio.Event().wait()
 
 
-@pytest.mark.slow
 def test_an_accessor_of_a_suite_is_drawn_also_where_the_property_does_not_read_it():
     prop = next(member for member in usurpers() if "per_term[random_faults]" in member.name)
     changes = cluster_steps.cluster_of(run_of(check(prop))).changes
@@ -285,7 +278,6 @@ def usurpers():
     )
 
 
-@pytest.mark.slow
 def test_the_replay_that_saves_a_run_has_read_its_accessors(monkeypatch):
     prop = next(member for member in usurpers() if "per_term[random_faults]" in member.name)
     run = run_of(check(prop))
@@ -294,7 +286,6 @@ def test_the_replay_that_saves_a_run_has_read_its_accessors(monkeypatch):
     assert not starts
 
 
-@pytest.mark.slow
 def test_a_check_leaves_a_costly_run_to_the_shrink_command(monkeypatch):
     verdict = check(next(member for member in usurpers() if "per_term[openings]" in member.name))
     assert TOO_COSTLY not in shrink(verdict, quick=True).notes

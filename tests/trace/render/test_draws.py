@@ -3,8 +3,6 @@
 import logging
 import random
 
-import pytest
-
 from happysim import Node, World, action, always, check, program, show, simulated
 from happysim.sans_io import connect
 from happysim.search.schedule import follow
@@ -58,7 +56,6 @@ def test_a_connected_object_s_draw_has_its_value_and_not_the_index_that_traces_h
     assert "choosing 152 at `self.delay = random.randint(150, 152)`" in show(run, width=200)
 
 
-@pytest.mark.slow
 def test_a_simulated_draw_is_explained_too():
     prop = always(lambda: World.of(Connected("a")))(lambda world: world["a"].impl.delay != 151)
     text = show(check(prop, by=simulated(runs=20)), width=200)
@@ -71,7 +68,6 @@ async def gamble():
     assert (tries, delay) != (7, 15)
 
 
-@pytest.mark.slow
 def test_a_program_s_draws_have_their_values_and_lines():
     run = follow(World.of(program("p", gamble)), ["fire p next choosing 2, 'middle'"])
     assert (

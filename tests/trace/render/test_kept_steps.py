@@ -6,8 +6,6 @@ import re
 from functools import cache
 from typing import Any
 
-import pytest
-
 from happysim import (
     Faults,
     Host,
@@ -94,7 +92,6 @@ def test_needed_steps_are_drawn_whole_and_only_their_delay_is_stressed() -> None
     assert [row.split()[0] for row in text.splitlines() if "╌" in row] == ["5"]
 
 
-@pytest.mark.slow
 def test_every_fault_is_drawn() -> None:
     assert show(long_verdict(copies=20), width=80).count(" duplicate Token") == 20
 

@@ -93,7 +93,6 @@ def oversold():
     return verdict_of(program("app", sells_twice))
 
 
-@pytest.mark.slow
 def test_a_step_names_its_task_and_gives_each_changed_value_once(oversold):
     text = steps_in(oversold)
     assert "sell#2 wakes after 0.01 s" in text
@@ -102,7 +101,6 @@ def test_a_step_names_its_task_and_gives_each_changed_value_once(oversold):
     assert text.count("sold: [] → ['pear']") == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("width", [40, 80, 120])
 def test_a_program_s_diagram_is_wrapped_and_loses_nothing(oversold, width):
     text = show(oversold, width=width)
@@ -144,7 +142,6 @@ def test_a_compiled_class_that_only_claims_a_base_with_slots_is_not_read():
     assert text_of(pgproto.UUID("0" * 32)) == "00000000-0000-0000-0000-000000000000"
 
 
-@pytest.mark.slow
 def test_a_cancellation_names_the_one_of_several_like_tasks():
     async def main():
         names = "ann", "bob", "eve"
@@ -190,7 +187,6 @@ def test_the_statements_of_sqlite_are_shown():
     assert "SQL: insert into stock values (?) (3,)" in steps_in(verdict_of(program("app", main)))
 
 
-@pytest.mark.slow
 @needs_redis
 def test_a_transaction_is_shown_whole_with_the_library_s_function_and_its_reply_once(ledger):
     def main():
@@ -278,7 +274,6 @@ def test_long_sql_is_shown_whole_with_the_column_that_it_changes():
     assert "jobs[7]['state']: 'pending' → 'running'" in text
 
 
-@pytest.mark.slow
 @needs_redis
 def test_a_long_command_that_recurs_shows_only_its_difference():
     def main():
@@ -297,7 +292,6 @@ def test_the_middle_of_a_long_cycle_is_left_out():
     assert [*repetitions(range(300))] == []
 
 
-@pytest.mark.slow
 def test_a_thread_that_is_preempted_between_lines_says_where():
     counter = SimpleNamespace(total=0)
 

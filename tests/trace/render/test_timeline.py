@@ -81,7 +81,6 @@ def test_no_text_of_a_picture_lies_on_another(
     assert {text.get_text() for text in figure.legends[0].get_texts()} >= {"crash", "timer"}
 
 
-@pytest.mark.slow
 def test_a_ring_marks_the_step_that_broke_the_property(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -97,7 +96,6 @@ def test_a_ring_marks_the_step_that_broke_the_property(
     assert axes.get_title(loc="left") == "broken: a tick came ..."
 
 
-@pytest.mark.slow
 def test_a_plot_is_the_same_file_each_time(tmp_path: Path) -> None:
     pytest.importorskip("matplotlib", reason="matplotlib is not installed")
     for name in ("one.svg", "two.svg"):
@@ -105,7 +103,6 @@ def test_a_plot_is_the_same_file_each_time(tmp_path: Path) -> None:
     assert (tmp_path / "one.svg").read_bytes() == (tmp_path / "two.svg").read_bytes()
 
 
-@pytest.mark.slow
 def test_a_plot_that_cannot_be_drawn_says_why(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -7,8 +7,6 @@ import contextlib
 import socket
 import threading
 
-import pytest
-
 from happysim import World, always, check, program, show
 from happysim.front.cli import main
 from happysim.trace.file.record import trace_of
@@ -69,7 +67,6 @@ def joins_itself():
     thread.join()
 
 
-@pytest.mark.slow
 def test_a_deadlock_shows_each_thread_down_to_its_lock() -> None:
     assert_in_order(
         verdict_of(joins_itself),
@@ -98,7 +95,6 @@ async def wraps_an_error():
     await asyncio.create_task(look_up(), name="pricer")
 
 
-@pytest.mark.slow
 def test_an_exception_shows_its_traceback_and_cause_but_the_trace_has_neither() -> None:
     verdict = verdict_of(wraps_an_error)
     assert_in_order(
@@ -163,7 +159,6 @@ def fine(world):
 """
 
 
-@pytest.mark.slow
 def test_a_rejected_step_that_is_one_of_several_is_reported(tmp_path, capsys, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)  # The trace is saved there.
     (tmp_path / "rejected_step.py").write_text(REJECTED)

@@ -46,7 +46,6 @@ def ticked(kind):
     return check(prop, by=simulated(runs=1, until=2 * TICKS))
 
 
-@pytest.mark.slow
 def test_a_check_draws_a_long_run_of_a_large_object_as_it_is():
     found = ticked(Large)
     quick = shrink_in_time(found, quick=True)
@@ -120,7 +119,6 @@ def test_a_shrinker_names_its_limit_and_a_patient_one_tries_more(monkeypatch, is
     assert len(candidates) - quick_count > quick_count
 
 
-@pytest.mark.slow
 def test_the_title_of_a_long_timed_run_counts_its_timers():
     found = check(is_early)
     timers = sum(str(choice).startswith("fire") for choice in found.schedule)

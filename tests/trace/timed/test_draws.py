@@ -156,7 +156,6 @@ def test_a_step_records_few_of_many_draws_and_repeats_all() -> None:
 # -- shrinking -----------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_requests_that_were_planned_in_advance_are_removed(seed) -> None:
     async def main():
@@ -205,14 +204,12 @@ def counts_under_a_lock():
     return len(COUNTED)
 
 
-@pytest.mark.slow
 def test_threads_whose_order_does_not_matter_take_one_step_for_each_instant() -> None:
     small = shrink_in_time(failing(counts_under_a_lock, bool))
     assert len(small.schedule) == 2
     assert draws_of(small) == [PACE._replace(value=Pace.MERGED)]
 
 
-@pytest.mark.slow
 def test_a_property_of_steps_sees_each_step() -> None:
     @step_always(lambda: World.of(program("p", counts_under_a_lock)))
     def goes_on(before, after):

@@ -118,7 +118,6 @@ def test_a_cut_lists_the_links_that_its_name_does_not_give(name):
     assert faults_after_shrinking(Unplug(name)) == [f"cut {name} (links: sensor -> log)"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["", "two\nlines"])
 def test_a_name_that_does_not_fit_in_a_line_is_quoted(name):
     assert faults_after_shrinking(Unplug(name)) == [f"cut {name!r} (links: sensor -> log)"]

@@ -67,7 +67,6 @@ def mine():
     return names["mine"]
 
 
-@pytest.mark.slow
 def test_a_client_is_silenced_only_if_its_scenario_allows_that(mine):
     busy, fixed = (shrink_and_prove(check(mine[f"zero[{each}]"])) for each in ("busy", "fixed"))
     assert idle_in(busy.of.scenario) == ("noise",)
@@ -99,7 +98,6 @@ def test_a_run_with_other_arguments_replaces_a_long_one(mine):
     assert forbidden_step(shrunk) is None
 
 
-@pytest.mark.slow
 def test_the_first_run_is_kept_if_it_shrinks_further(mine, monkeypatch):
     first, other = (check(mine[f"zero[{each}]"]) for each in ("busy", "fixed"))
     monkeypatch.setattr(other_runs, "failing_sooner", lambda *_: other)

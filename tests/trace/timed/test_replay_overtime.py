@@ -99,7 +99,6 @@ def saved(prop, is_old, **options):
     return re.sub(r"overtime: .*\n", "", text) if is_old else text
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_old", [False, True])
 @pytest.mark.parametrize("prop", [node_ends, declared_ends, program_ends])
 def test_a_trace_passes_once_its_check_does(prop, is_old, monkeypatch):
@@ -121,7 +120,6 @@ def test_a_shrunk_run_says_how_long_it_waited():
     assert "the run waited" in shrink_in_time(check(node_ends, by=by())).reason
 
 
-@pytest.mark.slow
 def test_a_bad_header_is_an_error():
     with pytest.raises(TraceError, match=r"line \d+: `overtime` must be yes or no"):
         loads(saved(node_ends, False).replace("overtime: yes", "overtime: 5"))

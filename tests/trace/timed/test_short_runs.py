@@ -285,7 +285,6 @@ def is_known(world: World) -> bool:
     return world["registry"].knows
 
 
-@pytest.mark.slow
 def test_a_stuck_run_ends_at_its_cause_and_its_replay_goes_on_to_the_deadline(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -331,7 +330,6 @@ def never_greeted() -> World:
     return World.of(Forgetful("m"), Registry("registry"), network=Network("r", default=LINK))
 
 
-@pytest.mark.slow
 def test_a_run_that_is_stuck_from_the_start_ends_at_its_last_step_of_a_new_sort() -> None:
     short = shrunk(is_known.over(never_greeted), simulated(1, runs=1, until=20, workers=1))
     assert [str(each) for each in short.schedule] == [

@@ -146,7 +146,6 @@ class Metronome(Node):
         self.on_start(host)
 
 
-@pytest.mark.slow
 def test_the_work_on_a_long_run_is_a_multiple_of_its_length(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

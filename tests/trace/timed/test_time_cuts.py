@@ -166,7 +166,6 @@ def test_random_losses_move_earlier() -> None:
     assert kinds == ["fire", "deliver", "fire", "drop", "fire", "drop", "fire"]
 
 
-@pytest.mark.slow
 def test_two_faults_come_closer_but_leave_room_for_what_must_happen_between(tmp_path: Path) -> None:
     broken = found(silent_once_at_most, randomly(f.Crash("sender"), every=40, lasting=20))
     small = shrunk(broken)
@@ -189,7 +188,6 @@ def test_a_scheduled_fault_keeps_its_times() -> None:
     assert [each.at for each in small.course.ends] == [34_500_000_000]
 
 
-@pytest.mark.slow
 def test_a_random_fault_moves_up_to_a_scheduled_one() -> None:
     faults = at(3.5, f.Pause("sender"), lasting=4), randomly(f.Crash("sender"), every=60, lasting=9)
     broken = found(silent_once_at_most, *faults, seed=2)
@@ -219,7 +217,6 @@ def test_a_fault_at_work_still_follows_a_step() -> None:
     assert len(schedule) <= 6
 
 
-@pytest.mark.slow
 def test_the_faults_of_a_swarm_move() -> None:
     by = swarm(until=200, menu=(("pauses", f.Pause("sender")),), loss_max=0, workers=1)
     runs = (check(silent_once_at_most, by=replace(by, seed=seed)) for seed in range(50))
@@ -252,7 +249,6 @@ def register() -> World:
     return World.of(Store("store"), Script("c", writes_and_reads), network=network)
 
 
-@pytest.mark.slow
 def test_the_healthy_calls_of_a_client_disappear() -> None:
     crashes = randomly(f.Crash("store"), every=30, lasting=0.1)
     broken = found(linearizable(register, Register()), crashes)
@@ -272,7 +268,6 @@ def ticking() -> World:
     return World.of(program("p", ticks))
 
 
-@pytest.mark.slow
 def test_the_pause_of_a_program_moves_earlier_and_gets_shorter() -> None:
     broken = found(
         no_handler_raises(Scenario(ticking)), randomly(f.Pause("p"), every=60, lasting=9)
@@ -280,7 +275,6 @@ def test_the_pause_of_a_program_moves_earlier_and_gets_shorter() -> None:
     assert steps(shrunk(broken)) <= 6 < steps(broken)
 
 
-@pytest.mark.slow
 def test_a_liveness_failure_is_shortened_and_keeps_its_deadline(tmp_path: Path) -> None:
     crashes = randomly(f.Crash("sender"), every=60, lasting=2)
     broken = found(is_heard.over(pair, forgets_timer=True), crashes, calm=5)
