@@ -10,6 +10,7 @@ not searched, and neither is one whose replay is too slow to show whether it doe
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import replace
@@ -28,6 +29,7 @@ from happysim.runner.worker_searches import Search
 from happysim.sandbox.cap import Cap, CutShort
 from happysim.sandbox.watchdog import capped
 from happysim.search.jobs import budget_factor
+from happysim.search.search_key.code_files import file_of, is_users
 from happysim.spec.budget import cap_seconds_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -218,7 +220,16 @@ def _as_saved(run: _SavedRun, replayed: Replayed) -> ReplayedRun | None:
         return None
     if run.trace.found == NOT_SHRUNK or not run.is_current:
         return None
+    # With the same code, the states differ in each process, and a new trace would be no better.
+    if replayed.drift and _is_older_than_code(run.path):
+        return None
     return ReplayedRun(run.path, replayed.prop.name, schedule)
+
+
+def _is_older_than_code(path: Path) -> bool:
+    """Return whether a loaded module of the user was edited after the file at `path`."""
+    modules = [Path(file_of(name)) for name in list(sys.modules) if is_users(name)]
+    return newest_first([path, *modules])[:1] != [path]
 
 
 def _meant_to_pass(search: Search) -> list[Property]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 
 import pytest
@@ -147,10 +148,22 @@ def test_a_long_check_finishes_or_reports_a_slow_replay(run, monkeypatch, slow, 
 def test_a_replayed_failure_is_not_saved_again(run, pytester, checks):
     run(CHECK, 6)
     traces = [*pytester.path.rglob("*.trace")]
-    # Its states differ now, as they do in each process if they hold an address.
+    # Its states differ without a later edit, as they do in each process if they hold an address.
+    later = time.time() + 3600
+    os.utime(traces[0], (later, later))
     code, text = run(checks, 2, in_handler="self.count = float(self.count)")
     assert (code, [*pytester.path.rglob("*.trace")]) == (1, traces)
     assert f"saved: .happysim/test_m/{traces[0].name}" in text
+
+
+@pytest.mark.parametrize("checks", [CHECK, "pytest tests"])
+def test_a_failure_whose_states_an_edit_has_changed_gets_a_new_trace(run, pytester, checks):
+    run(CHECK, 6)
+    (first,) = pytester.path.rglob("*.trace")
+    os.utime(first, (0, 0))
+    run(checks, 2, in_handler="self.count = float(self.count)")
+    (second,) = {*pytester.path.rglob("*.trace")} - {first}
+    assert "count = 5.0" in second.read_text()
 
 
 def test_a_replayed_failure_that_shrinks_keeps_its_first_trace(run, pytester):
