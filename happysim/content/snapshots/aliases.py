@@ -22,17 +22,21 @@ _TAGS = tree.TUPLE, tree.FROZENSET, tree.METHOD
 _CLASSES = tuple, frozenset, MethodType
 
 
-def with_aliases(own: Any, found: Tree, first_walk: TreeBuilder) -> tuple[Tree, Aliases]:
+def with_aliases(
+    own: Any, found: Tree, first_walk: TreeBuilder, in_globals: dict[int, Constant]
+) -> tuple[Tree, Aliases]:
     """Return the tree and the aliases of `own`, for which `first_walk` has `found` a tree.
 
-    The tree differs from that only if `own` holds the `id` of one of its tuples.
+    The tree differs from that only if `own` holds the `id` of one of its tuples. `in_globals` has
+    the tuples that globals lead to, by address.
     """
     sentinels = first_walk.identity_use().sentinels
-    named = {address_of(sentinel.value): sentinel for sentinel in sentinels}
+    named = in_globals | {address_of(sentinel.value): sentinel for sentinel in sentinels}
     if not _may_have_aliases(first_walk.numbered(), set(named), first_walk.large):
         return found, ()
     walk = _AliasFinder(own, checks_constants=False)
     walk.sentinels = named
+    walk.originals = first_walk.originals
     found = walk.whole(own)
     return found, tuple(walk.aliases)
 

@@ -44,6 +44,15 @@ def _constants_near(kind: type, names: int) -> dict[int, Constant]:
     `names` is how many names the module of `kind` has. It is part of the cache key because a module
     grows during import.
     """
+    named = names_near(kind)
+    tuples = [(name, value) for name, value in named if type(value) is tuple]
+    named += [(f"{name}[{at}]", each) for name, value in tuples for at, each in enumerate(value)]
+    # If an object has several names, the first one wins.
+    return {address_of(it): Constant(it, name) for name, it in named[::-1] if _may_be_constant(it)}
+
+
+def names_near(kind: type) -> list[tuple[str, Any]]:
+    """Return the name and value of each global in the modules of `kind`, and their imports."""
     named: list[tuple[str, Any]] = []
     for base in kind.__mro__:
         module = sys.modules.get(base.__module__)
@@ -52,10 +61,7 @@ def _constants_near(kind: type, names: int) -> dict[int, Constant]:
         imported = [each for each in vars(module).values() if _is_followed(each)]
         for home in (base, module, *imported):
             named += _named_in(home)
-    tuples = [(name, value) for name, value in named if type(value) is tuple]
-    named += [(f"{name}[{at}]", each) for name, value in tuples for at, each in enumerate(value)]
-    # If an object has several names, the first one wins.
-    return {address_of(it): Constant(it, name) for name, it in named[::-1] if _may_be_constant(it)}
+    return named
 
 
 def _is_followed(value: Any) -> bool:

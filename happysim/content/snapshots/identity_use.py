@@ -16,7 +16,7 @@ from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.reachable_code import ReachableCode
 
 # Packages that use `is` only in ways that a copy cannot affect.
-_TRUSTED = sys.stdlib_module_names | {"attr", "happysim", "pydantic"}
+TRUSTED = sys.stdlib_module_names | {"attr", "happysim", "pydantic"}
 _CONSTRUCTORS = "__init__", "__post_init__", "__attrs_post_init__", "__new__", "__setstate__"
 _COMPARISONS = "__eq__", "__ne__", "__lt__", "__le__", "__gt__", "__ge__"
 # Bound early, because the determinism check replaces the built-in.
@@ -68,7 +68,7 @@ def functions_of(kind: type) -> list[FunctionType]:
 def _members(kind: type) -> Iterator[Any]:
     """Yield the methods and the class attributes of `kind`."""
     for base in kind.__mro__:
-        if package_of(base) in _TRUSTED:
+        if package_of(base) in TRUSTED:
             continue
         for name, member in list(vars(base).items()):
             if isinstance(member, property):
@@ -87,7 +87,7 @@ def is_trusted(value: Any) -> bool:
         return False
     # A method that a decorator generated has no file, and depends on the version of Python.
     is_generated = value.__code__.co_filename.startswith(("<string>", "<attrs "))
-    return is_generated or package_of(value) in _TRUSTED
+    return is_generated or package_of(value) in TRUSTED
 
 
 def _depends_on_identity(function: FunctionType) -> bool:

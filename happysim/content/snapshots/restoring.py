@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 import types
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from functools import lru_cache, partial
 from queue import SimpleQueue
@@ -20,10 +20,15 @@ from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import EXACT_ATOMS, slots_of
 
 
-def restored(root: Tree, walk: Restorer | None = None) -> Any:
-    """Return a new object built from the tree `root`. Its sets iterate in canonical order."""
+def restored(root: Tree, walk: Restorer | None = None, originals: Iterable[Any] = ()) -> Any:
+    """Return a new object built from the tree `root`. Its sets iterate in canonical order.
+
+    The `originals` have the first numbers in that tree.
+    """
     if walk is None:
         walk = Restorer() if _MAKER is None else _NativeRestorer()
+    for original in originals:
+        walk._enter(original)
     made = walk.make(root)
     for container, items in walk.hashed:
         container.clear()

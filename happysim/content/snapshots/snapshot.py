@@ -10,6 +10,8 @@ from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, freeze_as_atom
 from happysim.content.snapshots.aliases import Aliases, AliasRestorer, with_aliases
 from happysim.content.snapshots.displayed_text import DisplayedTexts
+from happysim.content.snapshots.global_objects import Way
+from happysim.content.snapshots.held_globals import Division, HeldGlobals
 from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.shortest_paths import ObjectGraph
@@ -34,6 +36,7 @@ class Snapshot:
     produced. If that part cannot even be inspected (`is_opaque`), snapshots with different
     histories are unequal. `shared` lists the parts that an adopted object shares with its node.
     `aliases` is None, unless the code of an adopted object depends on the identity of its values.
+    `held` is None, unless a global leads to one of its parts.
     """
 
     def __init__(
@@ -44,12 +47,14 @@ class Snapshot:
         history: Hashable = None,
         shared: tuple[SharedPart, ...] = (),
         aliases: Aliases | None = None,
+        held: HeldGlobals | None = None,
     ) -> None:
         self.tree, self.uncopied, self.is_opaque = tree, uncopied, is_opaque
         self.history: Any = history if uncopied else None
         self.shared = shared
         self.aliases = aliases
-        self._key = tree, history if is_opaque else None, shared, aliases
+        self.held = held
+        self._key = tree, history if is_opaque else None, shared, aliases, held
         self._hash = hash(self._key)
 
     @classmethod
@@ -62,7 +67,7 @@ class Snapshot:
         leaves: tuple[type, ...] = (),
         parts: list[Any] | None = None,
         interns: bool = True,
-        finds_aliases: bool = False,
+        way: Way | None = None,
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
@@ -72,11 +77,15 @@ class Snapshot:
         holds an external resource, such as a socket.
 
         Unless it `interns`, code other than that of `value` depends on the identity of its parts.
-        If any code does and it `finds_aliases`, a copy also shares tuples as `value` does.
+
+        An object whose own code goes on running has a `way`: the last in which that code can look
+        up a global (see `held_globals.py`). If any code depends on identity, a copy of such an
+        object also shares tuples as `value` does.
         """
         name = type(value).__name__
+        own = value if is_own else None
         try:
-            tree, walk = built(value if is_own else None, leaves, value, interns)
+            tree, walk = built(own, leaves, value, interns)
         except ExternalResource as refused:
             raise FreezeError(
                 f"{name}{refused.path} holds a {refused.kind.__name__}, which cannot be part of "
@@ -87,15 +96,23 @@ class Snapshot:
         if parts is not None:
             parts += walk.numbered()
         aliases: Aliases | None = None
-        if finds_aliases and (not interns or walk.identity_use().depends):
+        if way is not None and (not interns or walk.identity_use().depends):
             aliases = ()
-            if not walk.uncopied:  # Otherwise the replay of its calls restores them.
-                tree, aliases = with_aliases(value, tree, walk)
-        if not walk.uncopied:
-            return cls(tree, aliases=aliases)
-        uncopied = walk.uncopied[0][1].__name__
-        is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
-        return cls(tree, uncopied, is_opaque, history, aliases=aliases)
+        if walk.uncopied:  # The replay of its calls restores the aliases and the globals.
+            uncopied = walk.uncopied[0][1].__name__
+            is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
+            return cls(tree, uncopied, is_opaque, history, aliases=aliases)
+
+        division = Division(walk, own, way)
+        if aliases is not None:
+            tree, aliases = with_aliases(value, tree, walk, division.tuples)
+        shorter = tree
+        if division.shared:
+            originals = [original.value for original in division.shared]
+            shorter, walk = built(own, leaves, value, interns and aliases is None, originals)
+            if aliases is not None:
+                shorter, aliases = with_aliases(value, shorter, walk, division.tuples)
+        return cls(tree, aliases=aliases, held=division.held(shorter))
 
     @property
     def interns(self) -> bool:
@@ -106,15 +123,25 @@ class Snapshot:
         """Return the same state with the `shared` parts."""
         if shared == self.shared:
             return self
-        return Snapshot(
-            self.tree, self.uncopied, self.is_opaque, self.history, shared, self.aliases
-        )
+        return Snapshot(*self._arguments(shared))
+
+    def _arguments(self, shared: tuple[SharedPart, ...]) -> tuple[Any, ...]:
+        identities = self.aliases, self.held
+        return self.tree, self.uncopied, self.is_opaque, self.history, shared, *identities
+
+    def has_content_of(self, other: Snapshot) -> bool:
+        """Return whether `other` is equal, apart from which of its parts are globals."""
+        if self.held or other.held:
+            return bool(self.tree == other.tree)
+        return self == other
 
     def copy(self) -> Any:
         """Return a new object with this state. Raises `FreezeError` if a class prevents that."""
         walk = AliasRestorer(self.aliases) if self.aliases else None
+        tree = self.held.tree if self.held else self.tree
+        originals = self.held.unchanged() if self.held else ()
         try:
-            return sandboxed(None, restored, self.tree, walk)
+            return sandboxed(None, restored, tree, walk, originals)
         except exception_or_panic() as error:
             raise FreezeError(
                 f"cannot copy {self!r:.60}: {error!r}; a subclass of a class written in C needs a "
@@ -128,14 +155,7 @@ class Snapshot:
         return self._hash
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Snapshot, (
-            self.tree,
-            self.uncopied,
-            self.is_opaque,
-            self.history,
-            self.shared,
-            self.aliases,
-        )
+        return Snapshot, self._arguments(self.shared)
 
     def __repr__(self) -> str:
         return "".join(self._written() if Format.is_legacy else self._text)

@@ -15,12 +15,12 @@ import warnings
 import weakref
 from abc import ABCMeta
 from collections import OrderedDict, defaultdict, deque
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import lru_cache
 from pathlib import PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
 from queue import SimpleQueue
-from typing import Any
+from typing import Any, TypeVar
 
 from happysim.content.codec import native_part
 from happysim.content.snapshots import local_classes, restoring, tree
@@ -43,6 +43,7 @@ from happysim.sandbox.patching import REPLACED
 from happysim.sandbox.real_files import CHECKED
 from happysim.sandbox.stacks import Unreadable, loop_indexes
 
+_T = TypeVar("_T")
 # No object lies below this address.
 _ADDRESS_MIN = 1 << 32
 # Bound early, because the determinism check replaces the built-in.
@@ -115,6 +116,8 @@ class TreeBuilder:
     # The classes from functions that the walk has seen, with their templates if they are copied.
     _local: Mapping[type, type | None] = types.MappingProxyType({})
     interns = True
+    # The objects that have the first numbers, and are not entered.
+    originals: Sequence[Any] = ()
 
     def __init__(
         self, own: Any = None, leaves: tuple[type, ...] = (), *, checks_constants: bool = True
@@ -133,6 +136,8 @@ class TreeBuilder:
 
     def whole(self, value: Any) -> Tree:
         """Return the snapshot tree of `value`. Raises `ExternalResource` for a socket, say."""
+        if self.originals:
+            self.restart()
         found = self.take(value)
         while self._local and self._finds_definitions():
             self.restart()
@@ -156,10 +161,22 @@ class TreeBuilder:
     def restart(self) -> None:
         """Prepare for a second walk over the same object."""
         self._seen.clear()
+        for original in self.originals:
+            self._enter(original)
+
+    def definitions(self) -> tuple[Any, ...]:
+        """Return the classes and functions that the walk has seen."""
+        return *self._classes, *self._functions
 
     def identity_use(self) -> IdentityUse:
-        """Return the use of identity by the classes and functions that the walk has seen."""
-        return identity_use(*self._classes, *self._functions)
+        """Return the use of identity by the `definitions`."""
+        return identity_use(*self.definitions())
+
+    def numbered_among(self, by_address: Mapping[int, _T]) -> list[_T]:
+        """Return the entries of `by_address` for the `numbered` objects, in their order."""
+        if by_address.keys().isdisjoint(self._seen.keys()):
+            return []
+        return [by_address[address] for address in self._seen if address in by_address]
 
     def _note_function(self, function: Any) -> None:
         if function not in self._functions:
@@ -172,7 +189,8 @@ class TreeBuilder:
             return False
         if not self.interns or self.identity_use().depends:
             return False
-        values = [held for _, held in self._seen.values() if type(held) in readers]
+        entered = itertools.islice(self._seen.values(), len(self.originals), None)
+        values = [held for _, held in entered if type(held) in readers]
         if len(values) < 2:
             return False
         self._originals = copies_among(values, readers)
@@ -573,16 +591,18 @@ _TAKER = _TAKER and _TAKER(Constant(tuple, "tuple"), REPLACED, _FLAGS)
 
 
 def built(
-    own: Any, leaves: tuple[type, ...], value: Any, interns: bool
+    own: Any, leaves: tuple[type, ...], value: Any, interns: bool, originals: Sequence[Any] = ()
 ) -> tuple[Tree, TreeBuilder]:
     """Return the tree of `value`, and the `TreeBuilder(own, leaves)` that has walked it."""
     if _TAKER is not None:
         try:
             walk: TreeBuilder = NativeTreeBuilder(own, leaves)
             walk.interns = interns
+            walk.originals = originals
             return walk.whole(value), walk
         except (ExternalResource, RecursionError):
             pass  # The walk below raises it in full.
     walk = TreeBuilder(own, leaves)
     walk.interns = interns
+    walk.originals = originals
     return walk.whole(value), walk

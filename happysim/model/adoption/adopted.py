@@ -14,6 +14,7 @@ from types import FunctionType, GeneratorType
 from typing import Any, NamedTuple, TypeVar, overload
 
 from happysim.content.freeze import Frozen, thaw
+from happysim.content.snapshots.global_objects import Way
 from happysim.content.snapshots.restoring import class_of
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
@@ -119,9 +120,9 @@ class Adopted(View):
         if type(mine).__eq__ is not object.__eq__ or type(mine) is not type(theirs):  # type: ignore[comparison-overlap]
             return bool(mine == theirs)
         if isinstance(other, Adopted):
-            return held.now() == other._happysim.now()
-        return mine is other or held.now() == Snapshot.of(
-            other, is_own=True, interns=held.snapshot.interns, finds_aliases=True
+            return held.now().has_content_of(other._happysim.now())
+        return mine is other or held.now().has_content_of(
+            Snapshot.of(other, is_own=True, interns=held.snapshot.interns, way=Way.METHOD)
         )
 
     def __repr__(self) -> str:

@@ -24,7 +24,7 @@ from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_outside import PROXY_MODULES
 from happysim.model.host import Host
 from happysim.model.node import Node
-from happysim.model.note import unexplored
+from happysim.model.note import MAY_ACCUSE, unexplored
 from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 
@@ -231,6 +231,16 @@ class Sharing:
                 ):
                     originals = [*other._originals.values(), *(it for _, it in other._unplaced)]
                     yield from ((field, "", it) for it in (*originals, *value._happysim.parts()))
+
+
+def note_copied_global(name: str) -> None:
+    """Have the verdict say that an adopted object holds a copy of a part of the global `name`."""
+    if (host := on_stack(Host)) is not None:
+        text = (
+            f"an adopted object used its own copy of an object in `{name}`, so the original missed "
+            "its changes, and `is` was false; keep that object in one place"
+        )
+        host._site.assumed.add(unexplored(text, detail=MAY_ACCUSE))
 
 
 def parts_of(value: Any, interns: bool) -> list[Any]:

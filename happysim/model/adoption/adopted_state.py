@@ -17,12 +17,13 @@ from functools import lru_cache, partial
 from types import FunctionType, GeneratorType
 from typing import Any, NamedTuple, Protocol
 
+from happysim.content.snapshots.global_objects import Way
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import BOOL, INSTANCE
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
 from happysim.model.adoption.adopted_outside import AdoptedSandbox, Outside
-from happysim.model.adoption.adopted_sharing import Sharing, parts_of
+from happysim.model.adoption.adopted_sharing import Sharing, note_copied_global, parts_of
 from happysim.model.adoption.connected_calls import fired
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sandbox.finalizers import FINALIZERS
@@ -215,6 +216,8 @@ class AdoptedState:
         around.interns = self.snapshot.interns
         if host is not None:
             around._host = host
+        if (held := self.snapshot.held) and held.copied:
+            note_copied_global(held.copied)
         try:
             call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
             call = partial(call, **keywords) if keywords else call
@@ -273,7 +276,7 @@ class AdoptedState:
         if self._object is ABSENT:
             return self.snapshot.sharing(())
         found = snapshot_of(
-            self._object, self._history, parts, self.snapshot.interns, self._is_value
+            self._object, self._history, parts, self.snapshot.interns, self._is_value, Way.MODULE
         )
         for value in filter(_is_opaque, self._results if found.is_opaque else ()):
             raise _lost_changes(self._object, found, value)
@@ -357,13 +360,15 @@ def snapshot_of(
     parts: list[Any] | None,
     interns: bool = True,
     is_value: bool = False,
+    way: Way = Way.METHOD,
 ) -> Snapshot:
-    """Take a snapshot of `made`. If it cannot be copied, `calls_of()` gives its history."""
+    """Take a snapshot of `made`. If it cannot be copied, `calls_of()` gives its history.
+
+    The default `way` is that of a new object, whose constructor will not run again.
+    """
     # Aliases would separate the replicas of a CRDT by the routes on which their items arrived.
-    finds_aliases = not (is_value and interns)
-    found = Snapshot.of(
-        made, is_own=True, parts=parts, interns=interns, finds_aliases=finds_aliases
-    )
+    later = None if is_value and interns else way
+    found = Snapshot.of(made, is_own=True, parts=parts, interns=interns, way=later)
     if not found.uncopied:
         return found
     history = calls_of()

@@ -1,0 +1,373 @@
+"""An object that holds a part of a global behaves as in plain Python, or the check says so."""
+
+import weakref
+from dataclasses import dataclass
+from functools import cache, lru_cache
+from types import SimpleNamespace
+from typing import NamedTuple
+
+import pytest
+
+from happysim import DeterminismError, World, adopt, always, bfs, check, simulated
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.sans_io import connect
+
+
+class Role:
+    pass
+
+
+class Named:
+    def __init__(self, name):
+        self.name = name
+
+
+class WithTable:
+    def __init__(self):
+        self.following = {"tick": "tock"}
+
+
+@dataclass(frozen=True)
+class Record:
+    name: str
+
+
+class Pair(NamedTuple):
+    name: str
+
+
+def wrapped(name):
+    return lambda: name
+
+
+KINDS = {
+    "plain": Role,
+    "bare": object,
+    "named": lambda: Named("n"),
+    "with a dict": WithTable,
+    "dataclass": lambda: Record("n"),
+    "named tuple": lambda: Pair("n"),
+    "list": list,
+    "closure": lambda: wrapped("n"),
+}
+TABLE = {kind: {"old": make(), "new": make()} for kind, make in KINDS.items()}
+ROLES = [Role(), Role()]
+SETTINGS = SimpleNamespace(roles=SimpleNamespace(old=Role(), new=Role()))
+
+
+class Lookups:
+    ROLES = {"old": Role(), "new": Role()}
+
+
+@cache
+def cached_role(name):
+    return Role()
+
+
+@lru_cache
+def recent_role(name):
+    return Role()
+
+
+def in_closure():
+    roles = {"old": Role(), "new": Role()}
+    return lambda name: roles[name]
+
+
+def in_table(kind):
+    return lambda name: TABLE[kind][name]
+
+
+LOOKUPS = {
+    **{kind: in_table(kind) for kind in KINDS},
+    "in a list": lambda name: ROLES[name == "new"],
+    "in an object": lambda name: getattr(SETTINGS.roles, name),
+    "in a class": lambda name: Lookups.ROLES[name],
+    "in a closure": in_closure(),
+    "in a cache": cached_role,
+    "in a bounded cache": recent_role,
+}
+
+
+def server_with(look_up):
+    class Server:
+        def __init__(self, name):
+            self.role = look_up("old")
+            self.seen = ()
+
+        def promote(self):
+            self.role = look_up("new")
+
+        def look(self):
+            self.seen = self.role is look_up("old"), self.role is look_up("new")
+
+    return Server
+
+
+def world_of(kind, *timeouts, **options):
+    return lambda: World.of(connect(kind, timeouts=timeouts)("a"), **options)
+
+
+def never_sees(scenario, seen):
+    return always(scenario)(lambda world: world["a"].impl.seen != seen)
+
+
+def warnings_of(verdict):
+    return " ".join(note for note in verdict.notes if note.fails_strict)
+
+
+def is_proved(prop):
+    verdict = check(prop)
+    return verdict.exhaustive and "own copy" not in warnings_of(verdict)
+
+
+@pytest.mark.parametrize("look_up", LOOKUPS.values(), ids=LOOKUPS)
+def test_an_object_from_a_global_stays_itself(look_up):
+    scenario = world_of(server_with(look_up), "promote", "look")
+    assert check(never_sees(scenario, (True, False))).broken
+    assert check(never_sees(scenario, (False, True))).broken
+    assert is_proved(never_sees(scenario, (False, False)))
+
+
+def test_it_stays_itself_in_a_simulation():
+    scenario = world_of(server_with(in_table("plain")), "look")
+    assert check(never_sees(scenario, (True, False)), by=simulated(runs=1, until=30)).broken
+
+
+def test_it_is_still_the_key_of_a_global_dict():
+    following = {ROLES[0]: ROLES[1], ROLES[1]: ROLES[0]}
+
+    class Server:
+        def __init__(self, name):
+            self.role = ROLES[0]
+
+        def switch(self):
+            self.role = following[self.role]
+
+    assert is_proved(always(world_of(Server, "switch"))(lambda world: True))
+
+
+@pytest.mark.parametrize("kind", ["plain", "named", "dataclass"])
+def test_a_property_can_compare_what_only_the_constructor_has_looked_up(kind):
+    class Server:
+        def __init__(self, name, role=TABLE[kind]["old"]):
+            self.role = role
+            self.name = name
+
+        def rename(self):
+            self.name = "b"
+
+    def is_not_old(world):
+        return world["a"].impl.role is not TABLE[kind]["old"]
+
+    assert check(always(world_of(Server, "rename"))(is_not_old)).broken
+
+
+def test_a_message_holds_the_original_too():
+    class Server:
+        def __init__(self, name, peers):
+            self.peers = list(peers)
+            self.outbox = []
+
+        def work(self):
+            if self.peers:
+                self.outbox.append((self.peers.pop(), {"role": ROLES[1]}))
+
+        def receive(self, message):
+            assert message["role"] != ROLES[1], "it has arrived"
+
+    kind = connect(Server, receive="receive", outbox="outbox", timeouts=["work"])
+    verdict = check(always(lambda: World.of(kind("a"), kind("b")))(lambda world: True))
+    assert verdict.broken
+    assert "it has arrived" in verdict.reason
+
+
+PEERS = ["a", "b", "c"]
+PEER_SET = {"a", "b", "c", "d", "e", "f"}
+
+
+@pytest.mark.parametrize("peers", [PEERS, PEER_SET])
+def test_a_global_container_that_is_only_read_costs_no_proof(peers):
+    class Server:
+        def __init__(self, name):
+            self.peers = peers
+            self.seen = ()
+            self.votes = set()
+
+        def look(self):
+            self.votes.add(len(PEERS) + len(PEER_SET))
+            self.seen = tuple(self.peers)
+
+    in_order = tuple(sorted(peers))
+    prop = always(world_of(Server, "look"))(lambda world: world["a"].impl.seen in ((), in_order))
+    assert is_proved(prop)
+
+
+def writer_of(log, write):
+    class Server:
+        def __init__(self, name):
+            self.log = log
+            self.seen = ()
+
+        def look(self):
+            self.seen = len(log)
+
+    return type("Writer", (Server,), {"write": write})
+
+
+def test_a_write_to_a_list_that_a_method_reads_from_its_global_is_an_error():
+    def write(self):
+        self.log[:] = ["entry"]
+
+    with pytest.raises(DeterminismError, match="`log`"):
+        check(never_sees(world_of(writer_of([], write), "write", "look"), 1))
+
+
+def test_a_write_to_the_copy_of_a_set_gets_a_warning():
+    def write(self):
+        self.log.add("c")
+
+    verdict = check(never_sees(world_of(writer_of({"a", "b"}, write), "write", "look"), 3))
+    assert "its own copy of an object in `log`" in warnings_of(verdict)
+
+
+def test_a_mutable_default_of_a_part_that_a_step_creates_is_not_hidden():
+    class Entry:
+        def __init__(self, acks=[]):  # noqa: B006
+            self.acks = acks
+
+    class Server:
+        def __init__(self, name):
+            self.entries = []
+
+        def propose(self):
+            if len(self.entries) < 2:
+                self.entries.append(Entry())
+
+        def acknowledge(self):
+            if len(self.entries) == 1 and not self.entries[0].acks:
+                self.entries[0].acks.append("b")
+
+    def is_second_new(world):
+        return not any(entry.acks for entry in world["a"].impl.entries[1:])
+
+    with pytest.raises(DeterminismError):
+        check(always(world_of(Server, "propose", "acknowledge"))(is_second_new))
+
+
+class Store:
+    def __init__(self):
+        self.term = 0
+        self.log = []
+
+    def save(self):
+        self.term = 1
+        self.log[:] = ["entry"]
+
+
+STORES = {"a": Store()}
+LOGS = {"a": []}
+
+
+def test_state_that_only_the_constructor_takes_from_a_global_is_the_objects_own():
+    class Server:
+        def __init__(self, name):
+            self.store = STORES[name]
+            self.log = LOGS[name]
+
+        def save(self, other=None):
+            if not isinstance(other, Server):
+                self.store.save()
+                self.log[:] = ["entry"]
+
+    assert is_proved(always(world_of(Server, "save"))(lambda world: True))
+    assert (STORES["a"].term, STORES["a"].log, LOGS["a"]) == (0, [], [])
+
+
+def test_state_that_a_method_also_reads_from_a_global_gets_a_warning():
+    class Server:
+        def __init__(self, name):
+            self.store = STORES[name]
+            self.seen = ()
+
+        def save(self):
+            self.store.save()
+
+        def look(self):
+            self.seen = STORES["a"].term
+
+    verdict = check(never_sees(world_of(Server, "save", "look"), 1))
+    assert "its own copy of an object in `STORES`" in warnings_of(verdict)
+
+
+def registering(register):
+    class Server:
+        def __init__(self, name):
+            self.token = Role()
+            self.seen = ()
+            register(self)
+
+        def work(self):
+            self.seen = 1
+
+    return Server
+
+
+def in_list(registry=[]):  # noqa: B006
+    return lambda server: registry.append(server.token)
+
+
+def in_dict(registry={}):  # noqa: B006
+    def register(server):
+        registry[len(registry) + 1] = server
+
+    return register
+
+
+def in_weak_set(registry=weakref.WeakSet()):  # noqa: B006
+    return lambda server: registry.add(server.token)
+
+
+@pytest.mark.parametrize("register", [in_list(), in_dict(), in_weak_set()])
+def test_a_registry_that_only_the_constructor_fills_makes_no_difference(register):
+    kind = registering(register)
+    assert is_proved(always(world_of(kind, "work", allows=["state"]))(lambda world: True))
+    assert adopt(kind, "a")._happysim.now() == adopt(kind, "a")._happysim.now()
+
+
+def test_an_intern_table_gets_a_warning():
+    class Symbol:
+        table = {}
+
+        def __new__(cls, name):
+            return cls.table.setdefault(name, object.__new__(cls))
+
+    Symbol("new")
+    scenario = world_of(server_with(Symbol), "look", allows=["state"])
+    verdict = check(never_sees(scenario, (True, False)), by=bfs())
+    assert "`Symbol.table`" in warnings_of(verdict)
+
+
+def test_the_text_and_the_value_of_an_object_do_not_depend_on_its_globals():
+    kind = server_with(in_table("list"))
+    shared = kind("a")
+    private = kind("a")
+    private.role = []
+    assert adopt(shared)._happysim.now().held
+    assert repr(adopt(shared)) == repr(Snapshot.of(private))
+    assert adopt(shared) == adopt(private) == shared
+
+
+def test_a_part_that_two_attributes_reach_stays_one():
+    class Server:
+        def __init__(self):
+            self.before = []
+            self.role = TABLE["with a dict"]["old"]
+            self.following = self.role.following
+            self.again = self.before
+
+        def is_intact(self):
+            is_global = self.following is TABLE["with a dict"]["old"].following
+            return is_global and self.role.following is self.following and self.again is self.before
+
+    assert adopt(Server).is_intact()
