@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from happysim.kernel.switch import VARIABLE
-from properties.support.sizes import sized
 from tests.recorded.cases import CASES, GUIDED
 from tests.recorded.transcripts import transcript_of
 from tests.support.tables import slow_case
@@ -55,7 +54,7 @@ def test_a_seed_gives_its_recorded_runs(name: str) -> None:
     compare_with_record(name, transcript)
 
 
-@pytest.mark.parametrize("name", sized(["guided_crdt", "guided_monitor"], GUIDED))
+@pytest.mark.parametrize("name", GUIDED)
 def test_the_reference_kernel_makes_the_same_guided_runs(
     name: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

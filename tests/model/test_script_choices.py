@@ -44,7 +44,6 @@ from happysim.search.schedule import similar_choice
 from happysim.sim.scripted import ScriptedSimulation
 from happysim.spec.policy import POLICIES
 from happysim.spec.scenario import Bounds
-from properties.support.sizes import sized
 from tests.support.grants import Server
 from tests.support.kernels import needs_native
 from tests.support.nodes import Ping
@@ -329,7 +328,7 @@ BUILT_IN = [name for name, make in POLICIES.items() if make.__module__.startswit
 FINDERS = [name for name in BUILT_IN if name != "induction"]
 
 
-@pytest.mark.parametrize("strategy", sized(["guided"], FINDERS))
+@pytest.mark.parametrize("strategy", FINDERS)
 def test_choices_are_found_saved_and_replayed(strategy, tmp_path, monkeypatch, capsys) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.dont_write_bytecode", True)  # The file changes within one second.

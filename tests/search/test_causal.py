@@ -49,7 +49,6 @@ from happysim import (
 from happysim.front.cli import main
 from happysim.invariants import monotonic
 from happysim.networks import causal
-from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 
 
@@ -156,7 +155,7 @@ def sent_by(before, after, choice, left):
         ("triangle", Faults(crashes=1, crashable=("b",))),
         ("triangle", Faults(partitions=1, splits=(("c",),), heals=0)),
         ("broadcast", Faults(crashes=1, restarts=0, partial_sends=1, crashable=("a",))),
-    ][:: sized(2, 1)],
+    ],
 )
 def test_the_steps_are_those_that_happens_before_allows(system, faults):
     world, free = (

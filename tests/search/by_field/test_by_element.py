@@ -96,10 +96,7 @@ USES = {
 
 @pytest.mark.parametrize(
     "use",
-    sized(
-        ["list", "nested", "dict", "dict that shrinks", "set", "set with |=", "set that shrinks"],
-        USES,
-    ),
+    USES,
 )
 def test_code_runs_once_for_each_value_of_the_element_that_it_reads(
     use: str, monkeypatch: pytest.MonkeyPatch

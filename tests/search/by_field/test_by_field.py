@@ -32,7 +32,6 @@ from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.property import PropertyError
 from happysim.spec.scenario import scenario_of
 from happysim.step.field_steps import FieldSteps
-from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
 
@@ -95,7 +94,7 @@ MISUSES = {
 }
 
 
-@pytest.mark.parametrize("message", [*MISUSES][:: sized(2, 1)])
+@pytest.mark.parametrize("message", [*MISUSES])
 def test_misuse_gets_the_ordinary_error(compared: Compare, message: str) -> None:
     error = compared(world_with(MISUSES[message]), by=bfs()).result
     with pytest.raises(ProtocolError, match=message):

@@ -176,7 +176,7 @@ QUICK += ["unordered messages, redeliveries", "monitor, flooding"]
 
 
 @needs_native
-@pytest.mark.parametrize("case", sized(["odd values", "unordered messages, redeliveries"], CASES))
+@pytest.mark.parametrize("case", CASES)
 @one_kernel
 def test_both_kernels_make_the_same_runs(monkeypatch, case):
     def runs():

@@ -28,7 +28,6 @@ from happysim import (
 )
 from happysim.content.names import Name
 from happysim.search.run_checker import KEPT_EVERY, ResumableMonitor
-from properties.support.sizes import sized
 from tests.models.livelocks import workers
 from tests.search.liveness.test_fairness import Hearer, Pinger
 from tests.support.tables import slow_case
@@ -120,7 +119,7 @@ HOLDERS = {
 
 
 @pytest.mark.parametrize("by", [bfs(), slow_case(uniform(1))], ids=lambda by: type(by).__name__)
-@pytest.mark.parametrize("holder", sized(["Decimal", "history"], HOLDERS))
+@pytest.mark.parametrize("holder", HOLDERS)
 def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) -> None:
     store, load = HOLDERS[holder]
 
@@ -137,7 +136,7 @@ def test_a_monitor_holds_whatever_an_adopted_object_can(holder: str, by: Any) ->
     assert len(shrink(check(monitor(workers, queues=False)(Streak), by=by)).schedule) == 10
 
 
-@pytest.mark.parametrize("holder", sized(["UUID", "history"], HOLDERS))
+@pytest.mark.parametrize("holder", HOLDERS)
 def test_monitors_that_hold_equal_values_are_one_state(holder: str) -> None:
     store, load = HOLDERS[holder]
 

@@ -293,7 +293,7 @@ def assert_repeats(scenario, names, read, count):
 
 
 @pytest.mark.parametrize("count", [sized(10, 20)])
-@pytest.mark.parametrize("name", sized(["network faults"], WORLDS))
+@pytest.mark.parametrize("name", WORLDS)
 def test_the_search_repeats_every_live_run(name, count):
     names = ["n0", "n1"] if name in ("network faults", "pauses") else ["p"]
     assert_repeats(WORLDS[name], names, lambda: log, count)

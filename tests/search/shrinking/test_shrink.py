@@ -234,7 +234,7 @@ def test_the_result_breaks_the_property_and_no_choice_can_be_left_out(prop: Prop
         assert schedule_of(shrink(small, prove_worlds=0)) == schedule_of(small)
 
 
-@pytest.mark.parametrize("kind", sized([Kind.START], NEEDS), ids=lambda kind: kind.value)
+@pytest.mark.parametrize("kind", NEEDS, ids=lambda kind: kind.value)
 def test_a_kind_of_choice_that_the_violation_needs_is_kept(kind: Kind) -> None:
     (broken,) = long_ones(never(kind))
     small = schedule_of(shrink(broken, prove_worlds=0))
