@@ -123,7 +123,7 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
     screen = Screen(write, partial(ProgressLog, write=write), is_ascii=is_ascii)
     reporter = Reporter(screen, Path(TRACE_FOLDER))
     observer = _WithSavedRuns(properties)
-    observer.time_shares = reporter.time_shares
+    observer.time_shares = reporter.limits.shares
     reports = _reports_on(properties, options, observer)
     violations: dict[int, Failure] = {}
     rows = []
@@ -147,7 +147,7 @@ def verify_alone(properties: list[Property], options: Mapping[str, Any]) -> Veri
             continue
         error = error_behind(violations[key].verdict)
         texts.append(shown.text_and_command + (f"\n{error_as_text(error)}" if error else ""))
-    if reporter.is_interrupted:
+    if reporter.limits.is_interrupted:
         write(joined(texts))
         raise KeyboardInterrupt
     texts += ["\n".join(verdict_lines([row], screen, False)) for row in rows]

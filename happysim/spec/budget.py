@@ -188,7 +188,8 @@ class Budget:
         self.hard_cap.restart(replayed)
         self._allow_first_cap(properties)
         self._time_used = self._replay_caps
-        self._next_reading, self._next_outlook = 0, 1
+        self._next_reading = 0
+        self._next_outlook = 1
         self.work, self.outlook, self._is_stopped = 0, Outlook.UNCLEAR, False
 
     @property

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from happysim import Broken, Node, World, action, always, explore
-from happysim.front.reporting import reporter, trace_commands
-from happysim.front.reporting.reporter import Reporter
+from happysim.front.reporting import reporter, time_limits, trace_commands
 from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.time_limits import Output, TimeLimits
 from happysim.runner.samples import as_sample
 from happysim.runner.time_shares import TimeShares
 from happysim.sandbox import cap, watchdog
@@ -327,12 +327,13 @@ def test_the_watchdog_spares_a_search_that_has_no_limit(clock, wants_proof):
 @pytest.mark.parametrize("is_sigterm", [False, True])
 def test_only_sigterm_leaves_the_first_diagram_as_little_time_as_the_rest(monkeypatch, is_sigterm):
     limits = []
-    monkeypatch.setattr(reporter, "was_sigterm", lambda: is_sigterm)
+    monkeypatch.setattr(time_limits, "was_sigterm", lambda: is_sigterm)
     monkeypatch.setattr(
-        Reporter, "_limited", lambda _, seconds: nullcontext(limits.append(seconds))
+        TimeLimits, "after_ctrl_c", lambda _, seconds: nullcontext(limits.append(seconds))
     )
-    piped = Reporter(Screen(lambda text: None, None))
+    piped = TimeLimits(Screen(lambda text: None, None))
     piped.interrupt()
     verdict = Broken(small, schedule=())
-    assert [piped._drawn(lambda: "diagram", verdict) for _ in range(2)] == ["diagram"] * 2
+    for _ in range(2):
+        assert piped.attempt(lambda: "diagram", verdict, Output.DIAGRAM) == "diagram"
     assert (limits[0] == limits[1]) is is_sigterm

@@ -100,7 +100,7 @@ class CheckResults(Observer):
     def __post_init__(self) -> None:
         options = self.options
         self.saved_runs = SavedRuns(Path.cwd(), options.save, self.homes.values())
-        self.time_shares = self.reporter.time_shares
+        self.time_shares = self.reporter.limits.shares
         self._saved_violations = SavedViolations(self.saved_runs, self.time_shares)
         self.runner = Runner(
             self,
@@ -119,7 +119,7 @@ class CheckResults(Observer):
     @property
     def is_interrupted(self) -> bool:
         """See `Observer`."""
-        return self.reporter.is_interrupted
+        return self.reporter.limits.is_interrupted
 
     @property
     def is_slow(self) -> bool:
@@ -128,7 +128,7 @@ class CheckResults(Observer):
 
     def on_interrupt(self) -> None:
         """See `Observer`."""
-        self.reporter.interrupt()
+        self.reporter.limits.interrupt()
 
     def display(self, title: str) -> ProgressLog:
         """See `Observer`."""
@@ -163,7 +163,7 @@ class CheckResults(Observer):
             with self.display(search.title):
                 found = self._saved_violations.near_recent_runs(search.search, decided)
         except KeyboardInterrupt:
-            self.reporter.interrupt()
+            self.reporter.limits.interrupt()
             return report
         if found:
             report = search.take(replace(report, verdicts={**report.verdicts, **found}))
@@ -208,7 +208,7 @@ class CheckResults(Observer):
     def on_jobs(self, queued: ScenarioSearch, series: Series, job: Job | None) -> None:
         """Print the new failures of `series`, and the command that repeats their `job`."""
         if self.runner.long is not None and self.runner.long.is_interrupted:
-            self.reporter.hurry()
+            self.reporter.limits.hurry()
         shown_before = len(self.shown)
         self.on_turn(queued, replace(series.report, stopped=None), queued.scenario)
         assert self.findings is not None
@@ -227,7 +227,7 @@ class CheckResults(Observer):
             if (report := search.report) is None:
                 continue
             if search.is_interrupted:
-                self.reporter.interrupt()
+                self.reporter.limits.interrupt()
             statuses = {self.result(prop, report).status for prop in search.properties}
             rest = [e for e in self.searches if e.group == search.group and e.is_pending]
             skipped = rest if search.is_of_suite and ResultStatus.FAILED in statuses else []
@@ -243,7 +243,7 @@ class CheckResults(Observer):
         If a budget stopped the search, also say which part of the state keeps growing.
         """
         if report.stopped == "interrupt":
-            self.reporter.hurry()
+            self.reporter.limits.hurry()
         lasted = time.perf_counter() - self.began
         if report.stopped == "turn" and lasted < search_listener.PATIENCE:
             return
@@ -338,7 +338,7 @@ class CheckResults(Observer):
 
     def show_first_failures(self) -> None:
         """Show one failure of each suite that has shown none, unless it should wait."""
-        is_slow = self.is_slow and not self.reporter.is_hurried
+        is_slow = self.is_slow and not self.reporter.limits.is_hurried
         for group, waiting in self.waiting.items():
             due = [
                 (len(run.schedule), key)
@@ -441,12 +441,12 @@ class _Turn:
         self.search.keep(prop, verdict)
         self.results.note(self.search, prop, verdict)
         self.results.show_or_announce(self.search, goes_on=True)
-        if self.results.reporter.is_interrupted:
+        if self.results.reporter.limits.is_interrupted:
             raise KeyboardInterrupt
 
     def growth(self) -> str:
         self.results.show_first_failures()
-        if self.results.reporter.is_interrupted:
+        if self.results.reporter.limits.is_interrupted:
             raise KeyboardInterrupt
         if self.search.may_pass_as_sample:
             return ""

@@ -88,6 +88,7 @@ class CheckSummary:
             add_skipped_file(self.options.document, home, mark)
         summary.show(self.reporter)
         self.reporter.write(self._skipped_lines())
+        missed: list[Path] = []
         if self.results.findings is not None:
             long_summary = self.results.findings.summary()
             missed = self.results.findings.failing_traces(unfailed)
@@ -98,8 +99,10 @@ class CheckSummary:
             has_new = self.results.findings.has_new(self.results.expected)
             if has_new if self.options.new_only else missed:
                 codes.add(ResultStatus.FAILED.value)
-        interrupted = self.reporter.is_interrupted or any(each.is_interrupted for each in searches)
-        self._report_rest(summary.rows, reports, interrupted)
+        interrupted = self.reporter.limits.is_interrupted or any(
+            each.is_interrupted for each in searches
+        )
+        self._report_rest(summary.rows, reports, interrupted, len(missed))
         if self.results.errors or self.results.traced_errors:
             codes.add(BAD_INPUT)
         is_partial = not reports or any(self.results.expected[prop].is_strict for prop in skipped)
@@ -166,7 +169,9 @@ class CheckSummary:
                 text = skipped_text([prop.name for prop in cut], [prop.name for prop in skipped])
                 yield from self.reporter.screen.wrapped(f"{text}; --full checks them")
 
-    def _report_rest(self, rows: list[Row], reports: list[Report], interrupted: bool) -> None:
+    def _report_rest(
+        self, rows: list[Row], reports: list[Report], interrupted: bool, failing_traces: int
+    ) -> None:
         document, reporter = self.options.document, self.reporter
         document.interrupted = interrupted
         errors = [*self.results.traced_errors.values(), *self.results.errors]
@@ -194,6 +199,7 @@ class CheckSummary:
             log("\nhappysim: nothing was checked: every property is skipped")
         more = [
             warned(rows),
+            f"{count_of(failing_traces, 'saved trace')} still failing" if failing_traces else "",
             not_checked(len(errors) + len(self.results.after_error)),
             "interrupted, the rest was not checked" if interrupted else "",
             f"{kernel().name} kernel" if reporter.is_verbose else "",
@@ -225,7 +231,9 @@ class CheckSummary:
             runs = (shown for shown, _ in self.results.shown.values())
             shown = next((each for each in runs if each.verdict is result.verdict), None)
             home, mark = self.results.homes[result.prop], self.results.expected.get(result.prop)
-            run = self.reporter.attempt(partial(run_of_verdict, result.verdict), result.verdict)
+            run = self.reporter.limits.attempt(
+                partial(run_of_verdict, result.verdict), result.verdict
+            )
             add_result(self.options.document, result, report, home, mark, shown, run)
 
 

@@ -162,7 +162,7 @@ def _shrink_trace(options: argparse.Namespace, console: Console, trace: Trace) -
     reporter = Reporter(Screen.of(console))
     best = reporter.shrunk(replace(verdict, shortest=False, minimal=False), quick=False)
     # Recorded first, because drawing could use up the time that is left after Ctrl-C.
-    new = reporter.attempt(lambda: trace_of(best, trace.test, trace.options))
+    new = reporter.limits.attempt(lambda: trace_of(best, trace.test, trace.options))
     reporter.write([reporter.shown(best, fold=False).text])
     reporter.write([other_failure_of(replayed)])
     if new is None:

@@ -114,7 +114,7 @@ class SharedSearches(Observer):
         self.chosen, self.limits = search_settings(config)
         if "budget" in self._options:
             self.chosen = replace(self.chosen, budget=self._options.pop("budget"))
-        self.time_shares = reporter_of(config).time_shares
+        self.time_shares = reporter_of(config).limits.shares
         self.failures = FailureReports(config, (self.limits | self._options)["seconds"])
         # Different properties inside tests often have one name, such as that of a lambda.
         calls = {origin_of(each).test for each in of_call}
@@ -319,7 +319,9 @@ class SharedSearches(Observer):
     @property
     def is_interrupted(self) -> bool:
         """See `Observer`."""
-        return bool(self.announcements.fatal) or reporter_of(self.session.config).is_interrupted
+        return (
+            bool(self.announcements.fatal) or reporter_of(self.session.config).limits.is_interrupted
+        )
 
     def display(self, title: str) -> ProgressLog:
         """See `Observer`."""
@@ -428,7 +430,7 @@ class SharedSearches(Observer):
         assert long is not None
         assert self._findings is not None
         if long.is_interrupted:
-            reporter_of(config).hurry()
+            reporter_of(config).limits.hurry()
         words_of = partial(repeat_words, config, queued.items, series, long.seed)
         line = repeat_line(words_of(job.number)) if job else ""
         failures.seconds = shrinking_seconds(self.limits["seconds"], self.runner.seconds_left)

@@ -62,7 +62,7 @@ def _is_ascii(config: pytest.Config) -> bool:
 
 def exit_if_interrupted(config: pytest.Config, text: str) -> None:
     """If Ctrl-C interrupted shrinking, print the counterexample `text` and stop pytest."""
-    if reporter_of(config).is_interrupted:
+    if reporter_of(config).limits.is_interrupted:
         reporter_of(config).screen.write(text)
         pytest.exit("interrupted while shrinking a counterexample", pytest.ExitCode.INTERRUPTED)
 

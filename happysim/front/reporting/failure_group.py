@@ -206,7 +206,7 @@ class FailureGroup:
                 continue
             is_known = run_key(found) == run_key(drawn)
             evaluate = partial(violation_on, drawn, found.of)
-            same = found if is_known else self.reporter.attempt(evaluate, found)
+            same = found if is_known else self.reporter.limits.attempt(evaluate, found)
             if same is None or len(same.schedule) > len(found.schedule):
                 continue
             # In a suite, one bug breaks an invariant in many ways.
@@ -221,7 +221,7 @@ class FailureGroup:
         return self.reporter.line(verdict, text, origin)
 
     def _shrunk(self, failure: Failure) -> Broken:
-        shrinks = not (failure.verdict.shortest or self.reporter.is_interrupted)
+        shrinks = not (failure.verdict.shortest or self.reporter.limits.is_interrupted)
         is_awaited = shrinks and self.is_suite and self.reporter.is_slow and not self.is_expected
         if is_awaited and failure.verdict.of.scenario.tables.has_programs:
             self.reporter.announce_before_keeping(failure.verdict, failure.origin)

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.content.styled_text import clip
@@ -20,6 +19,7 @@ from happysim.front.reporting.results import error_behind, verdict_text
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.suite_errors import with_suite_advice
+from happysim.front.reporting.time_limits import Output, TimeLimits
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.trace_commands import (
     Origin,
@@ -31,10 +31,8 @@ from happysim.front.reporting.trace_commands import (
 from happysim.front.reporting.verdict_lines import note_lines, verdict_lines
 from happysim.model.choice import Choice
 from happysim.model.note import FOUND_IN, ORIGIN, Note, NoteKind
-from happysim.runner.time_shares import TimeShares
 from happysim.sandbox.cap import CutShort
-from happysim.sandbox.signals import deferred_interrupt, was_sigterm
-from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible, suspended_watchdog
+from happysim.sandbox.signals import deferred_interrupt
 from happysim.search.programs.run_script import RunScript
 from happysim.search.shrinking.deadline import NO_MEMORY, heartbeat
 from happysim.search.timing.early_timers import without_timer_note
@@ -42,7 +40,7 @@ from happysim.search.verdict_run import run_of
 from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.run_rules import RunKind
 from happysim.spec.suite import invariant_of
-from happysim.spec.verdict import Broken, Course, Holds, Verdict
+from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.file.storage import NOT_SHRUNK
 from happysim.trace.minimize import shrink_and_prove
 
@@ -54,13 +52,8 @@ _CAPPED = Note(
 )
 # A shrinker is asked to stop after this part of its time, because it must still check its result.
 _SHRINKING_PART = 0.75
-# The seconds after Ctrl-C at which shrinking ends, and at which saving and drawing end. The time of
-# each is linear in the length of a run, and a CI server kills a process soon after SIGTERM.
-_SHRINKING_SECONDS, _GRACE_SECONDS = 2.0, 5.0
-# At a terminal, one trace and its diagram get longer, because the user can press Ctrl-C again.
-_TERMINAL_GRACE_SECONDS = 60.0
-# Elsewhere they get this many times `_GRACE_SECONDS`, except after SIGTERM.
-_FIRST_DIAGRAM_FACTOR = 4
+# The seconds after Ctrl-C at which shrinking ends.
+_SHRINKING_SECONDS = 2.0
 _UNSAVED = "not saved: interrupted; check the property again to get its trace"
 _SLOW_TO_SAVE = "not saved: cut short by the cap on time; a larger budget has a larger cap"
 # An announcement has at most so many lines and characters of its message. The diagram has all.
@@ -69,7 +62,6 @@ _MESSAGE_MAX = 600
 # In multiples of `search_listener.PATIENCE`.
 _VERY_SLOW = 3
 SHRINKING = "shrinking the counterexample"
-_T = TypeVar("_T")
 
 
 class Shown(NamedTuple):
@@ -98,22 +90,13 @@ class Reporter:
     """Presents results on a `screen`, and saves traces in `folder` unless that is None.
 
     With `is_full`, every failure gets a diagram, and every diagram has all its steps.
-    `is_interrupted` is set by Ctrl-C outside a search. Nothing is shrunk after that.
-    `time_shares` limits the time for saving, shrinking and drawing a counterexample.
     """
 
     screen: Screen
     folder: Path | None = None
     is_verbose: bool = False
     is_full: bool = False
-    is_interrupted: bool = False
     has_written: bool = False
-    time_shares: TimeShares = field(default_factory=TimeShares)
-    _hurries_since: float | None = None
-    # Whether a diagram has had the longer wait after Ctrl-C.
-    _has_waited: bool = False
-    # Whether a trace has had it.
-    _has_waited_to_save: bool = False
     # By `_key_of`: each counterexample whose trace is saved as it was found, and that trace.
     _kept: dict[Hashable, tuple[tuple[Choice, ...], Saved]] = field(default_factory=dict)
     # The failures that have been announced, and those whose message has been printed too.
@@ -122,6 +105,7 @@ class Reporter:
 
     def __post_init__(self) -> None:
         self._began = time.perf_counter()
+        self.limits = TimeLimits(self.screen)
 
     @property
     def is_slow(self) -> bool:
@@ -132,49 +116,6 @@ class Reporter:
     def is_very_slow(self) -> bool:
         """Whether the check has lasted so long that a suite draws its first failure at once."""
         return time.perf_counter() - self._began >= _VERY_SLOW * search_listener.PATIENCE
-
-    @property
-    def is_hurried(self) -> bool:
-        """True after Ctrl-C."""
-        return self._hurries_since is not None
-
-    def hurry(self) -> None:
-        """Limit all further work on counterexamples to a few seconds, because of Ctrl-C."""
-        if self._hurries_since is None:
-            self._hurries_since = time.perf_counter()
-
-    def interrupt(self) -> None:
-        """Record Ctrl-C outside a search."""
-        self.is_interrupted = True
-        self.hurry()
-
-    @contextmanager
-    def _limited(self, seconds: float) -> Iterator[None]:
-        """Raise `OutOfBudget` in the block once `seconds` have passed since `hurry`."""
-        with suspended_watchdog():  # A search with its own budget may still be running.
-            if self._hurries_since is None:
-                yield
-                return
-            if (left := self._hurries_since + seconds - time.perf_counter()) <= 0:
-                raise OutOfBudget
-            with Watchdog(left, None), interruptible():
-                yield
-
-    def attempt(self, work: Callable[[], _T], verdict: Verdict | None = None) -> _T | None:
-        """Return `work()`, or None if it does not end soon after Ctrl-C, or gets a second one.
-
-        Work on the run of a `verdict` also ends at its share of the cap on time.
-        """
-        scenario = verdict.of.scenario if isinstance(verdict, Broken) else None
-        is_last_try = self._hurries_since is not None
-        try:
-            with self._limited(_GRACE_SECONDS), self.time_shares.phase(scenario):
-                return work()
-        except CutShort:
-            return None
-        except KeyboardInterrupt:
-            self.interrupt()
-        return None if is_last_try else self.attempt(work, verdict)
 
     def write(self, lines: Iterable[str]) -> None:
         """Print `lines`, with an empty line between them and the earlier output."""
@@ -190,7 +131,7 @@ class Reporter:
         if self.folder is not None and replayed_trace(verdict, self.folder):
             return  # It is saved, and must not be deleted as a kept trace is.
         kept, _ = self._kept.get(key := _key_of(verdict), (None, None))
-        if kept != verdict.schedule and not self.is_hurried:
+        if kept != verdict.schedule and not self.limits.is_hurried:
             self._kept[key] = verdict.schedule, self._saved(verdict, origin, NOT_SHRUNK)
 
     def announce(self, verdict: Broken, then: str, origin: Origin | None = None) -> None:
@@ -273,25 +214,25 @@ class Reporter:
             return is_late or asked.is_set()
 
         try:
-            if not self.is_interrupted:
+            if not self.limits.is_interrupted:
                 with (
-                    self._limited(_SHRINKING_SECONDS),
+                    self.limits.after_ctrl_c(_SHRINKING_SECONDS),
                     self.screen.progress(f"shrinking {verdict.of.name}") as progress,
                     deferred_interrupt(_SHRINKING_SECONDS) as asked,
                     heartbeat(beat),
-                    self.time_shares.phase(verdict.of.scenario, seconds_max) as cap,
+                    self.limits.shares.phase(verdict.of.scenario, seconds_max) as cap,
                 ):
                     shrunk = shrink_and_prove(verdict, best.append, seconds, quick)
                 if asked.is_set():
-                    self.interrupt()
+                    self.limits.interrupt()
                     return replace(shrunk, notes=(*shrunk.notes, _INTERRUPTED))
                 return replace(shrunk, notes=(*shrunk.notes, _CAPPED)) if is_late else shrunk
         except CutShort as cut:
             if not asked.is_set():
                 return self._as_far_as(verdict, best, NO_MEMORY if cut.lacks_memory else _CAPPED)
-            self.interrupt()
+            self.limits.interrupt()
         except KeyboardInterrupt:
-            self.interrupt()
+            self.limits.interrupt()
         return self._as_far_as(verdict, best, _INTERRUPTED)
 
     def _as_far_as(
@@ -299,7 +240,7 @@ class Reporter:
     ) -> Broken:
         """Return `verdict` with the last of `schedules`: its own, and those from a shrinker."""
         if len(schedules) > 1:
-            shorter = self.attempt(partial(_with_schedule, verdict, schedules[-1]), verdict)
+            shorter = self.limits.attempt(partial(_with_schedule, verdict, schedules[-1]), verdict)
             if shorter is not None:
                 verdict = shorter
         return replace(verdict, notes=(*verdict.notes, why))
@@ -325,12 +266,12 @@ class Reporter:
         draw = partial(drawing, verdict, is_whole=self.is_full, fold=fold, **screen.look | options)
         if verdict.holds:
             lines = [draw()]
-        elif drawn := self._drawn(draw, verdict):
+        elif drawn := self.limits.attempt(draw, verdict, Output.DIAGRAM, self._say_drawing):
             lines = [drawn]
         else:
             lines = [*screen.wrapped(f"{verdict.of.name}: {verdict_text(verdict)}", 0, "red")]
             remedy = "; `happysim show TRACE` draws it" if path else ""
-            why = "interrupted" if self.is_interrupted else "cut short by the cap on time"
+            why = "interrupted" if self.limits.is_interrupted else "cut short by the cap on time"
             lines += screen.wrapped(f"not drawn: {why}{remedy}")
         for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
             if _is_origin(note) and not self.is_verbose:
@@ -345,54 +286,9 @@ class Reporter:
         lines += [screen.styled(saved)] if saved else []
         return Shown(verdict, "\n".join(lines), path, "" if path else saved)
 
-    @property
-    def _may_wait(self) -> bool:
-        """Whether the longer wait after Ctrl-C is still to be had."""
-        is_urgent = self.is_hurried and was_sigterm() and not self.screen.is_terminal
-        return not (self._has_waited or is_urgent)
-
-    @contextmanager
-    def _longer_wait(self, verdict: Verdict) -> Iterator[None]:
-        """Limit the block to the longer wait after Ctrl-C, and to a share of the cap on time."""
-        seconds = _FIRST_DIAGRAM_FACTOR * _GRACE_SECONDS
+    def _say_drawing(self) -> None:
         if self.screen.is_terminal:
-            seconds = _TERMINAL_GRACE_SECONDS
-        with self._limited(seconds), self.time_shares.phase(verdict.of.scenario):
-            yield
-
-    def _attempt_to_save(self, save: Callable[[], Saved], verdict: Broken) -> Saved | None:
-        """Like `attempt`, but wait longer after Ctrl-C for one run that has no trace yet."""
-        _, kept = self._kept.get(_key_of(verdict), ((), Saved()))
-        if kept.path is not None or self._has_waited_to_save or not self._may_wait:
-            return self.attempt(save, verdict)
-        is_last_try = self._has_waited_to_save = self.is_hurried
-        try:
-            with self._longer_wait(verdict):
-                return save()
-        except CutShort:
-            return None
-        except KeyboardInterrupt:
-            self.interrupt()
-        if not is_last_try:
-            return self._attempt_to_save(save, verdict)
-        self._has_waited = True  # The time is up, or the user has pressed Ctrl-C again.
-        return None
-
-    def _drawn(self, draw: Callable[[], str], verdict: Verdict) -> str | None:
-        """Like `attempt`, but wait longer for the first diagram after Ctrl-C."""
-        if not self._may_wait:
-            return self.attempt(draw, verdict)
-        self._has_waited = self.is_hurried
-        if self.is_hurried and self.screen.is_terminal:
             self.write(self.screen.wrapped("drawing the run; press Ctrl-C again to skip that"))
-        try:
-            with self._longer_wait(verdict):
-                return draw()
-        except CutShort:
-            return None
-        except KeyboardInterrupt:
-            self.interrupt()
-        return None if self._has_waited else self._drawn(draw, verdict)
 
     def line(self, verdict: Broken, text: str, origin: Origin | None) -> Shown:
         """Save the trace of `verdict`, for which `text` stands instead of a diagram."""
@@ -404,10 +300,12 @@ class Reporter:
         if self.folder is None or error_behind(verdict) is not None:
             return Saved()
         save = partial(saved_trace, verdict, self.folder, origin or Origin(), found)
-        new = self._attempt_to_save(save, verdict) if isinstance(verdict, Broken) else save()
+        _, old = self._kept.get(_key_of(verdict), ((), Saved()))
+        output = Output.TRACE if old.path is None else None
+        new = self.limits.attempt(save, verdict, output) if isinstance(verdict, Broken) else save()
         if new is None:
-            new = Saved(None, _UNSAVED if self.is_interrupted else _SLOW_TO_SAVE)
-        _, old = self._kept.pop(_key_of(verdict), ((), Saved()))
+            new = Saved(None, _UNSAVED if self.limits.is_interrupted else _SLOW_TO_SAVE)
+        self._kept.pop(_key_of(verdict), None)
         if old.path is None or old.path == new.path:
             return new
         if new.path is None:

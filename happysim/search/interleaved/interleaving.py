@@ -59,7 +59,8 @@ _CALL_BYTES = 1024
 # A search that may need no more bytes than this is not stopped for a field that seems endless. With
 # the runs and the caches of properties, the whole process then takes several times as much.
 _LITTLE_MEMORY = 128 << 20
-# The budget may not count the prover's work. The user is told once all work is this many budgets.
+# A line reports the overrun once the total work is this many budgets. The prover's work is part of
+# that total, although the budget may not count it.
 _NOTICEABLE_OVERRUN = 1.25
 # A state costs this many others if `recovers` searches from it. So the search for dead states gets
 # its first turn after only `_FEW` of them.

@@ -51,7 +51,8 @@ _SENT = attrgetter("sent")
 
 def work_of_run(world: World, steps: int) -> int:
     """Return the work of a simulation from `world` that takes so many `steps`, in cached steps."""
-    return _STEP_WORK * simulated_step_cost(world) * (_SETUP_STEPS + steps)
+    work_per_step = _STEP_WORK * simulated_step_cost(world)
+    return work_per_step * (_SETUP_STEPS + steps)
 
 
 class _Guide(Guide):

@@ -268,4 +268,5 @@ def test_a_night_that_misses_a_saved_bug_does_not_pass(project):
     said = project.run("check", "dials.py", "--for", "1h")
     assert said.code == 1
     assert f"{saved['trace']} still fails, but no run found it again" in said.flat
+    assert said.flat.endswith("1 saved trace still failing")
     assert project.run("check", "dials.py", "--for", "1h", "--new-only").code == 0

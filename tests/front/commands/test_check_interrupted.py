@@ -9,7 +9,7 @@ from rich.console import Console
 
 from happysim import explore
 from happysim.front.commands import check_summary, shrink
-from happysim.front.reporting import failure_group, reporter, search_listener
+from happysim.front.reporting import failure_group, reporter, search_listener, time_limits
 from happysim.runner import turns
 from happysim.spec.report import Report
 from tests.front.test_cli import interrupted
@@ -108,7 +108,7 @@ def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypa
     if where == "shrinking":  # The first trace is saved before Ctrl-C, without a time limit.
         monkeypatch.setattr(reporter, "saved_trace", in_order(lambda *_: reporter.Saved(), forever))
     monkeypatch.setattr(reporter, "_SHRINKING_SECONDS", 0.01)
-    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.02)
+    monkeypatch.setattr(time_limits, "_GRACE_SECONDS", 0.02)
     project.count("p.py", SUITE)
     said = project.run(*ONE, "--json")
     assert said.code == 1
@@ -123,7 +123,7 @@ def test_after_ctrl_c_no_work_on_a_long_run_delays_the_summary(project, monkeypa
 def test_after_ctrl_c_shrink_does_not_wait_for_a_slow_recording(lock, monkeypatch):
     path = lock.trace()
     monkeypatch.setattr(reporter, "shrink_and_prove", interrupted)
-    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.02)
+    monkeypatch.setattr(time_limits, "_GRACE_SECONDS", 0.02)
 
     def slow(*_):
         for _ in range(300):
@@ -141,7 +141,7 @@ def test_a_terminal_waits_for_a_diagram_until_a_second_ctrl_c(
 ):
     monkeypatch.setattr(Console, "is_terminal", True)
     monkeypatch.setattr(reporter, "shrink_and_prove", interrupted)
-    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.0)
+    monkeypatch.setattr(time_limits, "_GRACE_SECONDS", 0.0)
     if is_pressed_again:
         monkeypatch.setattr(reporter, "drawing", interrupted)
     project.count("p.py", SUITE)
@@ -154,7 +154,7 @@ def test_a_terminal_waits_for_a_diagram_until_a_second_ctrl_c(
 def test_after_ctrl_c_the_first_trace_gets_as_long_as_the_first_diagram(project, monkeypatch):
     in_turns(monkeypatch, stopped_by("interrupt"))
     monkeypatch.setattr(Console, "is_terminal", True)
-    monkeypatch.setattr(reporter, "_GRACE_SECONDS", 0.0)
+    monkeypatch.setattr(time_limits, "_GRACE_SECONDS", 0.0)
     project.count("p.py", SUITE)
     assert project.run(*ONE).code == 1
     assert len([*Path(".happysim").rglob("*.trace")]) == 1

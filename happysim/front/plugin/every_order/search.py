@@ -183,7 +183,9 @@ class Search:
         options = self.options | {"seconds": self.test.seconds_left, "budget": budget}
         reporter = reporter_of(self.item.config)
         with (
-            reporter.time_shares.searching(self.prop.scenario, budget.seconds if budget else None),
+            reporter.limits.shares.searching(
+                self.prop.scenario, budget.seconds if budget else None
+            ),
             reporter.screen.progress(self.item.name),
         ):
             verdict, report = until_raised(self.prop.scenario, **options)
@@ -213,7 +215,7 @@ class Search:
             verdict = reporter_of(config).shrunk(found, seconds, announces=announces)
             is_same = len(verdict.schedule) == len(found.schedule)
             failure = Failure.of(verdict, self.traces, path if is_same else None)
-        if reporter_of(config).is_interrupted:
+        if reporter_of(config).limits.is_interrupted:
             exit_if_interrupted(config, f"{failure.diagram}\n{self.traces.save(failure.trace)}")
         # Of the examples that Hypothesis tries while it shrinks, only the first is compared.
         if not self._has_ended and not self.has_faults and self.item.stash[FAILURE] is None:
