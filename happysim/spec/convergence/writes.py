@@ -1,8 +1,8 @@
 """Observes which sources write, because `updates=` may be missing or incomplete.
 
 Replicas that agree have nothing to repair. So whatever changes a value then is a write, even if it
-only sends a message. Short trials look for that in the initial state, and after one write. They
-depend on no search, and can only take steps off the list in `repairs.py`.
+only sends a message. Short trials look for that in the initial state, and after one write or one
+action. They depend on no search, and can only take steps off the list in `repairs.py`.
 
 `tests/spec/convergence/test_writes.py` has the smallest design that needs each rule.
 """
@@ -19,7 +19,6 @@ from happysim.spec.convergence.prompt_run import GivenUp, PromptRun
 from happysim.spec.convergence.replicas import Point, Replicas
 from happysim.spec.convergence.updates import Source, classes_at
 from happysim.step.local_step import Event
-from happysim.step.script_process import ScriptProcess
 from happysim.worlds.start import started_world
 from happysim.worlds.tables.renumber import with_faults
 from happysim.worlds.world import World
@@ -48,7 +47,8 @@ def observed_writers(replicas: Replicas) -> Writers:
     """Return what is seen to write. With `updates=`, that omits what may also be gossip."""
     tables = with_faults(replicas.tables, replicas.tables.faults)
     tables.assumption = None
-    trials = _Trials(Replicas(ContinuationRule.of(tables), replicas.subject, None))
+    unstopped = Replicas(ContinuationRule.of(tables), replicas.subject, None)
+    trials = _Trials(unstopped, None if replicas.updates is None else replicas.steps.sources)
     with tables.using_up(True), until_given_up():
         world = started_world(World, tables)
         states = tuple(map(world.state_number, range(len(world.cells))))
@@ -136,14 +136,19 @@ class _Trial(PromptRun):
 class _Trials:
     """Short runs of `replicas` that collect the `writers` and the `requests` of `Writers`.
 
+    `named` are the sources of `updates=`, if that is given.
+
     Attributes:
         may_be_gossip: The writers that only send, at a time when the replicas may differ in other
             fields. Two counters that have each counted once are equal, but gossip changes both.
     """
 
-    def __init__(self, replicas: Replicas) -> None:
+    def __init__(self, replicas: Replicas, named: frozenset[Source] | None) -> None:
         self._replicas = replicas
         self._steps = replicas.steps
+        self._named = named
+        # The states after one action that has changed no value, but may have enabled a write.
+        self._prepared: list[Point] = []
         self.writers: set[Source] = set()
         self.requests: set[Source] = set()
         self.may_be_gossip: set[Source] = set()
@@ -159,6 +164,8 @@ class _Trials:
         for agreed in agreements[:_STARTS_MAX]:
             self._try_steps(agreed, are_alike=False)
             self._try_other_nodes(run.point, agreed)
+        for prepared in self._prepared[:_STARTS_MAX]:
+            self._try_steps(prepared, are_alike=False)
 
     def _try_other_nodes(self, first: Point, agreed: Point) -> None:
         """Let each node that is not a replica start at `agreed`, as it does at `first`."""
@@ -200,7 +207,8 @@ class _Trials:
             pass
         agreements = []
         for slot, event, source in self._turns(start):
-            if source in self.writers or not self._is_timer(slot, event):
+            # The other timers have just changed nothing, so they would only cost work.
+            if source in self.writers or event.kind != "fire":
                 with until_given_up():
                     agreements += self._try(start, (slot, event, source))
         return agreements
@@ -214,11 +222,22 @@ class _Trials:
                 run.take_turn(*turn[:2])
             if not self._finds_writing_timer(run, is_at_rest=False, are_alike=False):
                 break
+        end = Point(run.point.states)
         if not run.changes:
+            if turn is not None and self._may_prepare(turn[2]) and end != start:
+                self._prepared.append(end)
             return []
-        if turn is not None and turn[2] not in self.writers:
+        if turn is not None:
             self._note(turn[2], run, may_be_gossip=False)
-        return [Point(run.point.states)] if self._replicas.are_equal(run.values) else []
+        return [end] if self._replicas.are_equal(run.values) else []
+
+    def _may_prepare(self, source: Source) -> bool:
+        """Return whether `source` is an action that may count as a repair.
+
+        A named one may only buffer its write, and the step that applies that is not a writer.
+        """
+        is_unnamed = self._named is not None and source not in self._named
+        return is_unnamed and source.kind == "action" and source.slot in self._steps.replicas
 
     def _finds_writing_timer(self, run: _Trial, is_at_rest: bool, are_alike: bool) -> bool:
         """Fire the timers of `run` until one changes equal values, and note that one as a writer.
@@ -253,7 +272,7 @@ class _Trials:
             request = self._steps.runs.class_of(message)
             is_pulled = self._steps.runs.is_answer(message)
             if envelope.source in self._steps.replicas and not is_pulled:
-                self.requests |= self._alike(Source(envelope.source, "request", request))
+                self.requests.add(Source(envelope.source, "request", request))
 
     def _alike(self, source: Source) -> set[Source]:
         """Return `source` at each process where it is the same code."""
@@ -274,14 +293,10 @@ class _Trials:
         """Yield one round of the timers of `run` that are not known to write."""
         for slot, event, _ in list(self._turns(run.point)):
             state = run.states[slot]
-            if self._is_timer(slot, event) and event in self._replicas.events(slot, state):
+            if event.kind == "fire" and event in self._replicas.events(slot, state):
                 source = self._steps.source_of(slot, state, event)
                 if source is not None and source not in self.writers:
                     yield slot, event, source
-
-    def _is_timer(self, slot: int, event: Event) -> bool:
-        is_script = isinstance(self._replicas.tables.processes[slot], ScriptProcess)
-        return event.kind == "fire" and not is_script
 
     def _turns(self, point: Point) -> Iterator[tuple[int, Event, Source]]:
         for slot, state in enumerate(point.states):

@@ -77,7 +77,7 @@ def test_a_message_of_a_node_that_is_not_a_replica_makes_that_node_a_writer():
         def on_start(self, host):
             host.send("a", Set(1))
 
-    assert seen(Cell, User("user")) == {"user"}
+    assert writers_of(Cell, User("user")).sources == {(2, "client", "user")}
 
 
 def test_so_does_one_from_a_start_that_chooses():
@@ -126,6 +126,14 @@ def test_a_message_that_does_not_write_has_arrived_before_the_timers_are_tried()
     assert seen(Asking) == {"on_start"}
 
 
+def test_a_message_between_replicas_that_differ_is_a_repair():
+    class Sharing(Cell):
+        def on_start(self, host):
+            host.broadcast(Share(self.value))
+
+    assert seen(Sharing("a", value=1), Sharing("b"), has_names=False) == set()
+
+
 # -- timers ----------------------------------------------------------------------------------------
 
 
@@ -140,6 +148,50 @@ class Slow(Ticking):
 
 def test_a_timer_that_only_sends_is_seen_within_several_rounds():
     assert seen(Slow) == {"tick"}
+
+
+def test_each_of_two_such_timers_is_seen():
+    class Twice(Slow):
+        def on_start(self, host):
+            super().on_start(host)
+            host.set_timer("once")
+
+        @on.timer("once")
+        def once(self, host):
+            self.set_all(host, 1)
+
+    assert seen(Twice) == {"once", "tick"}
+
+
+def test_the_timer_of_another_node_has_all_rounds_while_the_replicas_agree():
+    class Late(Node):
+        async def on_start(self, host):
+            for _ in range(6):
+                await host.sleep(1)
+            host.send("a", Set(1))
+
+    assert seen(Cell, Late("user")) == {"on_start"}
+
+
+def test_a_timer_that_an_earlier_one_has_cancelled_is_not_tried():
+    class Cancelling(Ticking):
+        def on_start(self, host):
+            host.set_timer("cancel")
+            host.set_timer("doomed")
+            super().on_start(host)
+
+        @on.timer("cancel")
+        def cancel(self, host):
+            host.cancel_timer("doomed")
+
+        @on.timer("doomed")
+        def doomed(self, host):
+            return self.send  # A misuse, which would end the trial.
+
+        def tick(self, host):
+            self.set_all(host, 1)
+
+    assert seen(Cancelling) == {"tick"}
 
 
 def test_a_timer_that_writes_at_one_replica_counts_at_each():
@@ -181,6 +233,21 @@ def test_nor_for_one_that_has_waited_for_its_lock():
             async with host.lock():
                 host.start(self.write(host))
                 await host.sleep(1)
+                await host.sleep(1)
+
+        async def write(self, host):
+            async with host.lock():
+                self.value = 1
+
+    assert seen(Queued) == {"write"}
+
+
+def test_also_if_it_has_begun_to_wait_during_the_trial():
+    class Queued(Cell):
+        async def on_start(self, host):
+            async with host.lock():
+                await host.sleep(1)
+                host.start(self.write(host))
                 await host.sleep(1)
 
         async def write(self, host):
@@ -261,6 +328,116 @@ class Adding(Cell):
 
 def test_an_action_that_only_sends_is_seen():
     assert seen(Adding) == {"add"}
+
+
+def test_an_action_that_only_repairs_is_not_a_writer():
+    class Pushing(Cell):
+        @action
+        def add(self, host):
+            self.value = 1  # The replicas differ from here on, so `push` is not tried there.
+
+        @action
+        def push(self, host):
+            host.broadcast(Share(self.value))
+
+    assert seen(Pushing) == {"add"}
+
+
+def test_an_action_is_seen_although_an_assumption_rules_it_out():
+    world = World.of(Adding("a"), Adding("b"))
+    world.tables.assumption = lambda world: world["a"].value == 0
+    assert {source.what for source in observed_writers(replicas_of(world)).sources} == {"add"}
+
+
+def test_an_action_that_raises_does_not_hide_the_next():
+    class Failing(Cell):
+        @action
+        def abort(self, host):
+            raise ValueError
+
+    assert seen(Failing("a"), Adding("b")) == {"add"}
+
+
+def test_an_action_is_also_tried_after_one_that_does_not_write():
+    class Arming(Cell):
+        is_armed: bool = False
+
+        @action
+        def arm(self, host):
+            self.is_armed = True
+
+        @action(when=lambda self: self.is_armed)
+        def overwrite(self, host):
+            self.set_all(host, 1)
+
+    assert seen(Arming) == {"overwrite"}
+    # If `arm` is the write, the other action only applies it.
+    assert not writers_of(Arming, updates=Updates(("arm",))).sources
+
+
+def test_but_not_after_the_action_of_another_node():
+    class Buffering(Cell):
+        buffer: int = 0
+
+        def set(self, host, sender, request):
+            self.buffer = request.value
+
+        @action
+        def push(self, host):
+            host.broadcast(Share(self.buffer))
+
+    class User(Node):
+        @action
+        def add(self, host):
+            host.send("a", Set(1))
+
+    assert not writers_of(Buffering, User("user"), updates=Updates(("user",))).sources
+
+
+def test_an_action_is_tried_after_each_of_several_writes():
+    class Choosing(Adding):
+        @action
+        def double(self, host):
+            self.set_all(host, 2)
+
+        @action(when=lambda self: self.value == 2)
+        def halve(self, host):
+            self.set_all(host, 1)
+
+    assert seen(Choosing("a"), Cell("b")) == {"add", "double", "halve"}
+
+
+def test_and_after_a_write_that_a_timer_would_undo():
+    class Expiring(Adding, Ticking):
+        def tick(self, host):
+            self.value = 0
+
+        @action(when=lambda self: self.value == 1)
+        def double(self, host):
+            self.set_all(host, 2)
+
+    assert seen(Expiring("a"), Cell("b")) == {"add", "tick", "double"}
+
+
+def test_and_after_a_write_that_is_in_flight_at_the_start():
+    class Clearing(Cell):
+        @action
+        def clear(self, host):
+            self.set_all(host, 0)
+
+    class User(Node):
+        def on_start(self, host):
+            Cell.set_all(self, host, 1)
+
+    assert seen(Clearing, User("user")) == {"user", "clear"}
+
+
+def test_a_node_that_only_reads_after_a_write_is_not_a_writer():
+    class Reading(Node):
+        async def on_start(self, host):
+            await host.call("a", Cell.get())
+
+    assert seen(Adding, Reading("user")) == {"add"}
 
 
 def test_a_timer_that_applies_a_write_is_not_the_writer():
@@ -396,6 +573,17 @@ def test_a_timer_that_only_sends_after_a_write_is_a_writer_only_without_names():
     assert seen(Expiring, has_names=False) == {"add", "tick"}
 
 
+def test_also_if_it_sends_only_once_that_write_has_spread():
+    class Expiring(Adding, Slow):
+        def tick(self, host):
+            self.ticks += self.value
+            if self.ticks == 12:
+                self.set_all(host, 0)
+
+    assert seen(Expiring) == {"add"}
+    assert seen(Expiring, has_names=False) == {"add", "tick"}
+
+
 # -- requests --------------------------------------------------------------------------------------
 
 
@@ -415,6 +603,16 @@ def test_but_not_an_answer_or_the_message_of_another_node():
             host.send("a", Set(1))
 
     assert not writers_of(Reading, User("user")).requests
+
+
+def test_nor_the_gossip_that_follows_a_write():
+    class Sharing(Cell):
+        @action
+        def add(self, host):
+            self.value = 1
+            host.broadcast(Share(1))
+
+    assert not writers_of(Sharing).requests
 
 
 # -- a change of the own value ---------------------------------------------------------------------
@@ -445,3 +643,52 @@ def test_a_step_changes_its_own_value_through_a_method_that_it_starts(holds_lock
     [add] = replicas.events(0, state)
     assert changes_own_value(replicas, 0, state, add, counts_locks=True)
     assert changes_own_value(replicas, 0, state, add) != holds_lock
+
+
+def first_step_changes_own_value(node):
+    world = World.of(node, Cell("b"))
+    replicas = replicas_of(world)
+    state = world.state_number(0)
+    [event] = replicas.events(0, state)
+    return changes_own_value(replicas, 0, state, event)
+
+
+def test_but_not_through_one_for_which_it_frees_a_lock():
+    class Freeing(Cell):
+        async def on_start(self, host):
+            async with host.lock():
+                host.start(self.write(host))
+                await host.sleep(1)
+
+        async def write(self, host):
+            async with host.lock():
+                self.value = 1
+
+    world = World.of(Freeing("a"), Cell("b"))
+    replicas = replicas_of(world)
+    [begin] = replicas.wakes(0, world.state_number(0))
+    [(queued, _)] = replicas.steps.outcomes(0, world.state_number(0), begin)
+    [free] = replicas.events(0, queued.state)
+    assert not changes_own_value(replicas, 0, queued.state, free)
+
+
+def test_a_step_that_starts_methods_without_end_may_change_its_value():
+    class Restarting(Cell):
+        @action
+        def add(self, host):
+            host.start(self.count(host, 0))
+
+        async def count(self, host, number):
+            host.start(self.count(host, number + 1))
+
+    assert first_step_changes_own_value(Restarting("a"))
+
+
+def test_a_step_that_raises_changes_nothing():
+    class Failing(Cell):
+        @action
+        def add(self, host):
+            self.value = 1
+            raise ValueError
+
+    assert not first_step_changes_own_value(Failing("a"))
