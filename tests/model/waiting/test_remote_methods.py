@@ -155,3 +155,39 @@ def test_one_way_requests_get_no_answer():
 def test_a_bad_declaration_says_what_to_write(method, advice):
     with pytest.raises(ProtocolError, match=advice):
         remote(method)
+
+
+def verdict_on_raising(make_error, raises, waits):
+    class Plain(Node):
+        @remote(raises=raises)
+        def fail(self, host):
+            raise make_error()
+
+    class Waiting(Plain):
+        async def fail(self, host):
+            await host.sleep(1)
+            raise make_error()
+
+    class Forgiving(Node):
+        async def on_start(self, host):
+            try:
+                await host.call("s", Plain.fail())
+            except Exception:
+                return
+
+    return verdict(lambda world: True, (Waiting if waits else Plain)("s"), Forgiving("c"))
+
+
+@pytest.mark.parametrize("waits", [False, True])
+@pytest.mark.parametrize("kind", [AssertionError, NameError, UnboundLocalError])
+def test_exception_does_not_declare_an_accident(kind, waits):
+    assert kind.__name__ in verdict_on_raising(kind, Exception, waits).reason
+    assert verdict_on_raising(kind, (kind, Exception), waits).holds
+    assert verdict_on_raising(ValueError, Exception, waits).holds
+
+
+def test_a_group_does_not_hide_a_failed_assertion():
+    def group():
+        return ExceptionGroup("parts", [ValueError(), AssertionError()])
+
+    assert "raised ExceptionGroup" in verdict_on_raising(group, Exception, waits=False).reason
