@@ -78,6 +78,15 @@ def _partitions_only_delay(run: _Pass) -> bool:
     return run.network == "ordered" or (run.network in _DATAGRAMS and not run.is_timed)
 
 
+def _crashes_only_delay(run: _Pass) -> bool:
+    faults = run.faults
+    if not (faults.restarts and run.has_links and run.needs_progress):
+        return False
+    # Under a timing, a message is lost if its latency ends while its receiver is down.
+    keeps_messages = run.network in _DATAGRAMS and not run.is_timed
+    return keeps_messages and not (faults.drops or faults.partial_sends)
+
+
 def _crashes_empty_links(run: _Pass) -> bool:
     may_crash = run.faults.crashes or run.faults.fills or run.planned("Crash")
     return run.network == "ordered" and run.is_of_nodes and run.has_links and bool(may_crash)
@@ -181,6 +190,7 @@ _LIMITS = (
         is_of_network=True,
     ),
     _Limit(_partitions_only_delay, "partitions and cuts only delay messages (drops=1 loses one)"),
+    _Limit(_crashes_only_delay, "messages wait for a crashed node's restart (drops=1 loses one)"),
     _Limit(_partitions_are_complete, "a partition is two-way, with two sides (cuts= has others)"),
     _Limit(_clients_stay_connected, "no partition cuts a client script off"),
     _Limit(
