@@ -31,7 +31,10 @@ def call_notes(before: World, after: World) -> Iterator[str]:
             name = f"{lane}[{index}]"
             if is_new and call.done:
                 yield f"invokes and completes {name} {call}"
+            elif is_new and is_given_up:
+                invoked_as = f"{client}[{dict(call.after).get(client, -1) + 1}]"
+                yield f"gives up {invoked_as} {call.operation!r} (now {name})"
             elif is_new:
-                yield f"{'gives up' if is_given_up else 'invokes'} {name} {call.operation!r}"
+                yield f"invokes {name} {call.operation!r}"
             elif call.done and not earlier[index].done:
                 yield f"completes {name} {call}"

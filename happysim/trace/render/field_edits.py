@@ -69,6 +69,18 @@ def step_edits(run: Run, number: int) -> list[FieldEdit]:
     return [*(each for each in found if each.field not in discarded), *_essential(lost)]
 
 
+def crash_edits(run: Run, number: int) -> list[FieldEdit]:
+    """Return the edits of the node's last crash if step `number` of `run` is a restart, or []."""
+    restart = run.schedule[number - 1]
+    if restart.kind is not Kind.RESTART:
+        return []
+    for earlier in range(number - 1, 0, -1):
+        choice = run.schedule[earlier - 1]
+        if choice.is_crash and choice.node == restart.node:
+            return step_edits(run, earlier)
+    return []
+
+
 def _adopted_fields(world: World, node: str) -> set[str]:
     fields = fields_of(world, world.tables.slot_of[node])
     return {name for name, value in fields.items() if is_adopted(value)}

@@ -32,7 +32,7 @@ def test_the_calls_of_a_node_are_shown_in_their_rows():
         "completes c[0] Read() -> 7",
         "invokes and completes c[1] Write(value=1) -> None",
         "invokes c[2] Read()",
-        "gives up c~1[0] Read()",
+        "gives up c[2] Read() (now c~1[0])",
     ]
 
 
@@ -50,5 +50,5 @@ async def retry():
 def test_a_program_may_give_up_one_call_and_invoke_another_in_one_step():
     world = World.of(program("p", retry))
     text = show(follow(world, ["fire p next"] * 3), width=200)
-    assert "gives up p~1[0] Write(value=1), invokes p[0] Write(value=2)" in text
+    assert "gives up p[0] Write(value=1) (now p~1[0]), invokes p[0] Write(value=2)" in text
     assert "completes p[0] Write(value=2) -> None" in text

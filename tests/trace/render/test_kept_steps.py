@@ -145,6 +145,22 @@ def test_a_change_of_an_accessor_is_listed_unless_a_field_shows_it() -> None:
     assert show(check(monotonic(alone, field="data"), by=bfs())).count("→") == 1
 
 
+def test_a_restart_does_not_repeat_what_its_crash_has_lost() -> None:
+    class Counter(Node):
+        count: int = 0
+
+        @action(when=lambda self: not self.count)
+        def add(self, host: Host) -> None:
+            self.count = 1
+
+    def crashing() -> World:
+        return World.of(Counter("a"), faults=Faults(crashes=1))
+
+    text = show(check(monotonic(crashing, field="count"), by=bfs()))
+    assert "restart" in text
+    assert text.count("1 → 0") == 1
+
+
 class Letters:
     def __init__(self, name: str) -> None:
         self.code = ord(name)
