@@ -44,7 +44,7 @@ def named_messages(roots: Iterable[Any], kind: type | None = None) -> set[type]:
     return found
 
 
-def named_on_line(function: FunctionType, names: set[str], kind: type) -> list[Any]:
+def named_on_line(function: FunctionType, names: set[str], kind: type | None) -> list[Any]:
     """Return the values of some `names` in `function`, a method of `kind` or one of its helpers."""
     return _named_by(function, names, _members_of(kind))
 

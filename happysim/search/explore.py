@@ -18,7 +18,7 @@ from happysim.search.checked_search import Progress
 from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import validated_bounds, with_history_variables, with_lost_bounds
 from happysim.search.stages.exceptions import ExceptionStage
-from happysim.search.stages.follow_ups import sampled_beyond_bound
+from happysim.search.stages.follow_ups import sampled_beyond_bound, sampled_for_retries
 from happysim.search.stages.notes import annotated_report, with_notes_on_options
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.users_may_stop import with_endless_actions
@@ -144,6 +144,7 @@ def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
     if beyond_bound:
         report = sampled_beyond_bound(report, search)
         report = with_endless_actions(report, search.bounds)
+        report = sampled_for_retries(report, search)
     report = with_lost_bounds(report, search.scenario, search.bounds)
     return with_notes_on_options(report, search.bounds)
 

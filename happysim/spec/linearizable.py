@@ -65,7 +65,7 @@ def linearizable(
     fits.__name__ = name or f"linearizable_{kind}"
     fits.__doc__ = f"Every history is linearizable with respect to {kind}."
     fits.__module__ = getattr(scenario, "__module__", "")
-    READS_CALLS.put(fits, ReadsCalls(operations_of(object), kind_of(object)))
+    READS_CALLS.put(fits, ReadsCalls(operations_of(object), kind_of(object), object))
     return Property(Sort.LINEARIZABLE, scenario_of(scenario, arguments), fits)
 
 

@@ -10,10 +10,14 @@ from happysim.spec.property import Property
 
 
 class ReadsCalls(NamedTuple):
-    """What a checker of the history takes: `operations` by the name of a method, or a `model`'s."""
+    """What a checker of the history takes: `operations` by the name of a method, or a `model`'s.
+
+    `specification` is the instance of `model` that it checks against.
+    """
 
     operations: Mapping[str, type]
     model: type | None = None
+    specification: Any = None
 
 
 # A mark on a property that checks the calls of all clients.

@@ -1,18 +1,16 @@
 """Reads the calls of remote methods as the operations of a built-in specification.
 
-A method stands for the operation of its name, with the same arguments in order: `write(value)` is
-`Write(value)`. A call that has raised a declared exception had no effect. It shows nothing
-either, unless that exception is how Python says that a key is missing or a queue is empty.
+A method stands for the operation of its name: `write(value)` is `Write(value)`. A call that has
+raised a declared exception had no effect. It shows nothing either, unless that exception is how
+Python says that a key is missing or a queue is empty.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from dataclasses import MISSING, fields
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-from happysim.content.codec import cache_by_class
 from happysim.model.answers import INDETERMINATE
 from happysim.model.client_role import CallAll
 from happysim.model.commands import NoResult, Rejected
@@ -33,6 +31,7 @@ from happysim.spec.objects import (
     Write,
 )
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
+from happysim.spec.remote_parameters import bound_parameters, required_fields
 from happysim.worlds.client_history.events import Events
 from happysim.worlds.client_history.history import Call, History
 
@@ -67,18 +66,16 @@ def as_operation(request: Any, model: SequentialObject) -> Any:
         raise unbracketed(request)
     if not isinstance(request, RemoteRequest) or not (operations := operations_of(model)):
         return request
-    name = type(request).__name__
+    method: type = type(request)
+    name = method.__name__
     kind = operations.get(name)
-    values = [getattr(request, field.name) for field in fields(request)]  # type: ignore[arg-type]
-    if kind is None or not _least_arguments(kind) <= len(values) <= len(fields(kind)):
+    if kind is None or (bound := bound_parameters(method, kind)) is None:
         takes = ", ".join(_signature(*item) for item in operations.items())
         raise UnknownOperation(
             f"{type(model).__name__} does not take the call {name}({', '.join(vars(request))}); "
             f"it takes the methods {takes}; name yours so, or {_BRACKET}"
         )
-    if kind is Enqueue and list(vars(request))[-1] != "key":
-        values.reverse()  # A method takes the name of its queue first.
-    return kind(*values)
+    return kind(**{field: getattr(request, parameter) for field, parameter in bound})
 
 
 def unbracketed(operation: CallAll) -> UnknownOperation:
@@ -89,14 +86,8 @@ def unbracketed(operation: CallAll) -> UnknownOperation:
     )
 
 
-@cache_by_class
-def _least_arguments(kind: type) -> int:
-    return sum(field.default is MISSING for field in fields(kind))
-
-
 def _signature(name: str, kind: type) -> str:
-    required = [field.name for field in fields(kind) if field.default is MISSING]
-    return f"{name}({', '.join(required)})"
+    return f"{name}({', '.join(required_fields(kind))})"
 
 
 def with_operations(history: History, events: Events, model: SequentialObject) -> History:
@@ -169,10 +160,14 @@ def is_read(kind: type) -> bool:
     return kind in (Read, Get, Dequeue)
 
 
-def unchecked_errors(request: type, operation: type) -> list[str]:
-    """Return the declared exceptions of `request` that may mean that `operation` found nothing."""
-    if not is_read(operation):
+def has_result(kind: type) -> bool:
+    """Return whether the built-in operation `kind` has a result, which can be wrong."""
+    return not issubclass(kind, _WITHOUT_RESULT)
+
+
+def unchecked_errors(declared: Iterable[type], operation: type) -> list[str]:
+    """Return the names of the `declared` exceptions that may stand for a result of `operation`."""
+    if not has_result(operation):
         return []
-    declared = getattr(request, "happysim_raises", ())
     names = [kind.__name__ for kind in declared if not issubclass(kind, INDETERMINATE)]
     return [name for name in names if not (operation is Dequeue and name in _OF_EMPTY_QUEUES)]

@@ -271,6 +271,7 @@ class Silent(Node):
 
 def writer():
     yield call("primary", Replica.write(1))
+    yield call("primary", Replica.read())
 
 
 def with_reader(kind, **options):

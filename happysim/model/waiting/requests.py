@@ -15,3 +15,5 @@ class RemoteRequest(Generic[_Result_co]):
 
     # For errors about a receiver, which are also raised in models that never import this class.
     happysim_is_request: ClassVar[bool] = True
+    # The class that defines the method.
+    happysim_owner: ClassVar[type]

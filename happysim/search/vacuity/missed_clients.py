@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from types import FunctionType
 from typing import Any
 
+from happysim.content.codec import field_names
 from happysim.model.client_role import Role, role_of
 from happysim.model.handlers import users_name
 from happysim.model.host_uses import calls_host, lines_outside_brackets, may_invoke_twice
@@ -18,6 +19,7 @@ from happysim.model.program_node import is_program
 from happysim.model.waiting.requests import RemoteRequest
 from happysim.sandbox.cpython import nested_code
 from happysim.search.vacuity.sources import attributes_read_by, is_users
+from happysim.search.vacuity.unchecked_calls import unchecked_calls
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS, READS_CALLS, ReadsCalls
 from happysim.spec.report import Report
@@ -30,25 +32,28 @@ def with_notes_on_clients(report: Report, properties: Sequence[Property], tables
     """Return `report` with the notes on the nodes of `tables` that qualify its `properties`."""
     if is_of_suite(report.scenario):
         return report
-    versions = (version for node in tables.nodes for version in (node, *node.upgrades))
-    nodes = [node for node in versions if not is_program(node.kind)]
+    nodes = _nodes_of(tables)
     checked = [prop for prop in properties if not prop.must_break]
     passing = [prop for prop in checked if not report[prop].broken]
     notes = []
     # A write that a history lacks can also break it.
     for prop in checked:
-        read = _calls_read_by(prop)
+        read = calls_read_by(prop)
         if not read and _reads_history(prop, tables):
             read = [ReadsCalls({})]
         missed = [node for calls in read for node in _missed(calls, nodes, tables)]
         if prop in passing:
-            notes += [note for calls in read for note in _unchecked_reads(prop, calls, nodes)]
+            notes += [note for calls in read for note in unchecked_calls(prop, calls, tables)]
             partly = (node for calls in read for node in nodes if _reads_unseen(node, calls))
             others = _by_class(node for node in partly if node not in missed)
             notes += [_warning_of_part(prop, "a read", *item) for item in others.items()]
             if read:
                 hiding = _by_class(node for node in nodes if _hides_brackets(node.kind))
                 notes += [_all_bracketed(prop, names) for names in hiding.values()]
+            if any(calls.specification is not None for calls in read):
+                asking = (node for node in nodes if node.kind not in others and node not in missed)
+                for kind, names in _by_class(asking).items():
+                    notes += _unrecorded_replies(prop, kind, names, nodes)
             servers = (node for calls in read for node in nodes if _serves_and_reads(node, calls))
             notes += [_own_reads(prop, *item) for item in _by_class(servers).items()]
         unanswered = prop.liveness.unanswered
@@ -58,13 +63,25 @@ def with_notes_on_clients(report: Report, properties: Sequence[Property], tables
             notes += [_warning_of_part(prop, "a timeout", *item) for item in others.items()]
         notes += [_warning(prop, kind, names) for kind, names in _by_class(missed).items()]
     is_timed = tables.declared.timing is not None
-    if passing and (is_timed or (any(map(_calls_read_by, passing)) and len(tables.clients) > 1)):
+    if passing and (is_timed or (any(map(calls_read_by, passing)) and len(tables.clients) > 1)):
         hasty = (node for node in nodes if _calls_at_once(node.kind, is_timed))
         notes += [_haste(kind, names) for kind, names in _by_class(hasty).items()]
     return report.with_warnings(notes)
 
 
-def _calls_read_by(prop: Property) -> list[ReadsCalls]:
+def may_miss_calls(calls: ReadsCalls, tables: Tables) -> bool:
+    """Return whether a pass of the checker of `calls` gets a warning on calls that it misses."""
+    nodes = _nodes_of(tables)
+    return any(_missed(calls, nodes, tables)) or any(_reads_unseen(it, calls) for it in nodes)
+
+
+def _nodes_of(tables: Tables) -> list[NodeProcess]:
+    versions = (version for node in tables.nodes for version in (node, *node.upgrades))
+    return [node for node in versions if not is_program(node.kind)]
+
+
+def calls_read_by(prop: Property) -> list[ReadsCalls]:
+    """Return what each checker of the history in `prop` takes."""
     marks = (READS_CALLS.of(part.function) for part in PARTS.of(prop.function) or (prop,))
     return [mark for mark in marks if mark is not None]
 
@@ -128,19 +145,20 @@ def _own_reads(prop: Property, kind: type, names: str) -> Note:
     return assumption(text, brief, prop.name)
 
 
-def _unchecked_reads(prop: Property, calls: ReadsCalls, nodes: list[NodeProcess]) -> Iterator[Note]:
-    """Yield a note for each remote method that reads, and may say "no value" by an exception."""
-    from happysim.spec.remote_operations import unchecked_errors  # noqa: PLC0415 - few need it
-
-    handled = (kind for node in nodes for kind in node.kind.happysim_handlers.messages)
-    for request in dict.fromkeys(handled):
-        operation = calls.operations.get(request.__name__)
-        if operation is None or not (errors := unchecked_errors(request, operation)):
-            continue
-        brief = f"a `{request.__name__}` that raises {' or '.join(errors)} is not checked"
-        exception = ", unless a KeyError names its key" if "KeyError" in errors else ""
-        text = f"{brief}{exception}; if that means that there is no value, return None instead"
-        yield assumption(text, brief, prop.name)
+def _unrecorded_replies(
+    prop: Property, kind: Any, names: str, nodes: list[NodeProcess]
+) -> Iterator[Note]:
+    """Yield a note if the client `kind` gets data for a message that is in no operation."""
+    if not role_of(kind).is_client or not _shows_brackets(kind):
+        return
+    handled = kind.happysim_handlers.messages
+    sent = _sent_outside_brackets(kind, {"host.send", "host.broadcast"}).difference(handled)
+    replies = (it for it in _caused_by(sent, nodes) if it in handled and field_names(it))
+    if messages := " or ".join(sorted({reply.__name__ for reply in replies})):
+        limit = f"a message {messages} to {names} is not checked"
+        remedy = "if it answers a read, use host.invoke and host.complete"
+        text = f"{limit}, because it is in no operation of the history; {remedy}"
+        yield assumption(text, f"{limit} ({remedy})", prop.name)
 
 
 def _haste(kind: type, names: str) -> Note:
@@ -158,7 +176,7 @@ def _missed(calls: ReadsCalls, nodes: list[NodeProcess], tables: Tables) -> Iter
     if not unrecorded:
         return
     handled = {kind for node in nodes for kind in node.kind.happysim_handlers.messages}
-    requests = handled & (_sent_by_clients(tables) | _taken_by(calls, handled))
+    requests = handled & (sent_by_clients(tables) | _taken_by(calls, handled))
     for node in unrecorded:
         if not requests.isdisjoint(node.kind.happysim_handlers.messages):
             continue  # It replicates or forwards.
@@ -286,7 +304,8 @@ def _is_unrecorded(kind: type) -> bool:
     return role is Role.UNDECIDED
 
 
-def _sent_by_clients(tables: Tables) -> set[type]:
+def sent_by_clients(tables: Tables) -> set[type]:
+    """Return the requests and operations that the code and the arguments of the clients name."""
     found: set[type] = set()
     clients = tables.clients
     for process in tables.processes:
@@ -331,7 +350,7 @@ def _may_give_up_unseen(node: NodeProcess) -> bool:
     """Return whether `node` looks like a client, and may time out outside the history."""
     if role_of(node.kind) is not Role.UNDECIDED or not _only_calls(node.kind):
         return False
-    return any(map(_has_timeout, methods_named(node.kind)))
+    return any(map(has_timeout, methods_named(node.kind)))
 
 
 def _times_out_outside_brackets(node: NodeProcess) -> bool:
@@ -343,7 +362,7 @@ def _times_out_outside_brackets(node: NodeProcess) -> bool:
     return any("host.call" in names or "host.call_all" in names for names in lines)
 
 
-def _has_timeout(function: Any) -> bool:
+def has_timeout(function: Any) -> bool:
     """Return whether `function` passes a keyword `timeout`. Its code has a tuple of their names."""
     constants = [value for code in nested_code(function.__code__) for value in code.co_consts]
     return any(type(names) is tuple and "timeout" in names for names in constants)

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 from happysim.content.plain_text import count_of
+from happysim.errors import ScenarioError
 from happysim.model.note import info
 from happysim.model.program_node import members_of
 from happysim.sandbox.watchdog import limit_reached
@@ -15,6 +16,7 @@ from happysim.search.checked_search import FilteredProgress
 from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import step_trigger_witness, trigger_witness
+from happysim.search.vacuity.write_only import result_witness
 from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence import Evidence, is_true
 from happysim.spec.evidence_rule import Facts, evidence_notes
@@ -172,10 +174,23 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
         yield from filter(None, (trigger_witness(each.function) for each in parts))
     elif prop.sort is Sort.STEP_ALWAYS:
         yield from filter(None, [step_trigger_witness(prop.function)])
-    elif prop.sort.is_of_clients and (
-        can.is_simulated or can.is_sampling or (bounds.budget and scenario.tables.declared.timing)
-    ):
+    elif prop.sort.is_of_clients:
+        yield from _of_history(prop, scenario, bounds)
+
+
+def _of_history(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Witness]:
+    """Yield the witnesses of `prop`, which checks the clients' history."""
+    can = capabilities(bounds.by)
+    if can.is_simulated or can.is_sampling or (bounds.budget and scenario.tables.declared.timing):
         yield Witness(_has_response, "no client was ever answered", is_inferred=True)
+    try:
+        tables = scenario.tables
+    except ScenarioError:
+        if can.is_simulated:
+            return  # It needs arguments that each run draws.
+        raise
+    if has_result := result_witness(prop, tables):
+        yield has_result._replace(only_if=_has_response)
 
 
 def has_checkpoint(by: Policy) -> bool:

@@ -209,5 +209,5 @@ def consistent(
     holds.__name__ = name or promised.name.replace(" ", "_")
     holds.__doc__ = f"Every history satisfies {promised.name}."
     holds.__module__ = getattr(scenario, "__module__", "")
-    READS_CALLS.put(holds, ReadsCalls(operations_of(object), kind_of(object)))
+    READS_CALLS.put(holds, ReadsCalls(operations_of(object), kind_of(object), object))
     return Property(Sort.CONSISTENT, scenario_of(scenario, arguments), holds)

@@ -1,0 +1,104 @@
+"""A built-in specification takes the parameters of a remote method by their names."""
+
+import pytest
+
+from happysim import Node, Script, World, call, check, consistent, linearizable, remote
+from happysim.objects import (
+    Acquire,
+    Append,
+    Cas,
+    CasRegister,
+    Enqueue,
+    KeyValue,
+    Lock,
+    Put,
+    PutIf,
+    Queue,
+)
+from happysim.spec.remote_operations import as_operation
+
+
+def operation_of(model, *signatures):
+    """Return the operation of the first of a class's methods, if each argument is its own name."""
+    namespace = {"Node": Node, "remote": remote}
+    methods = (text.replace("(", "(self, host, ") for text in signatures)
+    body = "".join(f"    @remote\n    def {method}: ...\n" for method in methods)
+    exec(f"class Server(Node):\n{body}", namespace)
+    name, _, rest = signatures[0].removesuffix(")").partition("(")
+    parameters = [word for word in rest.split(", ") if word != "*"]
+    request = getattr(namespace["Server"], name)(**{word: word for word in parameters})
+    return as_operation(request, model)
+
+
+@pytest.mark.parametrize(
+    ("model", "signatures", "operation"),
+    [
+        (KeyValue(), ["put(value, key)"], Put("key", "value")),
+        (KeyValue(), ["set(*, v, k)"], Put("k", "v")),
+        (KeyValue(), ["append(item, topic)"], Append("topic", "item")),
+        (KeyValue(), ["put(blob, digest)", "get(digest)"], Put("digest", "blob")),
+        (KeyValue(), ["put_if(key, value, expected)"], PutIf("key", "expected", "value")),
+        (KeyValue(), ["cas(old, new, key)"], PutIf("key", "old", "new")),
+        (CasRegister(), ["cas(new_value, old_value)"], Cas("old_value", "new_value")),
+        (Queue(), ["enqueue(item, queue)"], Enqueue("item", "queue")),
+        (Queue(), ["put(job, topic)", "get(topic)"], Enqueue("job", "topic")),
+        (Lock(), ["acquire(owner)"], Acquire()),
+    ],
+)
+def test_names_come_before_positions(model, signatures, operation):
+    assert operation_of(model, *signatures) == operation
+
+
+@pytest.mark.parametrize(
+    ("model", "signatures", "operation"),
+    [
+        (KeyValue(), ["put(a, b)"], Put("a", "b")),
+        (KeyValue(), ["put(user, key)", "get(user)"], Put("user", "key")),
+        (KeyValue(), ["put(user, key)", "get(name)"], Put("user", "key")),
+        (KeyValue(), ["put(item, count)", "get(item)"], Put("item", "count")),
+        (KeyValue(), ["put(item, value)"], Put("item", "value")),
+        (CasRegister(), ["cas(value, other)"], Cas("value", "other")),
+        (Queue(), ["enqueue(queue, job)"], Enqueue("job", "queue")),
+        (Queue(), ["enqueue(job, key)"], Enqueue("job", "key")),
+        (Queue(), ["enqueue(key)"], Enqueue("key")),
+        (Lock(), ["acquire(name)"], Acquire("name")),
+    ],
+)
+def test_positions_count_if_the_names_do_not_say_otherwise(model, signatures, operation):
+    assert operation_of(model, *signatures) == operation
+
+
+class Store(Node):
+    table: dict = {}
+
+    @remote
+    def put(self, host, value, key):
+        self.table[key] = value
+
+    @remote
+    def get(self, host, key):
+        return self.table.get(key)
+
+
+class User(Node, client=True):
+    source: str
+
+    async def on_start(self, host):
+        await host.call("a", Store.put("v", "x"))
+        await host.call(self.source, Store.get("x"))
+
+
+def user(source):
+    yield call("a", Store.put("v", "x"))
+    yield call(source, Store.get("x"))
+
+
+@pytest.mark.parametrize("source", ["a", "b"])
+@pytest.mark.parametrize("is_script", [False, True])
+def test_only_a_stale_read_of_such_a_store_fails(source, is_script):
+    def stores():
+        client = Script("u", user, source) if is_script else User("u", source)
+        return World.of(Store("a"), Store("b"), client)
+
+    assert check(linearizable(stores, KeyValue())).holds == (source == "a")
+    assert check(consistent(stores, KeyValue(), "sequential")).holds == (source == "a")
