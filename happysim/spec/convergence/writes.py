@@ -220,6 +220,7 @@ class _Trials:
             run.drain()
             if turn is not None:
                 run.take_turn(*turn[:2])
+                self._finish_write(run, turn[2])
             if not self._finds_writing_timer(run, is_at_rest=False, are_alike=False):
                 break
         end = Point(run.point.states)
@@ -230,6 +231,13 @@ class _Trials:
         if turn is not None:
             self._note(turn[2], run, may_be_gossip=False)
         return [end] if self._replicas.are_equal(run.values) else []
+
+    def _finish_write(self, run: _Trial, source: Source) -> None:
+        """Fire the timers of `source` until a value has changed, if it is known to write."""
+        for _ in range(_ROUNDS if source in self.writers else 0):
+            for slot, event, owner in list(self._turns(run.point)):
+                if owner == source and event.kind == "fire" and not run.changes:
+                    run.take_turn(slot, event)
 
     def _may_prepare(self, source: Source) -> bool:
         """Return whether `source` is an action that may count as a repair.

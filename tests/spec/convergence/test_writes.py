@@ -520,6 +520,14 @@ def test_or_if_a_message_or_a_timer_has_made_that_write():
     assert seen(Clearing("a", ticks=3), Cell("b"), User("user")) == {"user", "clear"}
 
 
+def test_also_if_that_timer_takes_several_turns_to_write():
+    class Clearing(Node):
+        def on_start(self, host):
+            host.send("a", Set(0))
+
+    assert seen(Slow, Clearing("user")) == {"tick", "user"}
+
+
 def test_gossip_spreads_a_write_before_a_timer_can_undo_it():
     class Expiring(Ticking):
         def on_start(self, host):
