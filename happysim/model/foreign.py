@@ -18,10 +18,10 @@ class Foreign:
     content: Snapshot
 
     @classmethod
-    def of(cls, sent: Any, where: str, interns: bool = True) -> Foreign:
+    def of(cls, sent: Any, where: str, interns: bool = True, sender: Any = None) -> Foreign:
         """Take a snapshot of `sent`. Raises `ProtocolError` if it cannot be copied."""
         try:
-            content = Snapshot.of(sent, interns=interns)
+            content = Snapshot.of(sent, interns=interns, sender=sender)
         except FreezeError as error:
             raise ProtocolError(f"{where}: {error}") from None
         if content.uncopied:

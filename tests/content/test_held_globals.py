@@ -1,6 +1,7 @@
 """An object that holds a part of a global behaves as in plain Python, or the check says so."""
 
 import weakref
+from collections import ChainMap
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from types import SimpleNamespace
@@ -69,6 +70,18 @@ def recent_role(name):
     return Role()
 
 
+@lru_cache
+def recent_record(name):
+    return Record(name)
+
+
+def in_attribute(name):
+    return in_attribute.roles[name]
+
+
+in_attribute.roles = ChainMap({"old": Role()}, {"new": Role()})
+
+
 def in_closure():
     roles = {"old": Role(), "new": Role()}
     return lambda name: roles[name]
@@ -86,6 +99,8 @@ LOOKUPS = {
     "in a closure": in_closure(),
     "in a cache": cached_role,
     "in a bounded cache": recent_role,
+    "a value in a bounded cache": recent_record,
+    "in an attribute of a function": in_attribute,
 }
 
 
@@ -163,7 +178,51 @@ def test_a_property_can_compare_what_only_the_constructor_has_looked_up(kind):
     assert check(always(world_of(Server, "rename"))(is_not_old)).broken
 
 
-def test_a_message_holds_the_original_too():
+class Candidate:
+    def promote(self, server):
+        server.stage = STAGES["leader"]
+
+
+STAGES = {"candidate": Candidate(), "leader": Candidate()}
+
+
+def test_a_state_object_that_changes_its_server_stays_itself():
+    class Server:
+        def __init__(self, name):
+            self.stage = STAGES["candidate"]
+
+        def promote(self):
+            self.stage.promote(self)
+
+    def is_known(world):
+        return world["a"].impl.stage in STAGES.values()
+
+    assert is_proved(always(world_of(Server, "promote"))(is_known))
+
+
+class Early:
+    def __init__(self):
+        self.token = None
+
+    def take(self):
+        self.token = LATE_TOKENS[0]
+
+    def has_it(self):
+        return self.token is LATE_TOKENS[0]
+
+
+adopt(Early)
+LATE_TOKENS = [object()]
+
+
+def test_a_global_may_be_defined_after_the_first_object_was_adopted():
+    early = adopt(Early)
+    early.take()
+    assert adopt(early).has_it()
+
+
+@pytest.mark.parametrize("kind", ["plain", "bare"])
+def test_a_message_holds_the_original_too(kind):
     class Server:
         def __init__(self, name, peers):
             self.peers = list(peers)
@@ -171,13 +230,13 @@ def test_a_message_holds_the_original_too():
 
         def work(self):
             if self.peers:
-                self.outbox.append((self.peers.pop(), {"role": ROLES[1]}))
+                self.outbox.append((self.peers.pop(), {"role": TABLE[kind]["new"]}))
 
         def receive(self, message):
-            assert message["role"] != ROLES[1], "it has arrived"
+            assert message["role"] != TABLE[kind]["new"], "it has arrived"
 
-    kind = connect(Server, receive="receive", outbox="outbox", timeouts=["work"])
-    verdict = check(always(lambda: World.of(kind("a"), kind("b")))(lambda world: True))
+    node = connect(Server, receive="receive", outbox="outbox", timeouts=["work"])
+    verdict = check(always(lambda: World.of(node("a"), node("b")))(lambda world: True))
     assert verdict.broken
     assert "it has arrived" in verdict.reason
 
@@ -215,9 +274,18 @@ def writer_of(log, write):
     return type("Writer", (Server,), {"write": write})
 
 
-def test_a_write_to_a_list_that_a_method_reads_from_its_global_is_an_error():
+def test_a_write_to_a_list_that_a_method_reads_from_its_global_gets_a_warning():
     def write(self):
         self.log[:] = ["entry"]
+
+    verdict = check(never_sees(world_of(writer_of([], write), "write", "look"), 1))
+    assert "its own copy of an object in `log`" in warnings_of(verdict)
+
+
+def test_such_a_write_is_an_error_if_it_was_not_foreseen():
+    def write(self):
+        entries = self.log
+        entries[:] = ["entry"]
 
     with pytest.raises(DeterminismError, match="`log`"):
         check(never_sees(world_of(writer_of([], write), "write", "look"), 1))
@@ -251,8 +319,8 @@ def test_a_mutable_default_of_a_part_that_a_step_creates_is_not_hidden():
     def is_second_new(world):
         return not any(entry.acks for entry in world["a"].impl.entries[1:])
 
-    with pytest.raises(DeterminismError):
-        check(always(world_of(Server, "propose", "acknowledge"))(is_second_new))
+    verdict = check(always(world_of(Server, "propose", "acknowledge"))(is_second_new))
+    assert "its own copy" in warnings_of(verdict)
 
 
 class Store:

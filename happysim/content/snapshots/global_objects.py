@@ -8,17 +8,18 @@ from __future__ import annotations
 
 import enum
 import gc
+import sys
 import weakref
-from collections import deque
+from collections import ChainMap, UserDict, UserList, deque
 from collections.abc import Iterable, Iterator
 from functools import cache, cached_property, lru_cache, partial
 from operator import is_
-from types import FunctionType, MappingProxyType, MethodType, ModuleType, SimpleNamespace
+from types import FunctionType, MappingProxyType, MethodType, ModuleType, NoneType, SimpleNamespace
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.constants import names_near
 from happysim.content.snapshots.identity_use import TRUSTED, package_of
-from happysim.content.snapshots.named_code import NamedCode, named_code
+from happysim.content.snapshots.named_code import NamedCode, assigned_in, named_code
 from happysim.content.snapshots.tree import Constant, address_of
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c, closure_of, names_in
 
@@ -30,9 +31,12 @@ _FOLLOWED = (
     tuple,
     frozenset,
     partial,
+    ChainMap,
     MappingProxyType,
     MethodType,
     SimpleNamespace,
+    UserDict,
+    UserList,
     weakref.ref,
     weakref.WeakKeyDictionary,
     weakref.WeakSet,
@@ -41,7 +45,7 @@ _FOLLOWED = (
 # The most objects in one walk, which then takes some tens of milliseconds.
 _OBJECTS_MAX = 20_000
 # The most references that each snapshot compares, to see whether a container has changed.
-_WATCHED_MAX = 1_000
+_WATCHED_MAX = 500
 
 
 class Way(enum.IntEnum):
@@ -56,12 +60,14 @@ class Global(NamedTuple):
     """An object `value` to which the global `name` leads, and the `way` in which code gets there.
 
     If it `is_registered`, code has put it there, and may put another one there in each run.
+    If it `is_cached`, a cache holds it as a result, or as a part of one.
     """
 
     value: Any
     name: str
     way: Way
     is_registered: bool = False
+    is_cached: bool = False
 
 
 @lru_cache(maxsize=1024)
@@ -89,25 +95,48 @@ class GlobalObjects:
     def __init__(self, definitions: frozenset[Any]) -> None:
         ordered = sorted(definitions, key=lambda it: (str(it.__module__), it.__qualname__))
         self._classes = [definition for definition in ordered if isinstance(definition, type)]
+        modules = {sys.modules.get(definition.__module__) for definition in ordered}
+        self._modules = [getattr(module, "__dict__", {}) for module in modules]
         self.methods = [named_code(definition, False) for definition in ordered]
         whole = [named_code(definition, True) for definition in ordered]
         self._code = {Way.METHOD: self.methods, Way.CONSTRUCTOR: whole}
-        self._written = frozenset(name for code in whole for name in code.written)
-        variables = {(address_of(space), name): space for space, name in _variables(whole)}
-        self._spaces = [*variables.values()]
-        self._names = [name for _, name in variables]
-        self._walk_again()
+        changed = (code.written | code.assigned_of_others for code in whole)
+        self._written = frozenset(name for names in changed for name in names)
+        self._read_modules()
+
+    @cached_property
+    def assigned(self) -> set[str]:
+        """The attributes that the methods, or other code in their modules, assign from outside."""
+        files = {module.get("__file__") for module in self._modules}
+        names = [code.assigned_of_others for code in self.methods]
+        return set[str]().union(*names, *map(assigned_in, filter(None, files)))
 
     def current(self) -> Walk:
         """Return the objects as they are now."""
+        if sum(map(len, self._modules)) != self._size:  # A module grows during its import.
+            self._read_modules()
         references = self._watched_references()
         is_as_long = len(references) == len(self._references)
         if not (is_as_long and all(map(is_, references, self._references))):
             self._walk_again()
         return self._walk
 
+    def _read_modules(self) -> None:
+        """Do the part of a walk that need not be repeated whenever a cache has grown."""
+        self._size = sum(map(len, self._modules))
+        named = _variables(self._code[Way.CONSTRUCTOR])
+        variables = {(address_of(space), name): space for space, name in named}
+        self._spaces = [*variables.values()]
+        self._names = [name for _, name in variables]
+        near = [pair for kind in self._classes for pair in names_near(kind)]
+        near = [(name, value) for name, value in near if not name.endswith("__")]
+        self._values = {way: [*_values(codes, near, way)] for way, codes in self._code.items()}
+        self._near = Walk((Global(value, name, Way.MODULE) for name, value in near), self._written)
+        self._walk_again()
+
     def _walk_again(self) -> None:
         self._walk = Walk(self._roots(), self._written)
+        self._walk.objects = self._near.objects | self._walk.objects
         self._references = self._watched_references()
 
     def _watched_references(self) -> list[Any]:
@@ -115,17 +144,10 @@ class GlobalObjects:
         return [*values, *gc.get_referents(*self._walk.watched)]
 
     def _roots(self) -> Iterator[Global]:
-        near = [pair for kind in self._classes for pair in names_near(kind)]
-        near = [(name, value) for name, value in near if not name.endswith("__")]
         for way, codes in self._code.items():
             for space, name in _variables(codes):
                 yield Global(space[name], name, way)
-            names = _names_of_values(codes, near)
-            for code in codes:
-                for value in code.values:
-                    yield Global(value, names.get(address_of(value), "variable"), way)
-        for name, value in near:
-            yield Global(value, name, Way.MODULE)
+            yield from self._values[way]
 
 
 _global_objects = lru_cache(maxsize=1024)(GlobalObjects)
@@ -138,12 +160,12 @@ def _variables(codes: list[NamedCode]) -> Iterator[tuple[dict[str, Any], str]]:
             space = function.__globals__
             for name in sorted(names_in(function.__code__) & space.keys()):
                 kind: type = type(space[name])
-                if _holds_data(kind):
+                if kind is NoneType or _holds_data(kind):
                     yield space, name
 
 
-def _names_of_values(codes: list[NamedCode], near: list[tuple[str, Any]]) -> dict[int, str]:
-    """Return names by address: those `near`, and of the closures and classes that `codes` use."""
+def _values(codes: list[NamedCode], near: list[tuple[str, Any]], way: Way) -> Iterator[Global]:
+    """Yield the values that `codes` use, with a name from `near`, a closure or a class."""
     named = [*near]
     for code in codes:
         for function in code.functions:
@@ -151,7 +173,10 @@ def _names_of_values(codes: list[NamedCode], near: list[tuple[str, Any]]) -> dic
         classes: list[Any] = [value for value in code.values if issubclass(type(value), type)]
         for kind in classes:
             named += [(f"{kind.__name__}.{name}", value) for name, value in vars(kind).items()]
-    return {address_of(value): name for name, value in reversed(named)}
+    names = {address_of(value): name for name, value in reversed(named)}
+    for code in codes:
+        for value in code.values:
+            yield Global(value, names.get(address_of(value), "variable"), way)
 
 
 class Walk:
@@ -178,24 +203,35 @@ class Walk:
         }
 
     def _follow(self, root: Global) -> None:
-        # Each value has the name under which it is held, and whether it is registered.
-        waiting = deque([(root.value, root.name.rpartition(".")[2], False)])
+        # Each object has the name under which it is held.
+        waiting = deque([(root, root.name.rpartition(".")[2])])
         while waiting and len(self.objects) < _OBJECTS_MAX:
-            value, name, is_registered = waiting.popleft()
+            found, name = waiting.popleft()
+            value = found.value
             if type(value) in ATOMS or address_of(value) in self.objects:
                 continue
-            self.objects[address_of(value)] = Global(value, root.name, root.way, is_registered)
-            if value is root.value and type(value) is FunctionType:
-                continue  # It is code, whose variables are roots if it counts.
+            # The content of such a cache depends on earlier runs.
+            if type(value) is _CACHE and (root.way is Way.MODULE or _has_evicted(value)):
+                continue
+            self.objects[address_of(value)] = found
             parts = _parts_of(value)
-            is_container = issubclass(type(value), _MUTABLE)
-            if is_container and root.way is not Way.MODULE:
-                self._watch(value, len(parts))
-            is_registry = is_registered or name in self._written or _is_weak(value)
+            if value is root.value and type(value) is FunctionType:
+                # It is code, whose variables are roots if it counts.
+                parts = [pair for pair in vars(value).items() if not pair[0].endswith("__")]
+            if root.way is not Way.MODULE:
+                self._watch(value)
+            is_registry = found.is_registered or name in self._written or _is_weak(value)
+            is_cache = found.is_cached or type(value) is _CACHE
             for inner_name, part in parts:
-                waiting.append((part, inner_name, is_registry or _may_be_evicted(part, value)))
+                if type(part) not in ATOMS:
+                    inner = Global(part, root.name, root.way, is_registry, is_cache)
+                    waiting.append((inner, inner_name))
 
-    def _watch(self, container: Any, size: int) -> None:
+    def _watch(self, value: Any) -> None:
+        if not issubclass(type(value), _MUTABLE):
+            return
+        container = _table_of(value) if type(value) is _CACHE else value
+        size = len(gc.get_referents(container))
         if self._watched_count + size < _WATCHED_MAX:
             self.watched.append(container)
             self._watched_count += size + 1
@@ -208,6 +244,8 @@ def _parts_of(value: Any) -> list[tuple[str, Any]]:
         return [*closure_of(value).items()]
     if not _holds_data(kind):
         return []
+    if kind is _CACHE:
+        return [("", result) for result in _results_in(value)]
     if _is_weak(value):
         return [("", weakref.ref.__call__(value))]
     if base_in_c(kind) is object:
@@ -219,12 +257,37 @@ def _is_weak(value: Any) -> bool:
     return issubclass(type(value), weakref.ref)
 
 
-def _may_be_evicted(part: Any, holder: Any) -> bool:
-    """Return whether `holder` is a bounded cache, and `part` a result that is compared by value."""
-    if type(holder) is not _CACHE or holder.cache_info().maxsize is None:
-        return False
-    kind: Any = type(part)
-    return kind.__hash__ is not None and kind.__eq__ is not object.__eq__
+def _has_evicted(cached: Any) -> bool:
+    """Return whether the function `cached` has dropped a result, so that none has an identity."""
+    statistics = cached.cache_info()
+    return statistics.maxsize is not None and statistics.misses > statistics.maxsize
+
+
+def _table_of(cached: Any) -> dict[Any, Any]:
+    """Return the dict that has the keys of the function `cached`."""
+    dicts = [part for part in gc.get_referents(cached) if type(part) is dict]
+    # The results of a bounded cache come earlier, and the function's attributes come last.
+    return dicts[-2]
+
+
+def _results_in(cached: Any) -> list[Any]:
+    """Return the results of the function `cached` that a later step can look up again."""
+    table = _table_of(cached)
+    entries: Iterable[tuple[Any, Any]] = table.items()
+    if cached.cache_info().maxsize is not None:
+        # They start with the key, the result and the class of each link.
+        referents = [part for part in gc.get_referents(cached) if part is not _CACHE]
+        entries = zip(referents[: 3 * len(table) : 3], referents[1::3], strict=False)
+    return [result for key, result in entries if _is_lasting(key)]
+
+
+def _is_lasting(key: Any) -> bool:
+    """Return whether a copy of `key` is equal to it, unlike the `self` of a cached method."""
+    kind: Any = type(key)
+    if issubclass(kind, tuple):
+        return all(map(_is_lasting, key))
+    is_shared = issubclass(kind, enum.Enum) or not _holds_data(kind)
+    return is_shared or kind.__eq__ is not object.__eq__
 
 
 @lru_cache(maxsize=4096)

@@ -3,11 +3,15 @@
 With a copy, `self.state is STATES["idle"]` would be false after a step, and a write to `self.log`
 would miss the global list that it stands for. So the copies of the object hold the original:
 
-- always, if nothing seems to change that part;
+- always, if that part holds no mutable container and nothing seems to change it;
 - otherwise only if code can look it up again. A change is then an error, as for a named global.
 
-A part that code has registered, or whose attributes it assigns, is the object's own state. That is
-copied, and if code can look the original up, the verdict says so.
+A part that code has registered, or seems to change, is the object's own state. That is copied, and
+if code can look the original up, the verdict says so.
+
+A part that is compared by value is also copied if no code uses `is`, and the original would do
+harm: in a message, which must equal its copies; from a cache, whose content depends on earlier
+runs; and with a set, which follows the hash seed.
 
 All this stays beside the snapshot's tree, because traces and data folders hold that.
 """
@@ -16,13 +20,14 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Sequence
+from functools import cached_property, lru_cache
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.global_objects import Global, Way, global_objects
 from happysim.content.snapshots.interning import is_immutable
 from happysim.content.snapshots.named_code import named_code
-from happysim.content.snapshots.tree import Constant, Tree, address_of
+from happysim.content.snapshots.tree import FROZENSET, SET, Constant, Tree, address_of
 from happysim.content.snapshots.tree_builder import TreeBuilder, built
 from happysim.errors import DeterminismError
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c
@@ -64,7 +69,9 @@ class Division:
     """Decides on each global among the parts that `walk` has seen of the object `own`.
 
     `way` is the last in which code can look a global up later. If it is None, the object is a
-    value such as a message, which shares only the parts that nothing changes.
+    value such as a message, which shares only the parts that nothing changes. `uses_is` says
+    whether code depends on the identity of values. A message from an object of the class
+    `sender` shares only the parts that the code of that class can look up.
 
     Attributes:
         shared: The parts whose originals the copies hold.
@@ -74,12 +81,19 @@ class Division:
     shared: Sequence[Global] = ()
     copied = ""
 
-    def __init__(self, walk: TreeBuilder, own: Any, way: Way | None) -> None:
+    def __init__(
+        self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, sender: Any
+    ) -> None:
         self._walk = walk
-        self._globals = global_objects(*walk.definitions())
+        self._uses_is = uses_is
+        self._globals = global_objects(*walk.definitions(), sender)
         if self._globals is not None:
             self._methods = self._globals.methods
-            if held := walk.numbered_among(self._globals.current().objects):
+            held = walk.numbered_among(self._globals.current().objects)
+            if sender is not None:
+                # The message and its deep copy have one text, so they should be one message.
+                held = [found for found in held if found.way is not Way.MODULE]
+            if held:
                 self._divide(held, own, way)
 
     @property
@@ -101,22 +115,32 @@ class Division:
         for found in held:
             is_fixed = found.value is not own and self._is_fixed_part(found.value)
             if is_fixed and not found.is_registered:
-                self.shared.append(found)
-            elif is_fixed and type(found.value).__eq__ is not object.__eq__:  # type: ignore[comparison-overlap]
-                continue  # It comes from a cache of values.
+                is_plain = way is not None and not found.is_cached
+                if self._has_identity(found.value) or (is_plain and not _has_order(found.value)):
+                    self.shared.append(found)
+            elif is_fixed and _is_value(found.value):
+                continue  # It comes from a table of values.
             elif way is not None and found.way <= (Way.METHOD if found.is_registered else way):
                 changeable.append(found)
         for found in changeable:
-            if found.is_registered or found.value is own or self._is_assigned(found.value):
+            is_lost = found.is_registered and self._has_identity(found.value)
+            if is_lost or found.value is own or self._is_changed(found.value):
                 # The other globals may be the parts of this one.
                 self.copied = found.name
                 return
-        for found in changeable:
-            # Only the copy of a set iterates in the same order under every hash seed.
-            if not isinstance(found.value, set) or len(found.value) < 2:
-                self.shared.append(found)
-            elif self._is_written_through(found.value):
-                self.copied = found.name
+        self.shared += filter(self._needs_original, changeable)
+
+    def _has_identity(self, value: Any) -> bool:
+        return self._uses_is or not _is_value(value)
+
+    def _needs_original(self, found: Global) -> bool:
+        """Return whether to share `found`, which is mutable although no code seems to change it."""
+        if found.is_registered:
+            return False
+        if self._has_identity(found.value) and not isinstance(found.value, set):
+            return True
+        # A change that was not foreseen must not go unnoticed if the object can see it.
+        return found.way is not Way.MODULE and not _has_order(found.value)
 
     def _is_fixed_part(self, value: Any) -> bool:
         # A function or a class is a part only if it is local, and then it may have a state.
@@ -131,26 +155,61 @@ class Division:
             parts = [*value]
         elif base_in_c(kind) is not object:
             return is_immutable(kind)
-        elif self._is_assigned(value):
+        elif self._is_changed(value):
             return False
         else:
             parts = [*attributes_of(value).values()]
         return all(self._is_fixed(part, outer | {address_of(value)}) for part in parts)
 
-    def _is_assigned(self, value: Any) -> bool:
-        """Return whether a method assigns an attribute of `value`."""
+    def _is_changed(self, value: Any) -> bool:
+        """Return whether some code seems to change `value` in place."""
         kind: Any = type(value)
-        if issubclass(kind, _CODE) or is_immutable(kind):
+        if issubclass(kind, _CODE):
             return False
         if named_code(kind, False).assigns_itself:
             return True
-        names = attributes_of(value).keys()
-        return any(not code.assigned_of_others.isdisjoint(names) for code in self._methods)
+        if is_immutable(kind):
+            return False
+        holders = self._holders.get(address_of(value), ())
+        if any(not code.written.isdisjoint(holders) for code in self._methods):
+            return True
+        if isinstance(value, set):  # as by `self.votes |= others`
+            return any(not code.assigned_of_others.isdisjoint(holders) for code in self._methods)
+        names = {*attributes_of(value), *_defaults_of(kind)}
+        return (
+            self._globals is not None
+            and bool(names)
+            and not self._globals.assigned.isdisjoint(names)
+        )
 
-    def _is_written_through(self, value: set[Any]) -> bool:
-        """Return whether a method changes an attribute that holds the set `value`."""
-        holders = self._walk.numbered()
-        pairs = (pair for holder in holders for pair in attributes_of(holder).items())
-        names = [name for name, held in pairs if held is value]
-        changed = (code.written | code.assigned_of_others for code in self._methods)
-        return any(not attributes.isdisjoint(names) for attributes in changed)
+    @cached_property
+    def _holders(self) -> dict[int, list[str]]:
+        """The names of the attributes that hold each part, by its address."""
+        holders: dict[int, list[str]] = {}
+        for holder in self._walk.numbered():
+            for name, held in attributes_of(holder).items():
+                holders.setdefault(address_of(held), []).append(name)
+        return holders
+
+
+def _is_value(value: Any) -> bool:
+    kind: Any = type(value)
+    return kind.__eq__ is not object.__eq__
+
+
+@lru_cache(maxsize=4096)
+def _defaults_of(kind: type) -> frozenset[str]:
+    """Return the names of the class attributes and slots of `kind`."""
+    members = (pair for base in kind.__mro__ for pair in vars(base).items())
+    return frozenset(name for name, it in members if not (callable(it) or name.endswith("__")))
+
+
+def _has_order(value: Any) -> bool:
+    """Return whether `value` holds a set whose order may depend on the hash seed."""
+    waiting = [_content_of(value)]
+    while waiting:
+        if type(part := waiting.pop()) is tuple:
+            if part[0] in (SET, FROZENSET) and len(part) > 2:
+                return True
+            waiting += part
+    return False

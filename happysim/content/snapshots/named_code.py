@@ -5,21 +5,25 @@ These are guesses. `held_globals.py` uses them so that a wrong one gives an erro
 
 from __future__ import annotations
 
+import ast
 from collections.abc import Iterator
 from dis import Instruction, stack_effect
 from functools import cached_property, lru_cache
-from itertools import pairwise
+from itertools import chain, pairwise
 from types import FunctionType
 from typing import Any
 
 from happysim.content.snapshots.identity_use import TRUSTED, is_trusted, package_of
-from happysim.sandbox.cpython import instructions, nested_code
+from happysim.sandbox.cpython import instructions, names_in, nested_code
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.reachable_code import ReachableCode
+from happysim.sandbox.source_files import nodes_in, source_of
 
 # `__new__` is not among them, because it may return an object that exists already.
 _CONSTRUCTORS = ("__init__", "__post_init__", "__attrs_post_init__")
 _LOADS_NAME = ("LOAD_ATTR", "LOAD_METHOD", "LOAD_GLOBAL", "LOAD_DEREF")
+_ASSIGNS = ("STORE_ATTR", "DELETE_ATTR")
+_WRITING_FUNCTIONS = ("heappop", "heappush", "insort", "setattr")
 _WRITING_METHODS = frozenset(
     {
         "add",
@@ -32,6 +36,7 @@ _WRITING_METHODS = frozenset(
         "insert",
         "intersection_update",
         "pop",
+        "popleft",
         "remove",
         "setdefault",
         "symmetric_difference_update",
@@ -63,10 +68,14 @@ class NamedCode:
 
     @cached_property
     def assigns_itself(self) -> bool:
-        """Whether a method of the class assigns any attribute."""
+        """Whether a method of the class assigns an attribute of `self`, or caches one."""
+        members = (member for base in self._bases for member in vars(base).values())
+        if any(issubclass(type(member), cached_property) for member in members):
+            return True
         names = {base.__name__ for base in self._bases}
         return any(
-            next(_assignments(function), None)
+            "setattr" in names_in(function.__code__)
+            or any(_loads_self(holder) for holder, _ in _assignments(function))
             for function in self.functions
             if not names.isdisjoint(function.__code__.co_qualname.split("."))
         )
@@ -79,7 +88,7 @@ class NamedCode:
 
     @cached_property
     def written(self) -> frozenset[str]:
-        """The globals and attributes whose containers are changed in place."""
+        """The globals and attributes whose objects are changed in place."""
         codes = (code for function in self.functions for code in nested_code(function.__code__))
         return frozenset(name for code in codes for name in _written_in([*instructions(code)]))
 
@@ -87,11 +96,27 @@ class NamedCode:
 named_code = lru_cache(maxsize=4096)(NamedCode)
 
 
+def assigned_in(file: str) -> set[str]:
+    """Return the attributes that the functions in `file` assign, other than those of `self`.
+
+    This reads the source, because a field adopts its object before the later handlers exist.
+    """
+    nodes = nodes_in(source_of(file))
+    functions = [node for node in nodes if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)]
+    bodies = (ast.walk(function) for function in functions if function.name not in _CONSTRUCTORS)
+    return {
+        node.attr
+        for node in chain.from_iterable(bodies)
+        if isinstance(node, ast.Attribute) and not isinstance(node.ctx, ast.Load)
+        if getattr(node.value, "id", "") != "self"
+    }
+
+
 def _assignments(function: FunctionType) -> Iterator[tuple[Instruction, str]]:
     """Yield the instruction before each assignment to an attribute, and the attribute's name."""
     for code in nested_code(function.__code__):
         for step, following in pairwise(instructions(code)):
-            if following.opname in ("STORE_ATTR", "DELETE_ATTR"):
+            if following.opname in _ASSIGNS:
                 yield step, following.argval
 
 
@@ -102,23 +127,35 @@ def _loads_self(step: Instruction) -> bool:
 
 
 def _written_in(steps: list[Instruction]) -> Iterator[str]:
-    """Yield `name` for each `name.append(...)` and the like, and for each `name[key] = ...`."""
+    """Yield `name` for each `name.append(...)`, `name[key] = ...`, `name.x = ...` and the like."""
     for index, step in enumerate(steps):
-        if step.opname == "STORE_SUBSCR":
-            container = _before_operand(steps[:index])
-        elif step.opname in ("LOAD_ATTR", "LOAD_METHOD") and step.argval in _WRITING_METHODS:
-            container = steps[index - 1]
+        is_method = step.opname in ("LOAD_ATTR", "LOAD_METHOD") and step.argval in _WRITING_METHODS
+        if step.opname in ("STORE_SUBSCR", "DELETE_SUBSCR"):
+            end = _start_of_operand(steps, index)
+        elif is_method or step.opname in _ASSIGNS:
+            end = index
+        elif step.opname in _LOADS_NAME and step.argval in _WRITING_FUNCTIONS:
+            end = _end_of_argument(steps, index + 1)
         else:
             continue
-        if container is not None and container.opname in _LOADS_NAME:
-            yield container.argval
+        while end and steps[end - 1].opname == "BINARY_SUBSCR":
+            end = _start_of_operand(steps, end - 1)
+        if end and steps[end - 1].opname in _LOADS_NAME:
+            yield steps[end - 1].argval
 
 
-def _before_operand(steps: list[Instruction]) -> Instruction | None:
-    """Return the instruction before the expression with which `steps` end."""
+def _start_of_operand(steps: list[Instruction], end: int) -> int:
+    """Return the index at which the expression before the index `end` starts, or else 0."""
     depth = 0
-    for step in steps[::-1]:
-        if depth == 1:
-            return step
-        depth += stack_effect(step.opcode, step.arg)
-    return None
+    while end and depth != 1:
+        end -= 1
+        depth += stack_effect(steps[end].opcode, steps[end].arg)
+    return end
+
+
+def _end_of_argument(steps: list[Instruction], start: int) -> int:
+    """Return the index after the dotted name that is loaded from the index `start` on."""
+    end = start + (2 if steps[start].opname == "PUSH_NULL" else 1)
+    while end < len(steps) and steps[end].opname == "LOAD_ATTR":
+        end += 1
+    return end

@@ -58,7 +58,7 @@ class Snapshot:
         self._hash = hash(self._key)
 
     @classmethod
-    def of(
+    def of(  # noqa: PLR0913 - each keyword is one fact about the value
         cls,
         value: Any,
         history: Hashable = None,
@@ -68,6 +68,7 @@ class Snapshot:
         parts: list[Any] | None = None,
         interns: bool = True,
         way: Way | None = None,
+        sender: Any = None,
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
@@ -80,7 +81,7 @@ class Snapshot:
 
         An object whose own code goes on running has a `way`: the last in which that code can look
         up a global (see `held_globals.py`). If any code depends on identity, a copy of such an
-        object also shares tuples as `value` does.
+        object also shares tuples as `value` does. A message may have the class of its `sender`.
         """
         name = type(value).__name__
         own = value if is_own else None
@@ -103,7 +104,7 @@ class Snapshot:
             is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
             return cls(tree, uncopied, is_opaque, history, aliases=aliases)
 
-        division = Division(walk, own, way)
+        division = Division(walk, own, way, aliases is not None or not interns, sender)
         if aliases is not None:
             tree, aliases = with_aliases(value, tree, walk, division.tuples)
         shorter = tree

@@ -198,7 +198,9 @@ class Effects:
         """Send `message` to `to`, unless it is None."""
         if message is not None:
             to = to.copy() if type(to) in (list, set) else to
-            self.events.append(Sent(to, Foreign.of(message, "connect", self._sandbox.interns)))
+            sender = self.connection.construct if self.made is None else type(self.made)
+            sent = Foreign.of(message, "connect", self._sandbox.interns, sender)
+            self.events.append(Sent(to, sent))
 
 
 class _Running(threading.local):
