@@ -217,7 +217,9 @@ def _moved(frozen: Any, path: tuple[int, ...], by: float) -> Any:
             return frozen
         part = _moved(parts[at], path[1:], by)
         if type(frozen) is Snapshot:
-            return Snapshot(part, shared=frozen.shared)
+            # Its second tree has the same paths, except inside a global.
+            held = frozen.held and frozen.held._replace(tree=_moved(frozen.held.tree, path[1:], by))
+            return Snapshot(part, shared=frozen.shared, aliases=frozen.aliases, held=held)
         return (*frozen[:at], part, *frozen[at + 1 :])
     if (value := _value(frozen)) is None or not math.isfinite(by):
         return frozen

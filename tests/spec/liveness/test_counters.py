@@ -168,6 +168,30 @@ def test_a_jump_moves_the_counters_of_an_adopted_object():
     assert (tally.at - NOON, tally.left) == (timedelta(seconds=100), timedelta(seconds=3400))
 
 
+TOKENS = [object(), (1, 2)]
+
+
+class TokenTally:
+    def __init__(self):
+        self.token = TOKENS[0]
+        self.pair = TOKENS[1]
+        self.count = 0
+
+    def add(self):
+        self.count += 1
+
+    def has_originals(self):
+        return self.token is TOKENS[0] and self.pair is TOKENS[1]
+
+
+def test_a_jump_keeps_the_identity_of_the_parts_of_an_adopted_object():
+    class TokenAdopter(Adopter):
+        tally: TokenTally = adopt(TokenTally)
+
+    tally = jumped(run_of(TokenAdopter("n"), rounds=6), 94).world["n"].tally
+    assert (tally.count, tally.has_originals()) == (100, True)
+
+
 def test_a_jump_keeps_the_faults_that_remain():
     world = World.of(Ticker("a"), Ticker("b"), faults=Faults(crashes=2))
     start = jumped(continued(prefix_of(never(world), "crash b"), 6), 10)
