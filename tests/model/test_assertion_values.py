@@ -149,6 +149,12 @@ def counted():
     wanted = 0
     assert count() == wanted
 
+def formatted():
+    held = ["x"]
+    assert held == [
+        f"{held[0]}!",
+    ]
+
 def looked_up(value):
     assert value["key"] == 0
 
@@ -291,6 +297,10 @@ def test_the_comparison_of_a_mutable_object_does_not_run_again(functions):
 
 def test_a_property_shows_no_result_that_changes_with_each_evaluation(functions):
     assert explain(_error_of(functions["counted"])) == "assert count() == wanted, where wanted = 0"
+
+
+def test_an_f_string_keeps_its_quotes_which_each_python_would_choose_differently(functions):
+    assert 'assert held == [f"{held[0]}!"]' in exception_text(_error_of(functions["formatted"]))
 
 
 def test_only_the_address_of_an_object_is_left_out(functions):

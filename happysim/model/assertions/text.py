@@ -3,12 +3,14 @@
 An example is `assert len(leaders) <= 1, where len(leaders) = 2; leaders = ['a', 'b']`. The text is
 saved in traces, so it must not depend on whether pytest has rewritten the module, on addresses, or
 on the hash seed. Therefore the condition is evaluated again in the frame that failed, unless
-its values may have changed since; see `staleness.py`.
+its values may have changed since; see `staleness.py`. If it cannot be, pytest's values are added
+under pytest, and such a trace still replays as recorded under the command.
 """
 
 from __future__ import annotations
 
 import ast
+import copy
 import re
 from functools import lru_cache
 from itertools import islice
@@ -118,8 +120,10 @@ class _Assert:
         return f"assert {', '.join(map(self._source, parts))}"
 
     def _source(self, node: ast.expr) -> str:
+        if node.lineno == node.end_lineno:
+            return self._syntax.text(node)
         # Several lines may have comments and trailing commas.
-        return self._syntax.text(node) if node.lineno == node.end_lineno else ast.unparse(node)
+        return ast.unparse(_FStringsAsWritten(self._syntax).visit(copy.deepcopy(node)))
 
     def with_values(self, variables: dict[str, object], writer: ValueWriter) -> str | None:
         """Return the statement with its values, or None if it does not fail under `variables`."""
@@ -150,6 +154,16 @@ class _Assert:
         except Exception:  # Like the condition, it may work only inside its class.
             return None
         return message if isinstance(message, str) else writer.shown(message)
+
+
+class _FStringsAsWritten(ast.NodeTransformer):
+    """Replaces each f-string by its source, because `ast.unparse` quotes it by Python version."""
+
+    def __init__(self, syntax: Syntax) -> None:
+        self._syntax = syntax
+
+    def visit_JoinedStr(self, node: ast.JoinedStr) -> ast.Name:
+        return ast.Name(self._syntax.text(node))
 
 
 def _joined(statement: str, clauses: list[str]) -> str:
