@@ -6,7 +6,8 @@ from unittest import mock
 
 import pytest
 
-from happysim import Report, Unknown, World, always
+from happysim import Report, Unknown, World, always, external
+from happysim.errors import ExternalError
 from happysim.runner import long_check, runner, running_jobs
 from happysim.runner.long_check import LongCheck
 from happysim.runner.observer import Observer
@@ -324,3 +325,22 @@ def test_in_a_long_check_a_worker_gets_its_deadline_but_no_search_with_a_known_v
     rig.run()
     assert [call.args[0] for call in ahead.report.call_args_list] == [rig.queue[1:]]
     assert ahead.deadline == 160
+
+
+def test_a_search_whose_command_has_failed_gets_that_error_without_a_turn(monkeypatch):
+    error = ExternalError("the node has crashed", command=("server",))
+    turns = []
+
+    def take_turn(search, *_):
+        turns.append(search)
+        raise error
+
+    session = Session(monkeypatch, {"first": 1})
+    monkeypatch.setattr(runner, "take_turn", take_turn)
+    prop = always(lambda: World.of(external("n", ["server"])))(lambda world: True)
+    later = QueuedSearch(search_of(prop))
+    running = Runner(session)
+    running.run(session.queue)
+    running.try_first_steps(later)
+    assert later.error is error
+    assert len(turns) == 1

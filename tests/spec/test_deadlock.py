@@ -30,10 +30,12 @@ from happysim import (
     uniform,
 )
 from happysim.faults import Pause
+from happysim.kernel.switch import VARIABLE
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
 from properties.support.sizes import sized
+from tests.support.kernels import needs_native
 from tests.support.tables import combinations
 
 
@@ -236,6 +238,14 @@ def test_a_message_to_a_node_that_stays_down_is_named():
 def test_a_message_behind_a_partition_that_never_heals_is_named():
     cut = no_deadlock(alone, done=all_have_eaten, partitions=1, heals=0, splits=(("f",),))
     assert shrink(check(cut)).reason.endswith("never heals; Take() from p cannot reach f")
+
+
+@pytest.mark.parametrize("kernel", ["reference", pytest.param("native", marks=needs_native)])
+def test_a_partition_that_changes_no_node_is_a_deadlock_in_its_own_step(monkeypatch, kernel):
+    monkeypatch.setenv(VARIABLE, kernel)
+    cut = no_deadlock(alone, done=all_have_eaten, partitions=1, heals=0, splits=(("f",),))
+    schedule = check(cut, by=bfs()).schedule
+    assert [str(step) for step in schedule] == ["act p begin", "partition f | p g"]
 
 
 def test_waiting_for_a_restart_or_a_heal_is_not_a_deadlock():

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import sys
+import time
+from types import SimpleNamespace
+
 import pytest
 
 from happysim import (
@@ -318,3 +322,11 @@ def test_a_search_that_never_began_has_not_used_up_its_states():
     report = explore(prop.scenario, prop, by=state_sets(), within=lambda world: False, max_worlds=1)
     assert report[prop].unknown
     assert report.stopped == "done"
+
+
+def test_a_search_without_an_end_stops_at_its_time_limit(monkeypatch):
+    # Only the strategy's own clock is late, so the watchdog does not end the search.
+    late = SimpleNamespace(perf_counter=lambda: time.perf_counter() + 7200)
+    monkeypatch.setattr(sys.modules[type(BY).__module__], "time", late)
+    prop = stored(most=None)
+    assert explore(prop.scenario, prop, by=BY, seconds=3600, max_worlds=3000).stopped == "seconds"

@@ -2,6 +2,7 @@
 
 import logging
 import random
+import time
 
 from happysim import Node, World, action, always, check, program, show, simulated
 from happysim.sans_io import connect
@@ -74,3 +75,16 @@ def test_a_program_s_draws_have_their_values_and_lines():
         "start, choosing 7 at `tries = random.randint(5, 7)`, "
         "15.0 at `delay = random.uniform(10, 20)`\n"
     ) in show(run, width=200)
+
+
+async def gamble_after_other_calls():
+    time.time()
+    first = random.randint(5, 7)
+    random.seed(1)
+    second = random.randint(5, 7)
+    assert first + second == 0
+
+
+def test_a_clock_reading_and_a_draw_from_a_given_seed_are_not_choices():
+    run = follow(World.of(program("p", gamble_after_other_calls)), ["fire p next choosing 2"])
+    assert "start, choosing 7 at `first = random.randint(5, 7)`\n" in show(run, width=200)
