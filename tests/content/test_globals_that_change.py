@@ -8,7 +8,7 @@ from functools import cache, cached_property, lru_cache
 import pytest
 
 from happysim import Faults, Node, World, action, adopt, always, bfs, check
-from happysim.content.snapshots import global_objects
+from happysim.content.snapshots import foreseen_changes, global_objects, held_globals
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.sans_io import connect
 from tests.content.test_held_globals import world_of
@@ -204,6 +204,15 @@ def in_heap(server):
     return entry
 
 
+LAST = None
+
+
+def as_last(server):
+    global LAST  # noqa: PLW0603
+    LAST = Entry(server.index)
+    return LAST
+
+
 class Timer:
     running = []
 
@@ -218,6 +227,7 @@ MAKERS = {
     "a cached method": address_of,
     "a dict of results": from_memo,
     "a heap": in_heap,
+    "a variable": as_last,
     "a list that is added to": Timer,
 }
 
@@ -243,6 +253,46 @@ def test_a_growing_cache_does_not_have_the_module_read_again(monkeypatch):
     monkeypatch.setattr(global_objects, "names_near", None)
     log.grow()
     assert "index=1" in repr(log)
+
+
+class Phase:
+    def __init__(self, index):
+        self.index = index
+
+
+GRAPH = [Phase(index) for index in range(6)]
+for phase in GRAPH:
+    vars(phase).update(following=tuple(GRAPH))
+del phase
+
+
+def counting(monkeypatch, module, name):
+    calls = []
+    function = getattr(module, name)
+    monkeypatch.setattr(module, name, lambda it: calls.append(None) or function(it))
+    return calls
+
+
+def test_a_graph_of_globals_is_not_walked_along_every_path(monkeypatch):
+    calls = counting(monkeypatch, foreseen_changes, "attributes_of")
+    assert Snapshot.of([GRAPH[0]]).copy()[0] is GRAPH[0]
+    assert len(calls) < 4 * len(GRAPH) ** 2
+
+
+ROUTES = {index: [index] for index in range(50)}
+
+
+def test_the_parts_of_a_table_are_not_compared_one_by_one(monkeypatch):
+    class Router:
+        def __init__(self):
+            self.routes = ROUTES
+
+        def is_intact(self):
+            return self.routes is ROUTES
+
+    calls = counting(monkeypatch, held_globals, "_content_of")
+    assert adopt(Router).is_intact()
+    assert len(calls) < 10
 
 
 @dataclass(frozen=True)

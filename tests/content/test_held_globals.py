@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import pytest
 
-from happysim import DeterminismError, World, adopt, always, bfs, check, simulated
+from happysim import DeterminismError, ProtocolError, World, adopt, always, bfs, check, simulated
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.sans_io import connect
 
@@ -241,6 +241,20 @@ def test_a_message_holds_the_original_too(kind):
     assert "it has arrived" in verdict.reason
 
 
+def test_messages_that_differ_only_in_identity_get_an_error_with_the_remedy():
+    class Server:
+        def __init__(self, name, peers):
+            self.peers = peers
+            self.outbox = []
+
+        def work(self):
+            self.outbox += [(self.peers[0], role) for role in ROLES]
+
+    node = connect(Server, receive=lambda it, role: None, outbox="outbox", timeouts=["work"])
+    with pytest.raises(ProtocolError, match="object from `ROLES` a global name"):
+        check(always(lambda: World.of(node("a"), node("b")))(lambda world: True))
+
+
 PEERS = ["a", "b", "c"]
 PEER_SET = {"a", "b", "c", "d", "e", "f"}
 
@@ -274,10 +288,16 @@ def writer_of(log, write):
     return type("Writer", (Server,), {"write": write})
 
 
-def test_a_write_to_a_list_that_a_method_reads_from_its_global_gets_a_warning():
-    def write(self):
-        self.log[:] = ["entry"]
+def assign_slice(self):
+    self.log[:] = ["entry"]
 
+
+def add_in_place(self):
+    self.log += ["entry"][len(self.log) :]
+
+
+@pytest.mark.parametrize("write", [assign_slice, add_in_place, lambda self: self.log.sort()])
+def test_a_write_to_a_list_that_a_method_reads_from_its_global_gets_a_warning(write):
     verdict = check(never_sees(world_of(writer_of([], write), "write", "look"), 1))
     assert "its own copy of an object in `log`" in warnings_of(verdict)
 

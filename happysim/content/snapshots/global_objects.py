@@ -102,6 +102,7 @@ class GlobalObjects:
         self._code = {Way.METHOD: self.methods, Way.CONSTRUCTOR: whole}
         changed = (code.written | code.assigned_of_others for code in whole)
         self._written = frozenset(name for names in changed for name in names)
+        self._rebound = frozenset(name for code in whole for name in code.rebound)
         self._read_modules()
 
     @cached_property
@@ -146,7 +147,7 @@ class GlobalObjects:
     def _roots(self) -> Iterator[Global]:
         for way, codes in self._code.items():
             for space, name in _variables(codes):
-                yield Global(space[name], name, way)
+                yield Global(space[name], name, way, is_registered=name in self._rebound)
             yield from self._values[way]
 
 
@@ -214,7 +215,7 @@ class Walk:
             if type(value) is _CACHE and (root.way is Way.MODULE or _has_evicted(value)):
                 continue
             self.objects[address_of(value)] = found
-            parts = _parts_of(value)
+            parts = parts_of(value)
             if value is root.value and type(value) is FunctionType:
                 # It is code, whose variables are roots if it counts.
                 parts = [pair for pair in vars(value).items() if not pair[0].endswith("__")]
@@ -237,7 +238,7 @@ class Walk:
             self._watched_count += size + 1
 
 
-def _parts_of(value: Any) -> list[tuple[str, Any]]:
+def parts_of(value: Any) -> list[tuple[str, Any]]:
     """Return the objects that `value` holds, each with the name of its attribute or with ""."""
     kind: type = type(value)
     if kind is FunctionType:

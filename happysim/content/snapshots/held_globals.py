@@ -18,47 +18,43 @@ All this stays beside the snapshot's tree, because traces and data folders hold 
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Sequence
-from functools import cached_property, lru_cache
-from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
-from happysim.content.snapshots.global_objects import Global, Way, global_objects
-from happysim.content.snapshots.interning import is_immutable
-from happysim.content.snapshots.named_code import named_code
-from happysim.content.snapshots.tree import FROZENSET, SET, Constant, Tree, address_of
+from happysim.content.snapshots.foreseen_changes import ForeseenChanges
+from happysim.content.snapshots.global_objects import Global, Way, global_objects, parts_of
+from happysim.content.snapshots.tree import Constant, Tree, address_of
 from happysim.content.snapshots.tree_builder import TreeBuilder, built
 from happysim.errors import DeterminismError
-from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c
-
-_CODE = (type, FunctionType, BuiltinFunctionType, ModuleType, enum.Enum)
+from happysim.sandbox.cpython import ATOMS
 
 
 class HeldGlobals(NamedTuple):
     """The `originals` that each copy of a snapshot holds.
 
     Attributes:
-        contents: Their trees, from the time of the snapshot.
+        content: The tree of their list, from the time of the snapshot.
         tree: The tree of the object, in which the originals have the first numbers.
         copied: See `Division`.
     """
 
     originals: tuple[Constant, ...]
-    contents: tuple[Tree, ...]
+    content: Tree
     tree: Tree
     copied: str
 
     def unchanged(self) -> list[Any]:
         """Return the originals. Raises `DeterminismError` if one has changed since the snapshot."""
-        for original, content in zip(self.originals, self.contents, strict=True):
-            if _content_of(original.value) != content:
-                raise DeterminismError(
-                    f"an adopted object holds a {type(original.value).__name__} from the global "
-                    f"`{original.name}`, which has changed, but all states share it; give the "
-                    "object its own copy"
-                )
-        return [original.value for original in self.originals]
+        values = [original.value for original in self.originals]
+        if (content := _content_of(values)) == self.content:
+            return values
+        trees = zip(self.originals, content[1:], self.content[1:], strict=True)
+        changed = next(original for original, now, before in trees if now != before)
+        raise DeterminismError(
+            f"an adopted object holds a {type(changed.value).__name__} from the global "
+            f"`{changed.name}`, which has changed, but all states share it; give the object its "
+            "own copy"
+        )
 
 
 def _content_of(original: Any) -> Tree:
@@ -88,12 +84,12 @@ class Division:
         self._uses_is = uses_is
         self._globals = global_objects(*walk.definitions(), sender)
         if self._globals is not None:
-            self._methods = self._globals.methods
             held = walk.numbered_among(self._globals.current().objects)
             if sender is not None:
                 # The message and its deep copy have one text, so they should be one message.
                 held = [found for found in held if found.way is not Way.MODULE]
             if held:
+                self._changes = ForeseenChanges(self._globals, walk.numbered())
                 self._divide(held, own, way)
 
     @property
@@ -106,25 +102,26 @@ class Division:
         if not (self.shared or self.copied):
             return None
         originals = tuple(Constant(found.value, found.name) for found in self.shared)
-        contents = tuple(_content_of(found.value) for found in self.shared)
-        return HeldGlobals(originals, contents, tree, self.copied)
+        content = _content_of([found.value for found in self.shared])
+        return HeldGlobals(originals, content, tree, self.copied)
 
     def _divide(self, held: list[Global], own: Any, way: Way | None) -> None:
         self.shared = []
         changeable = []
         for found in held:
-            is_fixed = found.value is not own and self._is_fixed_part(found.value)
+            value = found.value
+            is_fixed = value is not own and self._changes.is_fixed(value)
             if is_fixed and not found.is_registered:
                 is_plain = way is not None and not found.is_cached
-                if self._has_identity(found.value) or (is_plain and not _has_order(found.value)):
+                if self._has_identity(value) or (is_plain and not _has_order(value)):
                     self.shared.append(found)
-            elif is_fixed and _is_value(found.value):
+            elif is_fixed and _is_value(value):
                 continue  # It comes from a table of values.
             elif way is not None and found.way <= (Way.METHOD if found.is_registered else way):
                 changeable.append(found)
         for found in changeable:
             is_lost = found.is_registered and self._has_identity(found.value)
-            if is_lost or found.value is own or self._is_changed(found.value):
+            if is_lost or found.value is own or self._changes.is_changed(found.value):
                 # The other globals may be the parts of this one.
                 self.copied = found.name
                 return
@@ -142,74 +139,22 @@ class Division:
         # A change that was not foreseen must not go unnoticed if the object can see it.
         return found.way is not Way.MODULE and not _has_order(found.value)
 
-    def _is_fixed_part(self, value: Any) -> bool:
-        # A function or a class is a part only if it is local, and then it may have a state.
-        return not issubclass(type(value), _CODE) and self._is_fixed(value, frozenset())
-
-    def _is_fixed(self, value: Any, outer: frozenset[int]) -> bool:
-        """Return whether `value` is immutable, or an object of such parts that nothing assigns."""
-        kind: Any = type(value)
-        if kind in ATOMS or issubclass(kind, _CODE) or address_of(value) in outer:
-            return True
-        if issubclass(kind, tuple | frozenset):
-            parts = [*value]
-        elif base_in_c(kind) is not object:
-            return is_immutable(kind)
-        elif self._is_changed(value):
-            return False
-        else:
-            parts = [*attributes_of(value).values()]
-        return all(self._is_fixed(part, outer | {address_of(value)}) for part in parts)
-
-    def _is_changed(self, value: Any) -> bool:
-        """Return whether some code seems to change `value` in place."""
-        kind: Any = type(value)
-        if issubclass(kind, _CODE):
-            return False
-        if named_code(kind, False).assigns_itself:
-            return True
-        if is_immutable(kind):
-            return False
-        holders = self._holders.get(address_of(value), ())
-        if any(not code.written.isdisjoint(holders) for code in self._methods):
-            return True
-        if isinstance(value, set):  # as by `self.votes |= others`
-            return any(not code.assigned_of_others.isdisjoint(holders) for code in self._methods)
-        names = {*attributes_of(value), *_defaults_of(kind)}
-        return (
-            self._globals is not None
-            and bool(names)
-            and not self._globals.assigned.isdisjoint(names)
-        )
-
-    @cached_property
-    def _holders(self) -> dict[int, list[str]]:
-        """The names of the attributes that hold each part, by its address."""
-        holders: dict[int, list[str]] = {}
-        for holder in self._walk.numbered():
-            for name, held in attributes_of(holder).items():
-                holders.setdefault(address_of(held), []).append(name)
-        return holders
-
 
 def _is_value(value: Any) -> bool:
     kind: Any = type(value)
     return kind.__eq__ is not object.__eq__
 
 
-@lru_cache(maxsize=4096)
-def _defaults_of(kind: type) -> frozenset[str]:
-    """Return the names of the class attributes and slots of `kind`."""
-    members = (pair for base in kind.__mro__ for pair in vars(base).items())
-    return frozenset(name for name, it in members if not (callable(it) or name.endswith("__")))
-
-
 def _has_order(value: Any) -> bool:
     """Return whether `value` holds a set whose order may depend on the hash seed."""
-    waiting = [_content_of(value)]
+    seen = set()
+    waiting = [value]
     while waiting:
-        if type(part := waiting.pop()) is tuple:
-            if part[0] in (SET, FROZENSET) and len(part) > 2:
-                return True
-            waiting += part
+        part = waiting.pop()
+        if type(part) in ATOMS or address_of(part) in seen:
+            continue
+        seen.add(address_of(part))
+        if issubclass(type(part), set | frozenset) and len(part) > 1:
+            return True
+        waiting += (inner for _, inner in parts_of(part))
     return False

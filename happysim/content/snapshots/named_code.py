@@ -36,9 +36,12 @@ _WRITING_METHODS = frozenset(
         "insert",
         "intersection_update",
         "pop",
+        "popitem",
         "popleft",
         "remove",
+        "reverse",
         "setdefault",
+        "sort",
         "symmetric_difference_update",
         "update",
     }
@@ -85,6 +88,13 @@ class NamedCode:
         """The attributes that are assigned other than by `self.name = ...`."""
         assignments = (found for function in self.functions for found in _assignments(function))
         return frozenset(name for holder, name in assignments if not _loads_self(holder))
+
+    @cached_property
+    def rebound(self) -> frozenset[str]:
+        """The globals that are assigned."""
+        codes = (code for function in self.functions for code in nested_code(function.__code__))
+        steps = chain.from_iterable(map(instructions, codes))
+        return frozenset(step.argval for step in steps if step.opname == "STORE_GLOBAL")
 
     @cached_property
     def written(self) -> frozenset[str]:

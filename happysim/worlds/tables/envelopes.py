@@ -7,6 +7,7 @@ from typing import Any
 
 from happysim.content.codec import field_names
 from happysim.content.freeze import Frozen
+from happysim.content.snapshots.snapshot import snapshots_in
 from happysim.errors import ProtocolError
 from happysim.model.network import Stamp
 from happysim.model.script import Operation
@@ -33,6 +34,14 @@ def _same_requests(received: Sequence[Iterable[type]]) -> dict[tuple[int, Any], 
                 if first is not message:
                     found[target, message] = first
     return found
+
+
+def _remedy(*messages: Frozen) -> str:
+    """Return how to give different texts to `messages`, which have the same one."""
+    for snapshot in snapshots_in(messages):
+        if snapshot.held and snapshot.held.originals:
+            return f"give each object from `{snapshot.held.originals[0].name}` a global name"
+    return "give the two classes different names"
 
 
 class Envelopes(Numbering):
@@ -70,11 +79,10 @@ class Envelopes(Numbering):
         if known is None:
             number = self.number(_new(Envelope, (source, target, message, operation, text, None)))
             self.rank[number] = self._queue_key(source, message, FIRST), text
-            if self._by_text.setdefault((source, target, text), number) != number:
-                raise ProtocolError(
-                    f"two different messages are both written as {text}; give the two classes "
-                    "different names"
-                )
+            first = self._by_text.setdefault((source, target, text), number)
+            if first != number:
+                remedy = _remedy(self.values[first].message, message)
+                raise ProtocolError(f"two different messages are both written as {text}; {remedy}")
             # Cache it last, so that a call that failed or was interrupted is repeated.
             known = self._sent[source, target, what] = number
         return known
