@@ -229,7 +229,8 @@ def _as_saved(run: _SavedRun, replayed: Replayed) -> ReplayedRun | None:
 def _is_older_than_code(path: Path) -> bool:
     """Return whether a loaded module of the user was edited after the file at `path`."""
     modules = [Path(file_of(name)) for name in list(sys.modules) if is_users(name)]
-    return newest_first([path, *modules])[:1] != [path]
+    files = filter(Path.is_file, modules)  # A module may be inside a zip file.
+    return newest_first([path, *files])[:1] != [path]
 
 
 def _meant_to_pass(search: Search) -> list[Property]:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import sys
 import time
+from types import ModuleType
 
 import pytest
 
@@ -164,6 +166,17 @@ def test_a_failure_whose_states_an_edit_has_changed_gets_a_new_trace(run, pytest
     run(checks, 2, in_handler="self.count = float(self.count)")
     (second,) = {*pytester.path.rglob("*.trace")} - {first}
     assert "count = 5.0" in second.read_text()
+
+
+def test_a_module_from_a_zip_file_does_not_count_as_an_edit(tmp_path, monkeypatch):
+    archive = tmp_path / "library.zip"
+    archive.touch()
+    module = ModuleType("zipped")
+    module.__file__ = str(archive / "zipped.py")
+    monkeypatch.setitem(sys.modules, "zipped", module)
+    later = time.time() + 3600
+    os.utime(archive, (later, later))
+    assert not saved_violations._is_older_than_code(archive)
 
 
 def test_a_replayed_failure_that_shrinks_keeps_its_first_trace(run, pytester):
