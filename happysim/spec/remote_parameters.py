@@ -1,11 +1,13 @@
 """Binds the parameters of a remote method to the fields of a built-in operation.
 
 Names come first: `put(value, key)` is `Put(key, value)`. If they say nothing, or contradict each
-other, the parameters are taken in order.
+other, the parameters are taken in order. A wrong guess would accuse a correct design, so a name
+counts only if it has no other common meaning.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import MISSING, fields
 from functools import lru_cache
@@ -17,12 +19,14 @@ from happysim.spec.objects import Cas, PutIf
 from happysim.spec.queue_and_lock import Acquire, Enqueue, Release
 
 _KEYS = ("key", "k")
-_VALUES = ("value", "val", "v", "item", "element", "data", "payload")
-# Of a compare-and-swap, by the first word of a name. There `value` may mean either one.
-_EXPECTED = ("expect", "expected", "old", "prev", "previous", "current", "compare", "comparand")
+_VALUES = ("value", "val", "data", "payload")
+# These are values in a queue. In a map they may be keys, as in `put(item, count)`.
+_ITEMS = (*_VALUES, "item", "element")
+# Of a compare-and-swap, by the first word of a name. There `value` and `current` may mean either.
+_EXPECTED = ("expect", "expected", "old", "prev", "previous", "compare", "comparand")
 _UPDATES = ("update", "updated", "new", "desired", "replacement")
-# A lock's parameter with such a first word says who takes it, and not which lock that is.
-_HOLDERS = ("owner", "holder", "client", "caller", "requester", "who")
+# A lock's parameter with such a name says who takes it, and not which lock that is.
+_HOLDER = re.compile(r"(owner|holder|client|caller|requester|session|who)(_id|_name|_token)?")
 # The methods whose only parameter is a key.
 _TAKE_KEY = ("get", "read", "delete", "dequeue")
 
@@ -36,7 +40,7 @@ def bound_parameters(request: type, operation: type) -> tuple[tuple[str, str], .
     names = field_names(request)
     if not len(required_fields(operation)) <= len(names) <= len(field_names(operation)):
         return None
-    if operation in (Acquire, Release) and names and _first_word(names[0]) in _HOLDERS:
+    if operation in (Acquire, Release) and names and _HOLDER.fullmatch(names[0]):
         return ()
     in_order = field_names(operation)[: len(names)]
     if operation is Enqueue and names[-1] != "key":
@@ -62,13 +66,16 @@ def _key_parameter(request: Any) -> str | None:
     siblings: list[Any] = [getattr(request.happysim_owner, name, None) for name in _TAKE_KEY]
     requests = (it for it in siblings if getattr(it, "happysim_is_request", False))
     keys = [own[0] for own in map(field_names, requests) if len(own) == 1]
-    return next((key for key in keys or _KEYS if key in names), None)
+    if set(keys).issubset(_KEYS):
+        keys += _KEYS
+    return next((key for key in keys if key in names), None)
 
 
 def _meaning(name: str, operation: type) -> str | None:
     """Return the field of `operation`, other than its key, that a parameter's `name` means."""
     if operation not in (Cas, PutIf):
-        return "value" if name.lower() in _VALUES else None
+        values = _ITEMS if operation is Enqueue else _VALUES
+        return "value" if name.lower() in values else None
     if _first_word(name) in _EXPECTED:
         return "expect"
     return "update" if _first_word(name) in _UPDATES else None

@@ -35,7 +35,8 @@ def operation_of(model, *signatures):
     [
         (KeyValue(), ["put(value, key)"], Put("key", "value")),
         (KeyValue(), ["set(*, v, k)"], Put("k", "v")),
-        (KeyValue(), ["append(item, topic)"], Append("topic", "item")),
+        (KeyValue(), ["put(v, k)", "get(key)"], Put("k", "v")),
+        (KeyValue(), ["append(data, topic)"], Append("topic", "data")),
         (KeyValue(), ["put(blob, digest)", "get(digest)"], Put("digest", "blob")),
         (KeyValue(), ["put_if(key, value, expected)"], PutIf("key", "expected", "value")),
         (KeyValue(), ["cas(old, new, key)"], PutIf("key", "old", "new")),
@@ -43,6 +44,8 @@ def operation_of(model, *signatures):
         (Queue(), ["enqueue(item, queue)"], Enqueue("item", "queue")),
         (Queue(), ["put(job, topic)", "get(topic)"], Enqueue("job", "topic")),
         (Lock(), ["acquire(owner)"], Acquire()),
+        (Lock(), ["acquire(client_id)"], Acquire()),
+        (Lock(), ["acquire(session)"], Acquire()),
     ],
 )
 def test_names_come_before_positions(model, signatures, operation):
@@ -57,11 +60,16 @@ def test_names_come_before_positions(model, signatures, operation):
         (KeyValue(), ["put(user, key)", "get(name)"], Put("user", "key")),
         (KeyValue(), ["put(item, count)", "get(item)"], Put("item", "count")),
         (KeyValue(), ["put(item, value)"], Put("item", "value")),
+        (KeyValue(), ["put(item, count)", "get(sku)"], Put("item", "count")),
+        (KeyValue(), ["put(element, weight)"], Put("element", "weight")),
+        (KeyValue(), ["put(v, color)", "get(vertex)"], Put("v", "color")),
         (CasRegister(), ["cas(value, other)"], Cas("value", "other")),
+        (CasRegister(), ["cas(last, current)"], Cas("last", "current")),
         (Queue(), ["enqueue(queue, job)"], Enqueue("job", "queue")),
         (Queue(), ["enqueue(job, key)"], Enqueue("job", "key")),
         (Queue(), ["enqueue(key)"], Enqueue("key")),
         (Lock(), ["acquire(name)"], Acquire("name")),
+        (Lock(), ["acquire(client_file)"], Acquire("client_file")),
     ],
 )
 def test_positions_count_if_the_names_do_not_say_otherwise(model, signatures, operation):
