@@ -2,6 +2,7 @@
 
 import weakref
 from collections import ChainMap
+from copy import deepcopy
 from dataclasses import dataclass
 from functools import cache, lru_cache
 from types import SimpleNamespace
@@ -9,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from happysim import DeterminismError, ProtocolError, World, adopt, always, bfs, check, simulated
+from happysim import DeterminismError, World, adopt, always, bfs, check, simulated
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.sans_io import connect
 
@@ -241,18 +242,21 @@ def test_a_message_holds_the_original_too(kind):
     assert "it has arrived" in verdict.reason
 
 
-def test_messages_that_differ_only_in_identity_get_an_error_with_the_remedy():
+@pytest.mark.parametrize("other", [lambda: ROLES[1], lambda: deepcopy(ROLES[0])])
+def test_messages_that_differ_only_in_identity_count_as_one_with_a_warning(other):
     class Server:
         def __init__(self, name, peers):
             self.peers = peers
             self.outbox = []
 
         def work(self):
-            self.outbox += [(self.peers[0], role) for role in ROLES]
+            self.outbox += [(peer, role) for peer in self.peers for role in (ROLES[0], other())]
+            self.peers = []
 
     node = connect(Server, receive=lambda it, role: None, outbox="outbox", timeouts=["work"])
-    with pytest.raises(ProtocolError, match="object from `ROLES` a global name"):
-        check(always(lambda: World.of(node("a"), node("b")))(lambda world: True))
+    verdict = check(always(lambda: World.of(node("a"), node("b")))(lambda world: True))
+    assert verdict.exhaustive
+    assert "identity of an object in `ROLES`" in warnings_of(verdict)
 
 
 PEERS = ["a", "b", "c"]

@@ -7,9 +7,10 @@ from typing import Any
 
 from happysim.content.codec import field_names
 from happysim.content.freeze import Frozen
-from happysim.content.snapshots.snapshot import snapshots_in
+from happysim.content.snapshots.snapshot import are_equal_but_for_copying, snapshots_in
 from happysim.errors import ProtocolError
 from happysim.model.network import Stamp
+from happysim.model.note import MAY_ACCUSE, Note, unexplored
 from happysim.model.script import Operation
 from happysim.model.tcp.connections import FIRST
 from happysim.model.tcp.notices import queue_number
@@ -36,18 +37,29 @@ def _same_requests(received: Sequence[Iterable[type]]) -> dict[tuple[int, Any], 
     return found
 
 
-def _remedy(*messages: Frozen) -> str:
-    """Return how to give different texts to `messages`, which have the same one."""
-    for snapshot in snapshots_in(messages):
-        if snapshot.held and snapshot.held.originals:
-            return f"give each object from `{snapshot.held.originals[0].name}` a global name"
-    return "give the two classes different names"
+def _merge_warning(first: Frozen, second: Frozen, text: str) -> Note:
+    """Return the warning that two messages count as one, because a step has only their `text`.
+
+    Raises `ProtocolError` if they differ in more than which of their parts are globals.
+    """
+    held = (snapshot.held for snapshot in snapshots_in((first, second)) if snapshot.held)
+    names = [original.name for globals_of in held for original in globals_of.originals]
+    if not (names and are_equal_but_for_copying(first, second)):
+        raise ProtocolError(
+            f"two different messages are both written as {text}; give the two classes different "
+            "names"
+        )
+    return unexplored(
+        f"messages that differ only in the identity of an object in `{min(names)}` counted as "
+        "one; give its class an __eq__, or each such object a global name",
+        detail=MAY_ACCUSE,
+    )
 
 
 class Envelopes(Numbering):
     """The numbering of all messages sent in the worlds of one `Tables`."""
 
-    __slots__ = ("_by_text", "_messages", "_same_requests", "_sent", "_slots", "rank")
+    __slots__ = ("_by_text", "_messages", "_same_requests", "_sent", "_slots", "assumed", "rank")
 
     def __init__(self, slots: int = 0, received: Sequence[Iterable[type]] = ()) -> None:
         """Start without messages. On `tcp()`, `slots` is the number of processes.
@@ -56,6 +68,7 @@ class Envelopes(Numbering):
         """
         super().__init__()
         self._slots = slots
+        self.assumed: set[Note] = set()
         self._same_requests = _same_requests(received)
         # The sort key of each envelope in an inbox: the key of its queue, and a text.
         self.rank: dict[int, tuple[int, str]] = {}
@@ -77,12 +90,14 @@ class Envelopes(Numbering):
         what, text = self._message(message, operation)
         known = self._sent.get((source, target, what))
         if known is None:
-            number = self.number(_new(Envelope, (source, target, message, operation, text, None)))
-            self.rank[number] = self._queue_key(source, message, FIRST), text
-            first = self._by_text.setdefault((source, target, text), number)
-            if first != number:
-                remedy = _remedy(self.values[first].message, message)
-                raise ProtocolError(f"two different messages are both written as {text}; {remedy}")
+            envelope = _new(Envelope, (source, target, message, operation, text, None))
+            number = self._by_text.get((source, target, text))
+            if number is None:
+                number = self.number(envelope)
+                self.rank[number] = self._queue_key(source, message, FIRST), text
+                self._by_text[source, target, text] = number
+            elif self.values[number] != envelope:
+                self.assumed.add(_merge_warning(self.values[number].message, message, text))
             # Cache it last, so that a call that failed or was interrupted is repeated.
             known = self._sent[source, target, what] = number
         return known

@@ -173,6 +173,7 @@ class LocalSteps:
         """The assumptions, for a verdict, of the node classes and the objects they adopt."""
         texts = {text for node in self.nodes for text in node.assumed}
         texts.update(text for process in self.processes for text in process.site.assumed)
+        texts.update(self.envelopes.assumed)
         kinds = [version.kind for node in self.nodes for version in (node, *node.upgrades)]
         return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(texts))
 
