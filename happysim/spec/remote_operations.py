@@ -127,6 +127,8 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     operation = as_operation(call.operation, model)
     if operation is call.operation:
         return call
+    if isinstance(operation, Acquire):
+        _reject_callers_name(call, operation)
     result = call.result
     if isinstance(result, NoResult):
         return Call(call.client, operation, call.after, call.done, result)
@@ -143,6 +145,17 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
             )
         result = None
     return Call(call.client, operation, call.after, call.done, result)
+
+
+def _reject_callers_name(call: Call, operation: Acquire) -> None:
+    """Raise `UnknownOperation` if the key of `operation` may well be the lock's holder."""
+    parameters = list(vars(call.operation))
+    if operation.key == call.client and parameters != ["key"]:
+        raise UnknownOperation(
+            f"{call.client} passes its own name to {type(call.operation).__name__}"
+            f"({parameters[0]}); name that parameter `owner` if it says who takes the lock, "
+            "or `key` if it says which lock that is"
+        )
 
 
 def _means_no_value(refusal: Rejected, operation: Any) -> bool:

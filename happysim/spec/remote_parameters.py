@@ -21,12 +21,12 @@ from happysim.spec.queue_and_lock import Acquire, Enqueue, Release
 _KEYS = ("key", "k")
 _VALUES = ("value", "val", "data", "payload")
 # These are values in a queue. In a map they may be keys, as in `put(item, count)`.
-_ITEMS = (*_VALUES, "item", "element")
+_ITEMS = (*_VALUES, "item", "element", "job", "task", "message")
 # Of a compare-and-swap, by the first word of a name. There `value` and `current` may mean either.
 _EXPECTED = ("expect", "expected", "old", "prev", "previous", "compare", "comparand")
 _UPDATES = ("update", "updated", "new", "desired", "replacement")
 # A lock's parameter with such a name says who takes it, and not which lock that is.
-_HOLDER = re.compile(r"(owner|holder|client|caller|requester|session|who)(_id|_name|_token)?")
+_HOLDER = re.compile(r"(owner|holder|client|caller|requester|session|token|who)(_id|_name)?")
 # The methods whose only parameter is a key.
 _TAKE_KEY = ("get", "read", "delete", "dequeue")
 

@@ -2,7 +2,17 @@
 
 import pytest
 
-from happysim import Node, Script, World, call, check, consistent, linearizable, remote
+from happysim import (
+    Node,
+    PropertyError,
+    Script,
+    World,
+    call,
+    check,
+    consistent,
+    linearizable,
+    remote,
+)
 from happysim.objects import (
     Acquire,
     Append,
@@ -43,6 +53,7 @@ def operation_of(model, *signatures):
         (CasRegister(), ["cas(new_value, old_value)"], Cas("old_value", "new_value")),
         (Queue(), ["enqueue(item, queue)"], Enqueue("item", "queue")),
         (Queue(), ["put(job, topic)", "get(topic)"], Enqueue("job", "topic")),
+        (Queue(), ["enqueue(job, queue)", "dequeue(name)"], Enqueue("job", "queue")),
         (Lock(), ["acquire(owner)"], Acquire()),
         (Lock(), ["acquire(client_id)"], Acquire()),
         (Lock(), ["acquire(session)"], Acquire()),
@@ -110,3 +121,31 @@ def test_only_a_stale_read_of_such_a_store_fails(source, is_script):
 
     assert check(linearizable(stores, KeyValue())).holds == (source == "a")
     assert check(consistent(stores, KeyValue(), "sequential")).holds == (source == "a")
+
+
+class OneLock(Node):
+    is_held: bool = False
+
+    @remote
+    def acquire(self, host, name):
+        was_free = not self.is_held
+        self.is_held = True
+        return was_free
+
+
+def locker(name):
+    yield call("lock", OneLock.acquire(name))
+
+
+def lockers(first, second):
+    return World.of(OneLock("lock"), Script("c", locker, first), Script("d", locker, second))
+
+
+def test_a_server_that_has_one_lock_for_all_keys_fails():
+    assert check(linearizable(lockers, Lock(), first="x", second="x")).holds
+    assert check(linearizable(lockers, Lock(), first="x", second="y")).broken
+
+
+def test_a_lock_that_is_named_as_its_caller_is_an_error():
+    with pytest.raises(PropertyError, match="passes its own name to acquire"):
+        check(linearizable(lockers, Lock(), first="c", second="d"))

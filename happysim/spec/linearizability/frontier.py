@@ -19,10 +19,10 @@ from __future__ import annotations
 from bisect import bisect
 from typing import Any
 
-from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.content.freeze import freeze, thaw
 from happysim.spec.linearizability.model_calls import ModelCalls
 from happysim.spec.nondeterministic import NondeterministicObject
-from happysim.spec.objects import SequentialObject
+from happysim.spec.objects import KeyValue, SequentialObject
 from happysim.spec.remote_operations import as_operation
 from happysim.worlds.client_history.history import Call, History, Record, SharedRecord
 from happysim.worlds.tables.rows import Numbering
@@ -34,7 +34,7 @@ _WAYS_MAX = 512
 _KEPT_MAX = 500_000
 
 # States, operations and results are interned as numbers. A way is the result of each open call, or
-# `_NOT_YET`, followed by the state.
+# `_NOT_YET`, followed by the state. A state is a set of pairs: a key and the model's state for it.
 _Way = tuple[int, ...]
 _NOT_YET = -1
 # The number of the frontier that is empty or too wide. It has no successors.
@@ -80,6 +80,7 @@ class _FrontierAutomaton:
         self._frontiers = Numbering(None)
         self._contents = Numbering(freeze(object.initial, "the state"))
         self._states: dict[int, Any] = {0: object.initial}
+        self._wholes = Numbering(frozenset())
         self._asked = ModelCalls(object)
         # By state and operation: the next state and the result.
         self._answers: dict[tuple[int, int], tuple[int, int]] = {}
@@ -142,7 +143,7 @@ class _FrontierAutomaton:
     ) -> dict[int, frozenset[_Way]]:
         """Extend the partial linearizations `ways` until the open call `returning` takes effect.
 
-        Returns the new ones grouped by that call's result, or {} if there are too many.
+        Returns the new ones grouped by that call's result, or {} if they are not all known.
         """
         tried, pending, found = set(ways), sorted(ways), dict[int, set[_Way]]()
         while pending:
@@ -152,8 +153,12 @@ class _FrontierAutomaton:
                 continue
             for at, operation in enumerate(operations):
                 if way[at] == _NOT_YET:
-                    question, changed = (way[-1], operation), list(way)
-                    changed[-1], changed[at] = self._answers.get(question) or self._ask(*question)
+                    question = way[-1], operation
+                    answer = self._answers.get(question) or self._ask(*question)
+                    if answer is None:
+                        return {}
+                    changed = list(way)
+                    changed[-1], changed[at] = answer
                     following = tuple(changed)
                     if following not in tried:
                         tried.add(following)
@@ -163,14 +168,24 @@ class _FrontierAutomaton:
         self.kept += len(tried)
         return {result: frozenset(left) for result, left in found.items()}
 
-    def _ask(self, state: int, operation: int) -> tuple[int, int]:
-        """Return the next state and the result of `operation` in `state`, and cache them."""
+    def _ask(self, state: int, operation: int) -> tuple[int, int] | None:
+        """Return the next state and the result of `operation` in `state`, and cache them.
+
+        Return None if only some operations have a key, which `linearize` reports.
+        """
         contents = self._contents
-        content: Frozen = contents.values[state]
-        asked = as_operation(thaw(contents.values[operation]), self._asked.object)
-        made = self._asked.ask(self._states[state], content, asked)
-        following = contents.number(made.state_content)
-        self._states.setdefault(following, made.state)
+        model = self._asked.object
+        asked = as_operation(thaw(contents.values[operation]), model)
+        # The state of a `KeyValue` has all its keys, but that of a `Queue` is one key's.
+        key = None if isinstance(model, KeyValue) else freeze(model.key(asked), "the key")
+        parts = dict(self._wholes.values[state])
+        before = parts.setdefault(key, 0)
+        if None in parts and len(parts) > 1:
+            return None
+        made = self._asked.ask(self._states[before], contents.values[before], asked)
+        parts[key] = contents.number(made.state_content)
+        self._states.setdefault(parts[key], made.state)
+        following = self._wholes.number(frozenset(parts.items()))
         answer = self._answers[state, operation] = following, contents.number(made.result_content)
         return answer
 

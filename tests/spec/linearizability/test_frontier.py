@@ -13,6 +13,7 @@ from happysim.content.freeze import freeze
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.objects import Cas, CasRegister, Get, KeyValue, Put, Read, Register, Write
+from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue
 from happysim.worlds.client_history.history import History
 from happysim.worlds.client_history.history_table import HistoryTable
 from happysim.worlds.tables.rows import Numbering
@@ -107,3 +108,23 @@ def test_histories_that_share_lanes_and_frontiers_stay_distinct_and_get_the_righ
         verdicts.append(is_linearizable(history, register))
         assert frontiers.fit(table.values[number]) is verdicts[-1], history
     assert 1 / 8 < sum(verdicts) / len(verdicts) < 7 / 8
+
+
+@pytest.mark.parametrize(
+    ("model", "first", "second", "result", "wrong"),
+    [
+        (Queue(), (Enqueue(1, "x"), None), Dequeue("y"), None, 1),
+        (Queue(), (Enqueue(1, "x"), None), Dequeue("x"), 1, None),
+        (Lock(), (Acquire("x"), True), Acquire("y"), True, False),
+        (Lock(), (Acquire("x"), True), Acquire("x"), False, True),
+    ],
+)
+def test_each_key_has_its_own_state(model, first, second, result, wrong) -> None:
+    history = History().invoke("c", first[0]).complete("c", first[1]).invoke("c", second)
+    assert Frontiers(model).fit(history.complete("c", result))
+    assert not Frontiers(model).fit(history.complete("c", wrong))
+
+
+def test_operations_with_and_without_a_key_are_left_to_the_checker() -> None:
+    history = History().invoke("c", Acquire("x")).complete("c", True).invoke("c", Acquire())
+    assert not any(Frontiers(Lock()).fit(history.complete("c", it)) for it in (True, False))
