@@ -34,4 +34,4 @@ def sampled_for_retries(report: Report, search: EndedSearch) -> Report:
         return report
     from happysim.search.stages import retried_writes  # noqa: PLC0415 - few need it
 
-    return retried_writes.with_retried_writes(report, search.bounds)
+    return retried_writes.with_retried_writes(report, search.bounds, search.watchdog.lasted)

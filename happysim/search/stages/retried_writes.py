@@ -7,6 +7,8 @@ does not depend on the workers of the search. It changes no verdict.
 
 from __future__ import annotations
 
+import math
+import time
 from collections.abc import Iterator
 from dataclasses import replace
 from types import FunctionType
@@ -51,8 +53,11 @@ _CALL_SECONDS = 10.0
 _SECONDS_MIN = 10.0
 
 
-def with_retried_writes(report: Report, bounds: Bounds) -> Report:
-    """Return `report` with a note on each pass whose history may have a write more than once."""
+def with_retried_writes(report: Report, bounds: Bounds, seconds_used: float) -> Report:
+    """Return `report` with a note on each pass whose history may have a write more than once.
+
+    The search has taken `seconds_used` of the time in `bounds`, and the sample gets the rest.
+    """
     passing = [
         (prop, calls.specification)
         for prop, verdict in report.verdicts.items()
@@ -62,9 +67,12 @@ def with_retried_writes(report: Report, bounds: Bounds) -> Report:
     ]
     if not passing or not _applies(report, bounds):
         return report
+    deadline = math.inf
+    if bounds.has_time_limit:
+        deadline = time.perf_counter() + (bounds.seconds or 0) - seconds_used
     try:
         for prop, model in passing:
-            notes = _guarded_notes(prop, model, report, bounds)
+            notes = _guarded_notes(prop, model, report, bounds, deadline)
             verdict = replace(report[prop], notes=(*report[prop].notes, *notes))
             report = replace(report, verdicts={**report.verdicts, prop: verdict})
     except KeyboardInterrupt:
@@ -109,10 +117,13 @@ def _may_give_up(function: FunctionType) -> bool:
 
 
 def _guarded_notes(
-    prop: Property, model: SequentialObject, report: Report, bounds: Bounds
+    prop: Property, model: SequentialObject, report: Report, bounds: Bounds, deadline: float
 ) -> list[Note]:
     """Return the notes on `prop`. An error or a limit gives one that says what is unknown."""
-    watchdog = Watchdog(_SECONDS_MIN + report.seconds, bounds.memory_mib, _CALL_SECONDS)
+    seconds = min(_SECONDS_MIN + report.seconds, deadline - time.perf_counter())
+    if seconds <= 0:
+        return [_unknown("no time was left")]
+    watchdog = Watchdog(seconds, bounds.memory_mib, _CALL_SECONDS)
     try:
         with suspended_watchdog(), children_stopped(), watchdog, interruptible():
             return _notes(prop, model, report, bounds)
@@ -124,7 +135,11 @@ def _guarded_notes(
         raise
     except HappysimError as error:  # Its runs may go deeper than the main search.
         why = str(error).partition("\n")[0]
-    return [info(f"whether a client retries a write was not checked: {why}")]
+    return [_unknown(why)]
+
+
+def _unknown(why: str) -> Note:
+    return info(f"whether a client retries a write was not checked: {why}")
 
 
 def _notes(prop: Property, model: SequentialObject, report: Report, bounds: Bounds) -> list[Note]:
@@ -188,10 +203,12 @@ def _searched(probe: Property, bounds: Bounds) -> Report:
         return all(world[name].is_up for name in clients)
 
     may_crash = clients and scenario.tables.declared.faults.restarts
-    policy = short_runs(1, SAMPLE_WORK, Reached())
+    price = step_price(scenario)
+    work = min(SAMPLE_WORK, price * (bounds.max_worlds or SAMPLE_WORK))
+    policy = short_runs(1, work, Reached())
     own = Bounds(
         max_depth=bounds.max_depth,
-        max_worlds=SAMPLE_WORK // step_price(scenario),
+        max_worlds=work // price,
         within=both(bounds.within, clients_are_up if may_crash else None),
         by=policy,
         history=True,

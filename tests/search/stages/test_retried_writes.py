@@ -19,6 +19,7 @@ from happysim import (
     simulated,
 )
 from happysim.objects import Cas, CasRegister, SequentialObject
+from happysim.search.stages import retried_writes
 
 
 class Db(Node):
@@ -139,3 +140,36 @@ def test_a_timeout_that_the_latency_rules_out_has_no_retry(by, timeout):
     timing = Timing(latency=(0.4, 2), loses=False)
     verdict = verdict_on(Retrying("c", timeout=timeout), by, timing=timing)
     assert bool(retries_in(verdict)) == (timeout == 1)
+
+
+class Endless(Node, client=True):
+    count: int = 0
+
+    async def on_start(self, host):
+        while True:
+            self.count += 1
+            with suppress(TimeoutError):
+                await host.call("db", Db.cas(None, self.count), timeout=1)
+
+
+def endless():
+    return World.of(Db("db"), Endless("c"))
+
+
+@pytest.fixture
+def sampled(monkeypatch):
+    """The histories in which a retry was looked for."""
+    histories = []
+    monkeypatch.setattr(retried_writes, "retried_write", lambda it, model: histories.append(it))
+    return histories
+
+
+def test_the_sample_keeps_to_a_small_budget_of_states(sampled):
+    check(linearizable(endless, CasRegister()), max_worlds=20, workers=1)
+    assert 0 < len(sampled) <= 2 * 20
+
+
+def test_no_sample_follows_once_the_time_is_up(sampled):
+    verdict = check(linearizable(endless, CasRegister()), by=bfs(), seconds=0.2, workers=1)
+    assert not sampled
+    assert "no time was left" in retries_in(verdict)[0]
