@@ -379,3 +379,30 @@ def test_any_exception_is_a_violation_with_a_text_that_repeats(make, expected, i
 
     process = program("p", main) if is_program else Raising("p")
     assert expected in check(always(lambda: World.of(process))(bool)).reason
+
+
+class Locking(Node):
+    term: int = 3
+
+    async def on_start(self, host):
+        async with host.lock():
+            await host.sleep(1)
+            assert self.term == 4
+
+
+def test_the_lock_of_a_node_changes_no_value():
+    verdict = check(always(lambda: World.of(Locking("a")))(lambda world: True))
+    assert "where self.term = 3" in verdict.reason
+
+
+def test_nor_does_a_handler_that_waits_for_that_lock():
+    class Contended(Locking):
+        async def on_start(self, host):
+            await host.gather(super().on_start(host), self.advance(host))
+
+        async def advance(self, host):
+            async with host.lock():
+                self.term = 5
+
+    verdict = check(always(lambda: World.of(Contended("a")))(lambda world: True))
+    assert "self.term = 5" not in verdict.reason

@@ -14,6 +14,7 @@ from functools import lru_cache
 from types import FrameType, ModuleType, TracebackType
 from typing import Any
 
+from happysim.model.host import Host
 from happysim.sandbox.internal_errors import entries_of
 from happysim.sandbox.source_files import parsed, source_at
 
@@ -85,7 +86,9 @@ def _blocks_run_in(entry: TracebackType) -> list[ast.stmt]:
 
 
 def _lets_pass(block: ast.stmt, frame: FrameType) -> bool:
-    """Return whether `block` is a `try` in `frame` that runs nothing for a failed assertion."""
+    """Return whether `block` in `frame` runs none of the user's code for a failed assertion."""
+    if isinstance(block, ast.AsyncWith):
+        return all(_is_lock_of_host(item.context_expr, frame) for item in block.items)
     if not isinstance(block, _TRIES) or block.finalbody:
         return False
     for handler in block.handlers:
@@ -94,6 +97,13 @@ def _lets_pass(block: ast.stmt, frame: FrameType) -> bool:
             if type(kind) is not type or kind in AssertionError.__mro__:
                 return False
     return True
+
+
+def _is_lock_of_host(node: ast.expr, frame: FrameType) -> bool:
+    match node:
+        case ast.Call(func=ast.Attribute(value=ast.Name(id=owner), attr="lock")):
+            return issubclass(type(frame.f_locals.get(owner)), Host)
+    return False
 
 
 def _global_at(node: ast.expr | None, frame: FrameType) -> object:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import ast
 from collections.abc import Callable, Iterator
 from enum import Enum
+from os.path import commonprefix
 from types import ModuleType
 from typing import Any
 
@@ -18,6 +19,9 @@ from happysim.errors import FreezeError
 from happysim.model.assertions.evaluation import Values, span_of
 
 _LENGTH_MAX = 200
+# Of a long value that differs late from another: the characters that are kept of its start, and
+# before the difference.
+_CONTEXT = 35
 # The most levels of containers that are written around an object that cannot be frozen.
 _DEPTH_MAX = 4
 _PATHS = (ast.Name, ast.Attribute, ast.Subscript)
@@ -29,9 +33,14 @@ _EVIDENT = (ast.List, ast.Tuple, ast.Set, ast.Dict, ast.UnaryOp, ast.Slice)
 class ValueWriter:
     """Writes the values of an assertion. A subclass knows those that only properties have."""
 
-    def shown(self, value: Any) -> str:
-        """Return the text of `value`, cut short if it is long."""
+    def shown(self, value: Any, *others: Any) -> str:
+        """Return the text of `value`. A long one is cut, but not where it differs from `others`."""
         text = self.text(value, _DEPTH_MAX)
+        if others:
+            texts = [self.text(other, _DEPTH_MAX) for other in others]
+            common = commonprefix([text, *texts])  # noqa: RUF071 - they are not paths
+            if len(common) > _LENGTH_MAX - _CONTEXT:
+                text = _shortened(common) + text[len(common) :]
         return text if len(text) <= _LENGTH_MAX else f"{text[: _LENGTH_MAX - 3]}..."
 
     def text(self, value: Any, depth: int) -> str:
@@ -68,6 +77,15 @@ class ValueWriter:
         return False
 
 
+def _shortened(text: str) -> str:
+    """Return the start and the end of the long `text`, if possible with only whole items."""
+    start = text[:_CONTEXT]
+    end = text[-_CONTEXT:]
+    if ", " in start and ", " in end:
+        return f"{start.rpartition(', ')[0]}, ..., {end.partition(', ')[2]}"
+    return f"{start}...{end}"
+
+
 class Clauses:
     """The clauses `source = value` for the `values` of a condition. `source` gives its text."""
 
@@ -90,13 +108,15 @@ class Clauses:
                 has_stopped = bool(value) is isinstance(node.op, ast.Or)
                 for part in evaluated[-1:] if has_stopped else evaluated:
                     yield from self.of_test(part)
+            case ast.Compare(ops=[ast.Eq()], comparators=[right]) if not value:
+                yield from self._of_operand(node.left, right)
+                yield from self._of_operand(right, node.left)
             case ast.Compare():
                 for part in (node.left, *node.comparators):
                     yield from self._of_operand(part)
             case ast.Call(func=ast.Name(id="all" | "any" as name), args=[ast.GeneratorExp() as of]):
-                # If it has stopped early, the recorded values are those of the item that decided.
                 has_stopped = value is (name == "any")
-                yield from self.of_test(of.elt) if has_stopped else self._variables(of)
+                yield from self._of_last_item(of) if has_stopped else self._variables(of)
             case _ if type(value) is not bool:
                 yield from self._of_operand(node)
             case ast.Name() | ast.Attribute() | ast.Subscript():
@@ -104,13 +124,21 @@ class Clauses:
             case _:
                 yield from self._variables(node)
 
-    def _of_operand(self, node: ast.expr) -> Iterator[str]:
+    def _of_last_item(self, node: ast.GeneratorExp) -> Iterator[str]:
+        """Yield the clauses for the item at which `node` was stopped, whose values are recorded."""
+        yield from self.of_test(node.elt)
+        for inner in node.generators[1:]:
+            yield from self._choices_in(inner.iter)
+
+    def _of_operand(self, node: ast.expr, *unequal: ast.expr) -> Iterator[str]:
+        """Yield the clauses for `node`, which should have been equal to the operands `unequal`."""
+        others = [self._values[span] for span in map(span_of, unequal) if span in self._values]
         if isinstance(node, _PATHS):
-            yield from self._clause(node)
+            yield from self._clause(node, *others)
             yield from self._choices_in(node)
             return
         if not isinstance(node, _EVIDENT):
-            yield from self._clause(node)
+            yield from self._clause(node, *others)
         yield from self._variables(node)
 
     def _variables(self, node: ast.expr) -> Iterator[str]:
@@ -141,7 +169,7 @@ class Clauses:
         if isinstance(path, ast.Subscript):
             yield from self._variables(path.slice)
 
-    def _clause(self, node: ast.expr) -> Iterator[str]:
+    def _clause(self, node: ast.expr, *others: Any) -> Iterator[str]:
         if span_of(node) not in self._values:
             return
         value = self._values[span_of(node)]
@@ -149,6 +177,6 @@ class Clauses:
         is_named = self._writer.is_named_by(value, source)
         is_class = issubclass(type(value), type) and isinstance(node, ast.Call)
         if is_class or not (is_named or self._writer.is_code(value)):
-            text = self._writer.shown(value)
+            text = self._writer.shown(value, *others)
             if text != source:
                 yield f"{source} = {text}"

@@ -239,3 +239,10 @@ def test_the_command_line_saves_a_trace_that_replays(tmp_path):
     assert (checked.returncode, DARK in checked.stdout) == (1, True), checked.stderr
     (trace,) = tmp_path.rglob("*.trace")
     assert DARK in run("replay", str(trace)).stdout
+
+
+def test_the_reason_names_the_node_of_an_inner_loop():
+    def unseen(world):
+        assert not any(item == "x" for lamp in world.nodes(Lamp) for item in lamp.seen)
+
+    assert check(always(lamps)(unseen)).reason.endswith("where item = 'x'; lamp = <Lamp a>")

@@ -13,6 +13,7 @@ class Box:
         return object.__repr__(self)
 one, two, box, items = 1, 2, Box(), [1, 2]
 color, is_done, long = Color.BLUE, False, 'x' * 199
+log, other = [*range(100), 'a'], [*range(100), 'b']
 mixed, deep = [(box, 1), {2: box}, {box, 3}], [[[[[box]]]]]
 """
 
@@ -40,6 +41,10 @@ CLAUSES = {
     "assert all(n < 2 and one for n in items)": "n = 2",
     "assert not mixed": "mixed = [(<Box>, 1), {2: <Box>}, {3, <Box>}]",
     "assert not deep": "deep = [[[[<list>]]]]",
+    "assert log == other": (
+        "log = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, ..., 92, 93, 94, 95, 96, 97, 98, 99, 'a']; "
+        "other = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, ..., 92, 93, 94, 95, 96, 97, 98, 99, 'b']"
+    ),
     "assert not long": f"long = '{'x' * 196}...",
 }
 TEXTS = {
