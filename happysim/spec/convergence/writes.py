@@ -25,6 +25,8 @@ from happysim.worlds.world import World
 
 # The rounds of timers within which a step must have changed a value, to be seen as a write.
 _ROUNDS = 8
+# The same for a timer while no write is under way, which may count ticks before it writes.
+_ROUNDS_AT_REST = 32
 # The most states after one write from which the other steps are tried, such as a removal.
 _STARTS_MAX = 8
 # The most local states through which the handlers that one step has woken are followed.
@@ -253,8 +255,12 @@ class _Trials:
         Unless the run `is_at_rest`, its first change is that of a write which a timer applies.
         """
         replicas = self._replicas
+        earlier: set[Point] = set()
         with until_given_up():
-            for number in range(_ROUNDS):
+            for number in range(_ROUNDS_AT_REST if is_at_rest else _ROUNDS):
+                if number >= _ROUNDS and run.point in earlier:
+                    break
+                earlier.add(run.point)
                 for slot, event, source in self._other_timers(run):
                     changes = run.changes
                     are_equal = replicas.are_equal(run.values)

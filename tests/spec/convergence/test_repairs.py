@@ -441,10 +441,10 @@ class Scrubber(Reader, client=False):
     """Its reads are part of the service."""
 
 
-@pytest.mark.parametrize("user", [Reader, LateWriter])
-def test_a_node_that_only_calls_is_a_client_although_it_is_not_seen_to_write(user):
+@pytest.mark.parametrize(("user", "advice"), [(Reader, "client=False"), (LateWriter, "on_start")])
+def test_a_node_that_only_calls_is_a_client_whether_or_not_it_is_seen_to_write(user, advice):
     verdict = verdict_of(shop, "buy", cart=ReadRepairing, user=user)
-    assert "client=False" in warnings_of(verdict)
+    assert advice in warnings_of(verdict)
     assert verdict_of(shop, advice_of(verdict), cart=ReadRepairing, user=user).broken
 
 
@@ -543,7 +543,7 @@ class LateWriter(Cart):
     """Writes too late for any trial to see it."""
 
     async def on_start(self, host):
-        for _ in range(10):
+        for _ in range(33):
             await host.sleep(1)
         await host.call(self.other, Cart.add())
 

@@ -528,6 +528,18 @@ def test_also_if_that_timer_takes_several_turns_to_write():
     assert seen(Slow, Clearing("user")) == {"tick", "user"}
 
 
+def test_a_timer_that_only_sends_is_followed_until_its_state_repeats():
+    class Rare(Ticking):
+        ticks: int = 0
+
+        def tick(self, host):
+            self.ticks = (self.ticks + 1) % 30
+            if not self.ticks:
+                self.set_all(host, 1)
+
+    assert seen(Rare) == {"tick"}
+
+
 def test_gossip_spreads_a_write_before_a_timer_can_undo_it():
     class Expiring(Ticking):
         def on_start(self, host):
