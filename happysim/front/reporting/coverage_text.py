@@ -20,7 +20,10 @@ def never_ran(reports: Sequence[Report]) -> str:
     ran = {name for each in reports for name, has_run in each.handlers.items() if has_run}
     declared = {name for each in reports if _is_whole(each) for name in each.handlers}
     names = sorted(declared - ran)
-    return f"never ran in a search: {_some(names)}; --coverage says why" if names else ""
+    if not names:
+        return ""
+    # A remote method may still have run as a local call.
+    return f"never ran as a handler in a search: {_some(names)}; --coverage says why"
 
 
 def _is_whole(report: Report) -> bool:

@@ -134,7 +134,9 @@ def test_the_branches_of_a_program_are_counted() -> None:
 
 def test_a_handler_that_no_complete_search_ran_is_named() -> None:
     quiet, loud = explore(visit(1)), explore(visit(2))
-    assert never_ran([quiet]).startswith("never ran in a search: Door.close, Door.creak;")
+    assert never_ran([quiet]).startswith(
+        "never ran as a handler in a search: Door.close, Door.creak;"
+    )
     assert never_ran([quiet, loud]) == never_ran([explore(visit(2), max_worlds=1)]) == ""
 
 
