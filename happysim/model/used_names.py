@@ -9,23 +9,24 @@ from operator import attrgetter
 from types import FunctionType
 from typing import Any
 
-from happysim.sandbox.cpython import closure_of, names_in, nested_code
+from happysim.sandbox.cpython import closure_of, instructions, names_in, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 
 # The methods that `dataclass` writes name every field.
 _OF_DATACLASS = ("__init__", "__eq__", "__hash__", "__repr__")
 # With one of these, code gets all attributes of an object without naming any.
 _READS_ALL = frozenset(
-    {"vars", "dir", "__dict__", "__dataclass_fields__", "__getstate__"}
-    | {"asdict", "astuple", "getmembers"}
+    {"__dict__", "__dataclass_fields__", "__getstate__", "asdict", "astuple", "getmembers"}
 )
+# So it does with these built-ins, whose names are also common for fields.
+_LISTS_ALL = ("vars", "dir")
 # A string that names attributes: a dotted name, or a field of `str.format`.
 _PATHS = re.compile(r"\A[\w.]+\Z|\{[\w.]+")
 
 
-def names_used_by(kind: Any) -> set[str]:
-    """Return the attributes and globals that the user's code of the node class `kind` names."""
-    functions = _written(_code_of(kind))
+def names_used_by(kind: Any, others: Collection[object] = ()) -> set[str]:
+    """Return the attributes and globals that the node class `kind`, or the code `others`, names."""
+    functions = _written(_code_of(kind, others))
     return {name for function in functions for name in names_in(function.__code__)}
 
 
@@ -40,15 +41,24 @@ def may_read(kind: Any, fields: Collection[str]) -> bool:
         return True
     names: set[str] = set()
     for function in _written(reached):
+        if _lists_attributes(function):
+            return True
         names.update(names_in(function.__code__))
         names.update(_names_in_strings(_constants_of(function, kind)))
     return not (names.isdisjoint(fields) and names.isdisjoint(_READS_ALL))
 
 
-def _code_of(kind: Any) -> ReachableCode:
+def _lists_attributes(function: FunctionType) -> bool:
+    if names_in(function.__code__).isdisjoint(_LISTS_ALL):
+        return False
+    steps = (step for code in nested_code(function.__code__) for step in instructions(code))
+    return any(step.opname == "LOAD_GLOBAL" and step.argval in _LISTS_ALL for step in steps)
+
+
+def _code_of(kind: Any, others: Collection[object] = ()) -> ReachableCode:
     members = [member for base in kind.__mro__ for member in vars(base).values()]
     guards = [action.when for action in kind.happysim_handlers.actions.values()]
-    return ReachableCode([kind, *members, *guards])
+    return ReachableCode([kind, *members, *guards, *others])
 
 
 def _written(reached: ReachableCode) -> list[FunctionType]:

@@ -96,6 +96,10 @@ def test_an_attribute_in_place_of_the_keyword_gets_a_warning():
         def on_start(self, host):
             assert self.client
 
+    class Guarded(ByField):
+        @action(when=lambda self: self.client)
+        def ask(self, host): ...
+
     class Declaring(ByAttribute, client=True):
         pass
 
@@ -105,4 +109,5 @@ def test_an_attribute_in_place_of_the_keyword_gets_a_warning():
     assert "class ByAttribute(Node, client=True)" in warnings(ByAttribute)
     assert "class ByField(Node, client=True)" in warnings(ByField)
     assert "client=True" not in warnings(Reading)
+    assert "client=True" not in warnings(Guarded)
     assert "client=True" not in warnings(Declaring)

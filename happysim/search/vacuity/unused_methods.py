@@ -13,6 +13,7 @@ from types import FunctionType
 from happysim.content.wrong_names import misspelled
 from happysim.model.node import Node
 from happysim.model.note import Note, vacuous
+from happysim.model.used_names import names_used_by
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.ownership import Owner, Ownership
@@ -56,10 +57,7 @@ def unused_client_attribute(kind: type[Node], users: Sequence[object]) -> Iterat
     """Yield a warning if `kind` has `client = True` in its body, where only a keyword counts."""
     if kind.happysim_client is not None or getattr(kind, "client", None) is not True:
         return
-    reached = ReachableCode([*users, *_methods(kind.__mro__)]).functions
-    # The methods that `dataclass` writes name every field.
-    written = (it.__code__ for it in reached if not it.__name__.startswith("__"))
-    if not any("client" in names_in(code) for code in written):
+    if "client" not in names_used_by(kind, users):
         name = next(base.__name__ for base in kind.__mro__ if "client" in vars(base))
         said = f"`client = True` in the body of {name} has no effect"
         yield vacuous(f"{said}; write `class {name}(Node, client=True):`", said)

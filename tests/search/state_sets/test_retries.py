@@ -288,6 +288,17 @@ def test_a_computed_name_or_a_docstring_is_no_read_of_the_waits():
     assert not difference_in(workers(Reflecting).tables)
 
 
+def test_a_field_that_is_named_as_a_built_in_is_no_read_of_the_waits():
+    class Filing(Worker):
+        dir: str = ""
+
+        @action(when=lambda self: not self.dir)
+        def move(self, host):
+            self.dir = "tmp"
+
+    assert not difference_in(workers(Filing).tables)
+
+
 def test_it_declines_a_constraint_on_timers():
     prop = always(workers)(one_winner)
     why = "the state constraint reads the timers"
