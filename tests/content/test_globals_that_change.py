@@ -182,7 +182,7 @@ def others(index):
 
 @lru_cache(maxsize=2)
 def resolved(index):
-    return Address(index)
+    return Entry(index)
 
 
 @cache
@@ -223,7 +223,7 @@ class Timer:
 MAKERS = {
     "an argument": after_digest,
     "an evicted list": lambda server: others(server.index),
-    "an evicted object": lambda server: resolved(server.index),
+    "an evicted value": lambda server: resolved(server.index),
     "a cached method": address_of,
     "a dict of results": from_memo,
     "a heap": in_heap,

@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 import pytest
 
-from happysim import DeterminismError, World, adopt, always, bfs, check, simulated
+from happysim import DeterminismError, Node, World, action, adopt, always, bfs, check, simulated
+from happysim.content.snapshots import global_objects
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.sans_io import connect
 
@@ -143,6 +144,45 @@ def test_an_object_from_a_global_stays_itself(look_up):
     assert check(never_sees(scenario, (True, False))).broken
     assert check(never_sees(scenario, (False, True))).broken
     assert is_proved(never_sees(scenario, (False, False)))
+
+
+@pytest.mark.parametrize(("kind", "size"), [(Named, 2), (Record, 2), (Named, None)])
+def test_a_cache_that_has_evicted_a_result_or_is_large_gets_a_warning(kind, size, monkeypatch):
+    monkeypatch.setattr(global_objects, "_WATCHED_MAX", 12)
+    resolve = lru_cache(maxsize=size)(kind)
+
+    class Server:
+        def __init__(self, name):
+            self.index = 0
+            self.peer = None
+            self.seen = ()
+
+        def step(self):
+            self.index = min(self.index + 1, 20)
+            self.peer = resolve(self.index)
+
+        def look(self):
+            self.seen = self.index == 20 and self.peer is resolve(20)
+
+    verdict = check(never_sees(world_of(Server, "step", "look"), True))
+    assert "its own copy of an object in `resolve`" in warnings_of(verdict)
+
+
+TOKENS = [Role() for _ in range(8)]
+TOKENS.sort(key=lambda token: -id(token))
+
+
+def test_a_set_of_equal_tokens_has_the_order_of_their_global():
+    class Server:
+        def __init__(self):
+            self.held = set(TOKENS)
+
+        def order(self):
+            return [TOKENS.index(token) for token in self.held]
+
+    server = adopt(Server)
+    assert [original.value for original in server._happysim.now().held.originals] == TOKENS
+    assert server.order() == list(range(8))
 
 
 def test_it_stays_itself_in_a_simulation():
@@ -390,6 +430,74 @@ def test_state_that_a_method_also_reads_from_a_global_gets_a_warning():
 
     verdict = check(never_sees(world_of(Server, "save", "look"), 1))
     assert "its own copy of an object in `STORES`" in warnings_of(verdict)
+
+
+class Saver:
+    __module__ = "a_library"
+
+    def __init__(self, log):
+        self.log = log
+
+    def save(self):
+        self.log[:] = ["entry"]
+
+
+class Keeper:
+    def __init__(self, name):
+        self.store = STORES[name]
+        self.peers = PEERS
+
+    def save(self):
+        self.store.save()
+
+
+@pytest.mark.parametrize("make", [Keeper, lambda name: Saver(STORES[name].log)])
+def test_state_that_a_property_reads_from_a_global_gets_a_warning(make):
+    def is_unsaved(world):
+        return world["a"].impl and not STORES["a"].log
+
+    verdict = check(always(world_of(make, "save"))(is_unsaved))
+    assert "its own copy of an object in `STORES`" in warnings_of(verdict)
+
+
+def test_a_property_can_read_a_global_that_the_object_does_not_change():
+    def has_peers(world):
+        return isinstance(world["a"].impl, Keeper) and world["a"].impl.peers == PEERS
+
+    assert is_proved(always(world_of(Keeper, "save"))(has_peers))
+
+
+def test_a_new_closure_as_factory_does_not_have_the_module_read_again(monkeypatch):
+    def adopted(name):
+        return adopt(lambda: Keeper(name))
+
+    adopted("a")
+    monkeypatch.setattr(global_objects, "names_near", None)
+    assert adopted("a").peers == PEERS
+
+
+class Giver(Node):
+    keeper: Keeper | None = None
+
+    def on_start(self, host):
+        assert self.name in STORES
+        self.keeper = adopt(Keeper, self.name)
+
+    @action
+    def save(self, host):
+        self.keeper.save()
+
+
+class Reader(Giver):
+    @action
+    def look(self, host):
+        assert not STORES["a"].log
+
+
+@pytest.mark.parametrize("kind", [Giver, Reader])
+def test_state_that_a_later_handler_reads_from_a_global_gets_a_warning(kind):
+    verdict = check(always(lambda: World.of(kind("a")))(lambda world: True))
+    assert ("its own copy of an object in `STORES`" in warnings_of(verdict)) == (kind is Reader)
 
 
 def registering(register):

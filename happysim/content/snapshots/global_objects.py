@@ -77,6 +77,16 @@ def global_objects(*definitions: Any) -> GlobalObjects | None:
     return _global_objects(own) if own else None
 
 
+def position_of(value: Any) -> int:
+    """Return the place of `value` among the global objects near its class, or else 0.
+
+    It orders the elements of a set that differ only in identity.
+    """
+    kind: Any = type(value)
+    near = global_objects(kind)
+    return 0 if near is None else near.current().positions.get(address_of(value), 0)
+
+
 def _is_users(definition: Any) -> bool:
     if isinstance(definition, type):
         return any(package_of(base) not in TRUSTED for base in definition.__mro__)
@@ -183,12 +193,14 @@ def _values(codes: list[NamedCode], near: list[tuple[str, Any]], way: Way) -> It
 class Walk:
     """All `objects` that `roots` lead to, by address, and the containers to be `watched`.
 
-    Code adds to the containers with the names `written`.
+    Code adds to the containers with the names `written`. `untracked` has the name of each cache
+    that a method uses and whose results are not all among the objects, by the class of a result.
     """
 
     def __init__(self, roots: Iterable[Global], written: frozenset[str]) -> None:
         self.objects: dict[int, Global] = {}
         self.watched: list[Any] = []
+        self.untracked: dict[type, str] = {}
         self._watched_count = 0
         self._written = written
         for root in roots:
@@ -203,6 +215,15 @@ class Walk:
             if issubclass(type(found.value), tuple | frozenset) and not found.is_registered
         }
 
+    @cached_property
+    def positions(self) -> dict[int, int]:
+        """The number of each object, by address, unless it depends on earlier runs."""
+        return {
+            address: position
+            for position, (address, found) in enumerate(self.objects.items(), 1)
+            if not (found.is_registered or found.is_cached)
+        }
+
     def _follow(self, root: Global) -> None:
         # Each object has the name under which it is held.
         waiting = deque([(root, root.name.rpartition(".")[2])])
@@ -211,6 +232,8 @@ class Walk:
             value = found.value
             if type(value) in ATOMS or address_of(value) in self.objects:
                 continue
+            if type(value) is _CACHE and root.way is Way.METHOD:
+                self._note_if_untracked(value, root.name)
             # The content of such a cache depends on earlier runs.
             if type(value) is _CACHE and (root.way is Way.MODULE or _has_evicted(value)):
                 continue
@@ -228,14 +251,22 @@ class Walk:
                     inner = Global(part, root.name, root.way, is_registry, is_cache)
                     waiting.append((inner, inner_name))
 
+    def _note_if_untracked(self, cached: Any, name: str) -> None:
+        if _has_evicted(cached) or not self._can_watch(_table_of(cached)):
+            for kind in map(type, _results_in(cached)):
+                if kind is object or package_of(kind) not in TRUSTED:
+                    self.untracked.setdefault(kind, name)
+
+    def _can_watch(self, container: Any) -> bool:
+        return self._watched_count + len(gc.get_referents(container)) < _WATCHED_MAX
+
     def _watch(self, value: Any) -> None:
         if not issubclass(type(value), _MUTABLE):
             return
         container = _table_of(value) if type(value) is _CACHE else value
-        size = len(gc.get_referents(container))
-        if self._watched_count + size < _WATCHED_MAX:
+        if self._can_watch(container):
             self.watched.append(container)
-            self._watched_count += size + 1
+            self._watched_count += len(gc.get_referents(container)) + 1
 
 
 def parts_of(value: Any) -> list[tuple[str, Any]]:
@@ -249,6 +280,8 @@ def parts_of(value: Any) -> list[tuple[str, Any]]:
         return [("", result) for result in _results_in(value)]
     if _is_weak(value):
         return [("", weakref.ref.__call__(value))]
+    if kind in (list, tuple):  # The collector has them in reverse.
+        return [("", part) for part in value]
     if base_in_c(kind) is object:
         return [*attributes_of(value).items(), ("", kind)]
     return [("", part) for part in gc.get_referents(value)]

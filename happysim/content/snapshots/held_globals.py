@@ -7,7 +7,8 @@ would miss the global list that it stands for. So the copies of the object hold 
 - otherwise only if code can look it up again. A change is then an error, as for a named global.
 
 A part that code has registered, or seems to change, is the object's own state. That is copied, and
-if code can look the original up, the verdict says so.
+if code can look the original up, the verdict says so. It also does for the results of a cache that
+has evicted one or is too large to watch.
 
 A part that is compared by value is also copied if no code uses `is`, and the original would do
 harm: in a message, which must equal its copies; from a cache, whose content depends on earlier
@@ -19,12 +20,13 @@ All this stays beside the snapshot's tree, because traces and data folders hold 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from types import FunctionType
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.foreseen_changes import ForeseenChanges
-from happysim.content.snapshots.global_objects import Global, Way, global_objects, parts_of
-from happysim.content.snapshots.tree import Constant, Tree, address_of
-from happysim.content.snapshots.tree_builder import TreeBuilder, built
+from happysim.content.snapshots.global_objects import Global, Walk, Way, global_objects, parts_of
+from happysim.content.snapshots.tree import Constant, Tree, address_of, constants_in
+from happysim.content.snapshots.tree_builder import TreeBuilder, built, without_state
 from happysim.errors import DeterminismError
 from happysim.sandbox.cpython import ATOMS
 
@@ -84,13 +86,16 @@ class Division:
         self._uses_is = uses_is
         self._globals = global_objects(*walk.definitions(), sender)
         if self._globals is not None:
-            held = walk.numbered_among(self._globals.current().objects)
+            current = self._globals.current()
+            held = walk.numbered_among(current.objects)
             if sender is not None:
                 # The message and its deep copy have one text, so they should be one message.
                 held = [found for found in held if found.way is not Way.MODULE]
             if held:
                 self._changes = ForeseenChanges(self._globals, walk.numbered())
                 self._divide(held, own, way)
+            if current.untracked and way is not None:
+                self.copied = self.copied or self._untracked_cache(current, own)
 
     @property
     def tuples(self) -> dict[int, Constant]:
@@ -127,6 +132,14 @@ class Division:
                 return
         self.shared += filter(self._needs_original, changeable)
 
+    def _untracked_cache(self, current: Walk, own: Any) -> str:
+        """Return the name of a cache that a part with an identity may have come from, or ""."""
+        for part in self._walk.numbered():
+            is_unknown = part is not own and address_of(part) not in current.objects
+            if is_unknown and type(part) in current.untracked and self._has_identity(part):
+                return current.untracked[type(part)]
+        return ""
+
     def _has_identity(self, value: Any) -> bool:
         return self._uses_is or not _is_value(value)
 
@@ -138,6 +151,24 @@ class Division:
             return True
         # A change that was not foreseen must not go unnoticed if the object can see it.
         return found.way is not Way.MODULE and not _has_order(found.value)
+
+
+def left_behind(tree: Tree, parts: list[Any], factory: Any = None) -> tuple[Constant, ...]:
+    """Return those `parts` of a new object that globals lead to, and that it seems to change.
+
+    `tree` is that of the object, and `factory` has created it.
+    """
+    classes = dict.fromkeys(value for value in constants_in(tree) if issubclass(type(value), type))
+    functions = [without_state(factory)] if type(factory) is FunctionType else []
+    near = global_objects(*classes, *functions)
+    objects = {} if near is None else near.current().objects
+    held = [objects[address] for address in map(address_of, parts) if address in objects]
+    held = [found for found in held if not found.is_registered]
+    if near is None or not held:
+        return ()
+    changes = ForeseenChanges(near, parts)
+    changed = (found for found in held if changes.is_changed(found.value))
+    return tuple(Constant(found.value, found.name) for found in changed)
 
 
 def _is_value(value: Any) -> bool:

@@ -10,13 +10,13 @@ from happysim.content.describe import describe, digest
 from happysim.content.freeze import Frozen, element_text, freeze_as_atom
 from happysim.content.snapshots.aliases import Aliases, AliasRestorer, with_aliases
 from happysim.content.snapshots.displayed_text import DisplayedTexts
-from happysim.content.snapshots.global_objects import Way
+from happysim.content.snapshots.global_objects import Way, position_of
 from happysim.content.snapshots.held_globals import Division, HeldGlobals
 from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.shortest_paths import ObjectGraph
 from happysim.content.snapshots.text import Texts
-from happysim.content.snapshots.tree import FUNCTION, OPAQUE, Tree, constants_in
+from happysim.content.snapshots.tree import FUNCTION, OPAQUE, Constant, Tree, constants_in
 from happysim.content.snapshots.tree_builder import ExternalResource, built
 from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
@@ -37,7 +37,12 @@ class Snapshot:
     histories are unequal. `shared` lists the parts that an adopted object shares with its node.
     `aliases` is None, unless the code of an adopted object depends on the identity of its values.
     `held` is None, unless a global leads to one of its parts.
+
+    `left_behind` has the global objects of which the constructor of an adopted object took a copy
+    that will change. It is neither compared nor pickled, because only initial states need it.
     """
+
+    left_behind: tuple[Constant, ...] = ()
 
     def __init__(
         self,
@@ -124,7 +129,9 @@ class Snapshot:
         """Return the same state with the `shared` parts."""
         if shared == self.shared:
             return self
-        return Snapshot(*self._arguments(shared))
+        made = Snapshot(*self._arguments(shared))
+        made.left_behind = self.left_behind
+        return made
 
     def _arguments(self, shared: tuple[SharedPart, ...]) -> tuple[Any, ...]:
         identities = self.aliases, self.held
@@ -285,7 +292,7 @@ def _any_element_text(element: Any) -> str:
     try:
         return element_text(element)
     except FreezeError:
-        return ascii(Snapshot.of(element).tree)
+        return f"{Snapshot.of(element).tree!a} {position_of(element):06}"
 
 
 freeze_as_atom(Snapshot)

@@ -25,6 +25,7 @@ from typing import Any, TypeVar
 from happysim.content.codec import native_part
 from happysim.content.snapshots import local_classes, restoring, tree
 from happysim.content.snapshots.constants import Scope
+from happysim.content.snapshots.global_objects import position_of
 from happysim.content.snapshots.identity_use import IdentityUse, identity_use
 from happysim.content.snapshots.interning import Format, copies_among, is_immutable
 from happysim.content.snapshots.tree import Constant, Tree, address_of
@@ -331,7 +332,10 @@ class TreeBuilder:
             # Do not recurse: for sets of objects that refer to each other's sets, that would try
             # every order.
             return sorted(_outline(each) for each in found)
-        return sorted(found, key=self._alone)
+        texts = {address_of(element): self._alone(element) for element in found}
+        if len(set(texts.values())) < len(found):
+            found.sort(key=position_of)
+        return sorted(found, key=lambda element: texts[address_of(element)])
 
     def _alone(self, element: Any) -> str:
         count, self._is_sorting = len(self._seen), True
@@ -435,6 +439,11 @@ class TreeBuilder:
 
 
 _constant = lru_cache(maxsize=1024)(Constant)
+
+
+def without_state(function: types.FunctionType) -> types.FunctionType:
+    """Return the one function that stands for all closures with the code of `function`."""
+    return _without_state(function.__code__, Constant(function.__globals__, "globals"))
 
 
 @lru_cache(maxsize=1024)

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, TypeVar, overload
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.content.snapshots.global_objects import Way
+from happysim.content.snapshots.held_globals import left_behind
 from happysim.content.snapshots.restoring import class_of
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
@@ -296,7 +297,11 @@ class _Adopt:
         if isinstance(target, _SINGLETONS):
             return target
         parts: list[Any] = []
-        return _adopted(snapshot_of(target, tuple, parts), Outside(), parts, parts, target)
+        snapshot = snapshot_of(target, tuple, parts)
+        # The object itself is left out, because it is documented to be copied.
+        changed = left_behind(snapshot.tree, parts)
+        snapshot.left_behind = tuple(part for part in changed if part.value is not target)
+        return _adopted(snapshot, Outside(), parts, parts, target)
 
     def call(self, adopted: Any, function: Callable[..., _T], /, *given: Any, **named: Any) -> _T:
         """Return `function(object, ...)` for the object in `adopted`, run like its own methods."""
@@ -318,14 +323,21 @@ def constructed(
     keywords: Any,
     outside: Outside = _AT_START,
     is_value: bool = False,
+    *,
     interns: bool = True,
+    factory: Any = None,
 ) -> tuple[Any, Adopted]:
-    """Return the object that `function` creates, from the clock `outside`, and a copy's proxy."""
+    """Return the object that `function` creates, from the clock `outside`, and a copy's proxy.
+
+    `factory` is the user's class or function, if `function` only calls that.
+    """
     rebind_from(function)
     maker = AdoptedState(Snapshot(None, aliases=None if interns else ()), outside, is_value)
     parts: list[Any] = []
     made = maker.run((), function, arguments, keywords)
     snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)
+    if not is_value:
+        snapshot.left_behind = left_behind(snapshot.tree, parts, factory or function)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)
     proxy._happysim.has_read_clock = maker.has_read_clock
     if OBSERVED.by is not None:

@@ -24,7 +24,7 @@ from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_outside import PROXY_MODULES
 from happysim.model.host import Host
 from happysim.model.node import Node
-from happysim.model.note import MAY_ACCUSE, unexplored
+from happysim.model.note import MAY_ACCUSE, Note, unexplored
 from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 
@@ -236,11 +236,16 @@ class Sharing:
 def note_copied_global(name: str) -> None:
     """Have the verdict say that an adopted object holds a copy of a part of the global `name`."""
     if (host := on_stack(Host)) is not None:
-        text = (
-            f"an adopted object used its own copy of an object in `{name}`, so the original missed "
-            "its changes, and `is` was false; keep that object in one place"
-        )
-        host._site.assumed.add(unexplored(text, detail=MAY_ACCUSE))
+        host._site.assumed.add(copied_global_warning(name))
+
+
+def copied_global_warning(name: str, subject: str = "") -> Note:
+    """Return the warning about a copy from the global `name`, for the property `subject` or all."""
+    text = (
+        f"an adopted object used its own copy of an object in `{name}`, so the original missed "
+        "its changes, and `is` was false; keep that object in one place"
+    )
+    return unexplored(text, subject=subject, detail=MAY_ACCUSE)
 
 
 def parts_of(value: Any, interns: bool) -> list[Any]:

@@ -280,6 +280,8 @@ class AdoptedState:
         )
         for value in filter(_is_opaque, self._results if found.is_opaque else ()):
             raise _lost_changes(self._object, found, value)
+        if self.snapshot.left_behind:
+            found.left_behind = self.snapshot.left_behind
         return found
 
     def _history(self) -> tuple[Any, ...]:

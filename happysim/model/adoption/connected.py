@@ -102,7 +102,12 @@ class Connected(Node):
         kind: type = type(self)
         interns = not identity_use(kind).depends
         self.impl = constructed(
-            connected_calls.constructed, arguments, {}, outside, interns=interns
+            connected_calls.constructed,
+            arguments,
+            {},
+            outside,
+            interns=interns,
+            factory=self.connection.construct,
         )[1]
         self._perform(host, connected_calls.first_effects(), is_first=True)
 

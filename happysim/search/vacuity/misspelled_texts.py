@@ -13,6 +13,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from types import FunctionType
+from typing import Any
 
 from happysim.model.node import Node
 from happysim.sandbox.cpython import closure_of, names_in, nested_code
@@ -76,6 +77,11 @@ def _is_in_a_state(text: str, starts: list[World]) -> bool:
 
 def _predicates(prop: Property) -> list[FunctionType]:
     """Return the user's functions that `prop` calls, those given to a standard invariant too."""
+    return list(filter(is_users, ReachableCode(roots_of(prop)).functions))
+
+
+def roots_of(prop: Property) -> list[Any]:
+    """Return the callables of `prop`, and those that it has given to a standard invariant."""
     roots = [prop.function, prop.liveness.when, *(p.function for p in PARTS.of(prop.function))]
     for root in roots:
         if type(root) is not FunctionType or is_users(root):
@@ -85,7 +91,7 @@ def _predicates(prop: Property) -> list[FunctionType]:
                 roots.append(value)
             elif hasattr(type(value), "given_accessors"):
                 roots.append(value.given_accessors)
-    return list(filter(is_users, ReachableCode(roots).functions))
+    return roots
 
 
 def _compared_by(function: FunctionType) -> Iterator[str]:

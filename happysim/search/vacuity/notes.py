@@ -28,6 +28,7 @@ from happysim.search.vacuity.sources import (
     is_users,
     unused_parameters,
 )
+from happysim.search.vacuity.stale_globals import stale_globals
 from happysim.search.vacuity.unheard_broadcasts import unheard_broadcasts
 from happysim.search.vacuity.unused_methods import (
     unused_client_attribute,
@@ -88,6 +89,8 @@ def with_vacuity_notes(
 ) -> Report:
     """Return `report` with warnings on those `properties` that it does not show to be violated."""
     scenario = report.scenario
+    # A stale global may also be the cause of a violation.
+    report = report.with_warnings(tuple(stale_globals(properties, starts)))
     has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in report.verdicts.items())
     passing = [prop for prop in properties if not (report[prop].broken or prop.must_break)]
     # These notes call the properties again, and nothing would end one that hangs.
