@@ -127,8 +127,12 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     operation = as_operation(call.operation, model)
     if operation is call.operation:
         return call
-    if isinstance(operation, Acquire):
-        _reject_callers_name(call, operation)
+    if may_name_holder(call.operation, call.client, model):
+        raise UnknownOperation(
+            f"{call.client} passes its own name to acquire({', '.join(vars(call.operation))}); "
+            "name that parameter `owner` if it says who takes the lock, or `key` if it says which "
+            "lock that is"
+        )
     result = call.result
     if isinstance(result, NoResult):
         return Call(call.client, operation, call.after, call.done, result)
@@ -147,15 +151,12 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     return Call(call.client, operation, call.after, call.done, result)
 
 
-def _reject_callers_name(call: Call, operation: Acquire) -> None:
-    """Raise `UnknownOperation` if the key of `operation` may well be the lock's holder."""
-    parameters = list(vars(call.operation))
-    if operation.key == call.client and parameters != ["key"]:
-        raise UnknownOperation(
-            f"{call.client} passes its own name to {type(call.operation).__name__}"
-            f"({parameters[0]}); name that parameter `owner` if it says who takes the lock, "
-            "or `key` if it says which lock that is"
-        )
+def may_name_holder(request: Any, client: str, model: SequentialObject) -> bool:
+    """Return whether `client` passes its own name in `request` as the key of the lock `model`."""
+    if not isinstance(request, RemoteRequest) or list(vars(request)) == ["key"]:
+        return False
+    is_acquire = operations_of(model).get(type(request).__name__) is Acquire
+    return is_acquire and as_operation(request, model).key == client
 
 
 def _means_no_value(refusal: Rejected, operation: Any) -> bool:

@@ -149,3 +149,15 @@ def test_a_server_that_has_one_lock_for_all_keys_fails():
 def test_a_lock_that_is_named_as_its_caller_is_an_error():
     with pytest.raises(PropertyError, match="passes its own name to acquire"):
         check(linearizable(lockers, Lock(), first="c", second="d"))
+
+
+def test_it_is_also_an_error_if_such_a_lock_grants_every_request():
+    class Generous(OneLock):
+        def acquire(self, host, name):
+            return True
+
+    def generous():
+        return World.of(Generous("lock"), Script("c", locker, "c"), Script("d", locker, "d"))
+
+    with pytest.raises(PropertyError, match="passes its own name to acquire"):
+        check(linearizable(generous, Lock()))
