@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from functools import partial
 from unittest.mock import patch
 
-from benchmarks.harness.ablation import Row, Switch, default_on, returning
+from benchmarks.harness.ablation import Measure, Row, Switch, default_on, returning
 
 _TIMING = "happysim.search.timing"
 _EPISODE = f"{_TIMING}.guided_runs._Episode"
@@ -18,15 +18,23 @@ def _without(search: str) -> Switch:
     return returning(f"{_TIMING}.{search}.can_check", False)
 
 
-def _by_guided_runs(bug: str, seed: int, limit: float) -> float:
-    """Measure the guided runs alone, because the luck of the others would hide their parts."""
+def _measure_without(runs: str, measure: Measure, seed: int, limit: float) -> float:
+    """Call `measure` without `runs` and the exhaustive searches, whose finds would hide a part."""
     with (
         _without("untimed.UntimedInTurns")(),
         _without("searches.Zones")(),
-        _without("searches.Live")(),
+        _without(runs)(),
         returning("happysim.search.runs.side_jobs.SideJobs.is_due", False)(),
     ):
-        return default_on("benchmarks.planted.timed_bugs", bug)(seed, limit)
+        return measure(seed, limit)
+
+
+def _by_guided_runs(measure: Measure) -> Measure:
+    return partial(_measure_without, "searches.Live", measure)
+
+
+def _by_live_runs(measure: Measure) -> Measure:
+    return partial(_measure_without, "searches.Guided", measure)
 
 
 @contextmanager
@@ -63,8 +71,8 @@ ROWS = [
     ),
     Row(
         "restarts of live runs",
-        "ceph_read_lease",
-        default_on("benchmarks.planted.new_bugs.ceph_read_lease", "bug"),
+        "rolling_upgrade, by live runs alone",
+        _by_live_runs(default_on("benchmarks.planted.rolling_upgrade", "data_is_readable")),
         returning(f"{_LIVE_RUNS}._Run._mark", None),
     ),
     Row(
@@ -88,7 +96,7 @@ ROWS = [
     Row(
         "isolating a holder",
         "tikv.lease_counts_ticks, by guided runs alone",
-        partial(_by_guided_runs, "tikv.lease_counts_ticks"),
+        _by_guided_runs(default_on("benchmarks.planted.timed_bugs", "tikv.lease_counts_ticks")),
         _without_isolation,
     ),
     Row(
