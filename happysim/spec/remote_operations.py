@@ -31,7 +31,7 @@ from happysim.spec.objects import (
     Write,
 )
 from happysim.spec.queue_and_lock import Acquire, Dequeue, Enqueue, Lock, Queue, Release
-from happysim.spec.remote_parameters import bound_parameters, required_fields
+from happysim.spec.remote_parameters import bound_parameters, has_optional_key, required_fields
 from happysim.worlds.client_history.events import Events
 from happysim.worlds.client_history.history import Call, History
 
@@ -71,9 +71,12 @@ def as_operation(request: Any, model: SequentialObject) -> Any:
     kind = operations.get(name)
     if kind is None or (bound := bound_parameters(method, kind)) is None:
         takes = ", ".join(_signature(*item) for item in operations.items())
+        remedy = "name yours so"
+        if kind is not None and has_optional_key(kind):
+            remedy = "if a parameter says which one is meant, call it `key`; omit any other"
         raise UnknownOperation(
             f"{type(model).__name__} does not take the call {name}({', '.join(vars(request))}); "
-            f"it takes the methods {takes}; name yours so, or {_BRACKET}"
+            f"it takes the methods {takes}; {remedy}, or {_BRACKET}"
         )
     return kind(**{field: getattr(request, parameter) for field, parameter in bound})
 
@@ -87,7 +90,8 @@ def unbracketed(operation: CallAll) -> UnknownOperation:
 
 
 def _signature(name: str, kind: type) -> str:
-    return f"{name}({', '.join(required_fields(kind))})"
+    optional = ["[key]"] if has_optional_key(kind) else []
+    return f"{name}({', '.join([*required_fields(kind), *optional])})"
 
 
 def with_operations(history: History, events: Events, model: SequentialObject) -> History:
@@ -129,9 +133,8 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
         return call
     if may_name_holder(call.operation, call.client, model):
         raise UnknownOperation(
-            f"{call.client} passes its own name to acquire({', '.join(vars(call.operation))}); "
-            "name that parameter `owner` if it says who takes the lock, or `key` if it says which "
-            "lock that is"
+            f"{call.client} passes its own name to {type(call.operation).__name__}; call that "
+            "parameter `owner` if it says who takes the lock, or `key` if it says which lock"
         )
     result = call.result
     if isinstance(result, NoResult):
@@ -148,12 +151,17 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
                 f"@remote(raises=...) if it had no effect; or {_BRACKET}"
             )
         result = None
+    elif call.done and isinstance(operation, Acquire | Release) and type(result) is not bool:
+        raise UnknownOperation(
+            f"{type(call.operation).__name__} has returned {result!r:.60}; return True or False, "
+            f"which says whether it has succeeded; or {_BRACKET}"
+        )
     return Call(call.client, operation, call.after, call.done, result)
 
 
 def may_name_holder(request: Any, client: str, model: SequentialObject) -> bool:
     """Return whether `client` passes its own name in `request` as the key of the lock `model`."""
-    if not isinstance(request, RemoteRequest) or list(vars(request)) == ["key"]:
+    if not isinstance(request, RemoteRequest) or "key" in vars(request):
         return False
     is_acquire = operations_of(model).get(type(request).__name__) is Acquire
     return is_acquire and as_operation(request, model).key == client

@@ -27,6 +27,9 @@ _EXPECTED = ("expect", "expected", "old", "prev", "previous", "compare", "compar
 _UPDATES = ("update", "updated", "new", "desired", "replacement")
 # A lock's parameter with such a name says who takes it, and not which lock that is.
 _HOLDER = re.compile(r"(owner|holder|client|caller|requester|session|token|who)(_id|_name)?")
+# Only a parameter with such a name says which queue or lock is meant. With one for each caller or
+# request, a lock would exclude nobody, and a queue could lose every item.
+_SELECTS = re.compile(r"(key|k|name|lock|resource|path|file|queue|topic|channel)(_id|_name|_key)?")
 # The methods whose only parameter is a key.
 _TAKE_KEY = ("get", "read", "delete", "dequeue")
 
@@ -35,20 +38,28 @@ _TAKE_KEY = ("get", "read", "delete", "dequeue")
 def bound_parameters(request: type, operation: type) -> tuple[tuple[str, str], ...] | None:
     """Return the pairs of a field of `operation` and the parameter of `request` that it takes.
 
-    Return None if `request` has too few or too many parameters.
+    Return None if `request` has too few parameters, or one that `operation` does not take.
     """
     names = field_names(request)
+    if operation in (Acquire, Release):
+        names = tuple(name for name in names if not _HOLDER.fullmatch(name))
     if not len(required_fields(operation)) <= len(names) <= len(field_names(operation)):
         return None
-    if operation in (Acquire, Release) and names and _HOLDER.fullmatch(names[0]):
-        return ()
     in_order = field_names(operation)[: len(names)]
     if operation is Enqueue and names[-1] != "key":
         in_order = in_order[::-1]  # A method takes the name of its queue first.
     key = _key_parameter(request)
     meanings = ["key" if name == key else _meaning(name, operation) for name in names]
     fitting = (order for order in permutations(in_order) if _fits(order, meanings))
-    return tuple(zip(next(fitting, in_order), names, strict=True))
+    bound = dict(zip(next(fitting, in_order), names, strict=True))
+    if has_optional_key(operation) and not _SELECTS.fullmatch(bound.get("key", "key")):
+        return None
+    return tuple(bound.items())
+
+
+def has_optional_key(operation: type) -> bool:
+    """Return whether `operation` may say which of several queues or locks it is for."""
+    return "key" in field_names(operation) and "key" not in required_fields(operation)
 
 
 def required_fields(operation: type) -> list[str]:

@@ -18,7 +18,7 @@ _STATES_MAX = 32
 
 def retried_write(history: History, model: SequentialObject) -> Call | None:
     """Return a call that was given up, was made again, and can change the state of `model`."""
-    for call in _repeated_calls(history):
+    for call in _repeated_calls(history, model):
         # The checker takes all requests with one serial number for one operation.
         is_request = isinstance(call.operation, CommandRequest)
         if is_request and getattr(call.operation, "serial", None) is not None:
@@ -28,17 +28,22 @@ def retried_write(history: History, model: SequentialObject) -> Call | None:
     return None
 
 
-def _repeated_calls(history: History) -> Iterator[Call]:
+def _repeated_calls(history: History, model: SequentialObject) -> Iterator[Call]:
     """Yield each call that was given up, if an equal one has followed it in its lane."""
+
+    def operation_of(call: Call) -> Frozen:
+        # The methods of a proxy and of its server are different requests.
+        return freeze(as_operation(call.operation, model))
+
     given_up: set[tuple[str, Frozen]] = set()
     for name, calls in history.lanes:
         lane, _, number = name.rpartition("~")
         if not (lane and number.isdecimal()):
             continue
         call = calls[0]
-        operation = freeze(call.operation)
+        operation = operation_of(call)
         later = history.of(lane)[dict(call.after).get(lane, -1) + 1 :]
-        if (lane, operation) in given_up or any(freeze(it.operation) == operation for it in later):
+        if (lane, operation) in given_up or operation in map(operation_of, later):
             yield call
         given_up.add((lane, operation))
 

@@ -25,6 +25,7 @@ from happysim.objects import (
     PutIf,
     Queue,
 )
+from happysim.spec.objects import UnknownOperation
 from happysim.spec.remote_operations import as_operation
 
 
@@ -57,6 +58,7 @@ def operation_of(model, *signatures):
         (Lock(), ["acquire(owner)"], Acquire()),
         (Lock(), ["acquire(client_id)"], Acquire()),
         (Lock(), ["acquire(session)"], Acquire()),
+        (Lock(), ["acquire(owner, name)"], Acquire("name")),
     ],
 )
 def test_names_come_before_positions(model, signatures, operation):
@@ -80,11 +82,28 @@ def test_names_come_before_positions(model, signatures, operation):
         (Queue(), ["enqueue(job, key)"], Enqueue("job", "key")),
         (Queue(), ["enqueue(key)"], Enqueue("key")),
         (Lock(), ["acquire(name)"], Acquire("name")),
-        (Lock(), ["acquire(client_file)"], Acquire("client_file")),
+        (Lock(), ["acquire(lock_id)"], Acquire("lock_id")),
     ],
 )
 def test_positions_count_if_the_names_do_not_say_otherwise(model, signatures, operation):
     assert operation_of(model, *signatures) == operation
+
+
+@pytest.mark.parametrize(
+    ("model", "signature"),
+    [
+        (Lock(), "acquire(pid)"),
+        (Lock(), "acquire(worker_name)"),
+        (Lock(), "release(request_id)"),
+        (Lock(), "acquire(name, ttl)"),
+        (Queue(), "enqueue(client, item)"),
+        (Queue(), "enqueue(item, priority)"),
+        (Queue(), "dequeue(client)"),
+    ],
+)
+def test_no_parameter_selects_a_queue_or_a_lock_unless_its_name_says_so(model, signature):
+    with pytest.raises(UnknownOperation, match=r"\[key\].*call it `key`"):
+        operation_of(model, signature)
 
 
 class Store(Node):
@@ -144,6 +163,19 @@ def lockers(first, second):
 def test_a_server_that_has_one_lock_for_all_keys_fails():
     assert check(linearizable(lockers, Lock(), first="x", second="x")).holds
     assert check(linearizable(lockers, Lock(), first="x", second="y")).broken
+
+
+@pytest.mark.parametrize("result", [None, 1])
+def test_a_lock_whose_result_is_not_a_bool_is_an_error(result):
+    class WithToken(OneLock):
+        def acquire(self, host, name):
+            return result
+
+    def alone():
+        return World.of(WithToken("lock"), Script("c", locker, "x"))
+
+    with pytest.raises(PropertyError, match="return True or False"):
+        check(linearizable(alone, Lock()))
 
 
 def test_a_lock_that_is_named_as_its_caller_is_an_error():

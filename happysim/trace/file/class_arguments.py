@@ -31,7 +31,7 @@ def name_of(key: str, kind: type) -> ClassName:
     if not _is_allowed_argument(kind):
         why = f"it is not a node class and not in {_PROTOCOLS}; write a scenario that passes it"
     elif _found(name) is not kind:
-        why = "it is not defined at the top level of its module; move it there"
+        why = "it is not made at the top level of its module; move its `class` or `connect` there"
     else:
         return name
     raise TraceError(f"argument {key} of the scenario is {name}, which a trace cannot name: {why}")

@@ -106,6 +106,25 @@ def test_a_loop_hides_what_both_remedies_find():
     assert verdict_on(Bracketing("c")).broken
 
 
+def test_a_retry_counts_if_it_goes_to_a_node_of_another_class():
+    class Proxy(Node):
+        @remote
+        async def cas(self, host, old, new):
+            return await host.call("db", Db.cas(old, new))
+
+    class FailingOver(Node, client=True):
+        async def on_start(self, host):
+            try:
+                await host.call("proxy", Proxy.cas(None, 1), timeout=1)
+            except TimeoutError:
+                await host.call("db", SWAP)
+
+    def with_proxy():
+        return World.of(Db("db"), Proxy("proxy"), FailingOver("app"))
+
+    assert retries_in(check(linearizable(with_proxy, CasRegister())))
+
+
 def test_a_script_is_advised_to_be_a_node():
     (note,) = retries_in(verdict_on(Script("c", retrying)))
     assert "client node" in note
