@@ -166,28 +166,30 @@ _global_objects = lru_cache(maxsize=1024)(GlobalObjects)
 
 def _variables(codes: list[NamedCode]) -> Iterator[tuple[dict[str, Any], str]]:
     """Yield the namespace and the name of each global that `codes` name, unless it is code."""
-    for code in codes:
-        for function in code.functions:
-            space = function.__globals__
-            for name in sorted(names_in(function.__code__) & space.keys()):
-                kind: type = type(space[name])
-                if kind is NoneType or _holds_data(kind):
-                    yield space, name
+    for function in _functions_in(codes):
+        space = function.__globals__
+        for name in sorted(names_in(function.__code__) & space.keys()):
+            kind: type = type(space[name])
+            if kind is NoneType or _holds_data(kind):
+                yield space, name
+
+
+def _functions_in(codes: list[NamedCode]) -> Iterable[FunctionType]:
+    return dict.fromkeys(function for code in codes for function in code.functions)
 
 
 def _values(codes: list[NamedCode], near: list[tuple[str, Any]], way: Way) -> Iterator[Global]:
     """Yield the values that `codes` use, with a name from `near`, a closure or a class."""
     named = [*near]
-    for code in codes:
-        for function in code.functions:
-            named += closure_of(function).items()
-        classes: list[Any] = [value for value in code.values if issubclass(type(value), type)]
-        for kind in classes:
-            named += [(f"{kind.__name__}.{name}", value) for name, value in vars(kind).items()]
+    values = {address_of(value): value for code in codes for value in code.values}
+    for function in _functions_in(codes):
+        named += closure_of(function).items()
+    classes: list[Any] = [value for value in values.values() if issubclass(type(value), type)]
+    for kind in classes:
+        named += [(f"{kind.__name__}.{name}", value) for name, value in vars(kind).items()]
     names = {address_of(value): name for name, value in reversed(named)}
-    for code in codes:
-        for value in code.values:
-            yield Global(value, names.get(address_of(value), "variable"), way)
+    for address, value in values.items():
+        yield Global(value, names.get(address, "variable"), way)
 
 
 class Walk:

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from dis import Instruction, stack_effect
 from functools import cached_property, lru_cache
 from itertools import chain, pairwise
-from types import FunctionType
-from typing import Any
+from types import CodeType, FunctionType
+from typing import Any, NamedTuple
 
 from happysim.content.snapshots.identity_use import TRUSTED, is_trusted, package_of
 from happysim.sandbox.cpython import instructions, names_in, nested_code
@@ -77,30 +77,29 @@ class NamedCode:
             return True
         names = {base.__name__ for base in self._bases}
         return any(
-            "setattr" in names_in(function.__code__)
-            or any(_loads_self(holder) for holder, _ in _assignments(function))
+            _changes_in(function.__code__).assigns_self
             for function in self.functions
             if not names.isdisjoint(function.__code__.co_qualname.split("."))
         )
 
     @cached_property
+    def _changes(self) -> list[_Changes]:
+        return [_changes_in(function.__code__) for function in self.functions]
+
+    @cached_property
     def assigned_of_others(self) -> frozenset[str]:
         """The attributes that are assigned other than by `self.name = ...`."""
-        assignments = (found for function in self.functions for found in _assignments(function))
-        return frozenset(name for holder, name in assignments if not _loads_self(holder))
+        return frozenset(name for changes in self._changes for name in changes.assigned_of_others)
 
     @cached_property
     def rebound(self) -> frozenset[str]:
         """The globals that are assigned."""
-        codes = (code for function in self.functions for code in nested_code(function.__code__))
-        steps = chain.from_iterable(map(instructions, codes))
-        return frozenset(step.argval for step in steps if step.opname == "STORE_GLOBAL")
+        return frozenset(name for changes in self._changes for name in changes.rebound)
 
     @cached_property
     def written(self) -> frozenset[str]:
         """The globals and attributes whose objects are changed in place."""
-        codes = (code for function in self.functions for code in nested_code(function.__code__))
-        return frozenset(name for code in codes for name in _written_in([*instructions(code)]))
+        return frozenset(name for changes in self._changes for name in changes.written)
 
 
 named_code = lru_cache(maxsize=4096)(NamedCode)
@@ -122,12 +121,33 @@ def assigned_in(file: str) -> set[str]:
     }
 
 
-def _assignments(function: FunctionType) -> Iterator[tuple[Instruction, str]]:
-    """Yield the instruction before each assignment to an attribute, and the attribute's name."""
-    for code in nested_code(function.__code__):
-        for step, following in pairwise(instructions(code)):
-            if following.opname in _ASSIGNS:
-                yield step, following.argval
+class _Changes(NamedTuple):
+    """What one function changes; see `NamedCode`."""
+
+    assigns_self: bool
+    assigned_of_others: set[str]
+    rebound: set[str]
+    written: set[str]
+
+
+# The classes of one library reach mostly the same functions.
+@lru_cache(maxsize=8192)
+def _changes_in(function: CodeType) -> _Changes:
+    assigns_self = "setattr" in names_in(function)
+    assigned_of_others = set()
+    rebound = set()
+    written: set[str] = set()
+    for code in nested_code(function):
+        steps = [*instructions(code)]
+        written.update(_written_in(steps))
+        for before, step in pairwise(steps):
+            if step.opname == "STORE_GLOBAL":
+                rebound.add(step.argval)
+            elif step.opname in _ASSIGNS and _loads_self(before):
+                assigns_self = True
+            elif step.opname in _ASSIGNS:
+                assigned_of_others.add(step.argval)
+    return _Changes(assigns_self, assigned_of_others, rebound, written)
 
 
 def _loads_self(step: Instruction) -> bool:
