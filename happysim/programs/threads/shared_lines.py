@@ -60,11 +60,17 @@ class SharedLines:
     def __init__(self, found: dict[Hashable, None]) -> None:
         self._found = found
         self._uses: dict[tuple[Hashable, str], _Use] = {}
+        # The code of the last line, and its accesses.
+        self._code: CodeType | None = None
+        self._accesses: dict[int | None, list[_Access]] = {}
 
     def see(self, frame: FrameType, thread: ProgramThread) -> None:
         """Note that `thread` is about to run the current line of `frame`."""
         code = frame.f_code
-        accesses = _accesses_in(code).get(frame.f_lineno)
+        if code is not self._code:  # Its hash takes longer the more lines it has.
+            self._code = code
+            self._accesses = _accesses_in(code)
+        accesses = self._accesses.get(frame.f_lineno)
         if not accesses:
             return
         try:

@@ -14,13 +14,14 @@ import asyncio
 import math
 import sys
 import threading
+from builtins import id
 from collections import Counter
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import partial
 from itertools import count
 from operator import attrgetter
-from types import CodeType, FrameType
+from types import FrameType
 from typing import Any
 
 from happysim.content.plain_text import count_of
@@ -101,8 +102,9 @@ class ThreadScheduler:
         self.shared_lines: SharedLines | None = None
         # Set by `exit_program`, until `resume` raises it.
         self._exit: SystemExit | None = None
-        # How often the running thread has run each line since it was resumed.
-        self._lines = Counter[tuple[CodeType, int]]()
+        # How often the running thread has run each line since it was resumed. The key has the `id`
+        # of the code, whose hash takes longer the more lines it has.
+        self._lines = Counter[tuple[int, int]]()
         least, most = loop.config.latency
         self._delay = least // 2, most // 2
         # Whether a thread that is notified may go on at once.
@@ -473,7 +475,7 @@ class ThreadScheduler:
             me.traced = None
             if why is Wait.SIGNAL and self.loop.config.parks_spinners:
                 # So a loop pauses at the same line each time, and an idle one in the same state.
-                self._lines[frame.f_code, frame.f_lineno] = 1
+                self._lines[id(frame.f_code), frame.f_lineno] = 1
         return self._trace_line
 
     def _preemption(self, frame: FrameType) -> Wait | None:
@@ -485,7 +487,7 @@ class ThreadScheduler:
             return None
         if any(is_free(each) and not _is_container_method(each) for each in callers()):
             return None
-        line = frame.f_code, frame.f_lineno
+        line = id(frame.f_code), frame.f_lineno
         self._lines[line] += 1
         if self._lines[line] > _POLLING_AFTER:
             return Wait.SIGNAL
