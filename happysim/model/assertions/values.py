@@ -9,7 +9,6 @@ from __future__ import annotations
 import ast
 from collections.abc import Callable, Iterator
 from enum import Enum
-from os.path import commonprefix
 from types import ModuleType
 from typing import Any
 
@@ -38,7 +37,7 @@ class ValueWriter:
         text = self.text(value, _DEPTH_MAX)
         if others:
             texts = [self.text(other, _DEPTH_MAX) for other in others]
-            common = commonprefix([text, *texts])  # noqa: RUF071 - they are not paths
+            common = _common_start(text, *texts)
             if len(common) > _LENGTH_MAX - _CONTEXT:
                 text = _shortened(common) + text[len(common) :]
         return text if len(text) <= _LENGTH_MAX else f"{text[: _LENGTH_MAX - 3]}..."
@@ -75,6 +74,13 @@ class ValueWriter:
     def is_one_of_several(self, value: Any) -> bool:
         """Return whether a reader has to know which `value` it is whose attribute is shown."""
         return False
+
+
+def _common_start(*texts: str) -> str:
+    for index, characters in enumerate(zip(*texts, strict=False)):
+        if len(set(characters)) > 1:
+            return texts[0][:index]
+    return min(texts, key=len)
 
 
 def _shortened(text: str) -> str:
