@@ -2,36 +2,27 @@
 
 from __future__ import annotations
 
-import _thread
-import copyreg
 import enum
 import gc
 import io
 import itertools
-import random  # noqa: TID251 - only to recognize a class
-import struct
 import types
-import warnings
 import weakref
 from abc import ABCMeta
-from collections import OrderedDict, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import nullcontext
 from functools import lru_cache
-from pathlib import PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
-from queue import SimpleQueue
 from typing import Any, TypeVar
 
 from happysim.content.codec import native_part
-from happysim.content.snapshots import local_classes, restoring, tree
+from happysim.content.snapshots import local_classes, tree
 from happysim.content.snapshots.constants import Scope
 from happysim.content.snapshots.global_objects import position_of
 from happysim.content.snapshots.identity_use import IdentityUse, identity_use
 from happysim.content.snapshots.interning import Format, copies_among, is_immutable
+from happysim.content.snapshots.recipes import PATHS, recipe_for
 from happysim.content.snapshots.tree import Constant, Tree, address_of
 from happysim.content.stable_set import StableFrozenSet, StableSet
 from happysim.errors import DeterminismError, FreezeError
-from happysim.sandbox import itertools_state
 from happysim.sandbox.cpython import (
     EXACT_ATOMS,
     attributes_of,
@@ -70,9 +61,6 @@ _REJECTED = {
     "asyncio.events.AbstractEventLoop": "use program(...) to check code that needs an event loop",
 }
 _FILES = (io.FileIO, io.BufferedReader, io.BufferedWriter, io.BufferedRandom, io.TextIOWrapper)
-_COLLECTIONS = (deque, defaultdict, OrderedDict, bytearray)
-# Their attributes are caches, which depend on earlier calls, the hash seed and the Python version.
-_PATHS = PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
 _SHARED = (
     type,
     types.ModuleType,
@@ -366,7 +354,7 @@ class TreeBuilder:
         if (named := self._named(value)) is not None:
             return named
         kind = type(value)
-        made = _reduce(value)
+        made = recipe_for(value)
         if isinstance(made, str):
             return Constant(value, made)
         self._enter(value)
@@ -467,7 +455,7 @@ def _readers(*kinds: Any) -> dict[type, Callable[[Any], tuple[Any, ...]]]:
 
 def _reader(kind: Any) -> Callable[[Any], tuple[Any, ...]]:
     if _rule(kind) is not TreeBuilder.instance:
-        return lambda value: (_reduce(value) or (None, value))[1:]
+        return lambda value: (recipe_for(value) or (None, value))[1:]
     if slots_of(kind) or not kind.__dictoffset__:
         return _attribute_parts
     return lambda value: (*(held := value.__dict__), *held.values())
@@ -478,46 +466,6 @@ def _attribute_parts(value: Any) -> tuple[Any, ...]:
     if "__pydantic_fields_set__" in held:
         held["__pydantic_fields_set__"] = frozenset(held["__pydantic_fields_set__"])
     return *held, *held.values()
-
-
-def _reduce(value: Any) -> Any:
-    """Return a recipe for `value` in the format of `__reduce__`, or None if there is none."""
-    kind: Any = type(value)
-    if kind is _thread.LockType:
-        return restoring.lock, (value.locked(),)
-    # Neither has a state, and `SystemRandom` raises if asked for one.
-    if isinstance(value, random.SystemRandom) or (kind is _thread.RLock and not value._is_owned()):
-        return kind, ()
-    if recipe := itertools_state.recipe_of(value):
-        return recipe
-    if kind is struct.Struct or kind in _PATHS:
-        return kind, (value.format if kind is struct.Struct else str(value),)
-    if isinstance(value, BaseException):
-        # Its `__init__` may take other arguments than it passes to its base.
-        arguments = OSError.__reduce__(value)[1] if isinstance(value, OSError) else value.args
-        cause = {} if value.__cause__ is None else {"__cause__": value.__cause__}
-        return restoring.error, (kind, arguments), vars(value) | cause or None
-    if isinstance(value, set | frozenset):
-        return kind, (frozenset(value),), getattr(value, "__dict__", None) or None
-    try:
-        with nullcontext() if kind in _COLLECTIONS else _without_deprecations():
-            reducer = _reduce_queue if kind is SimpleQueue else copyreg.dispatch_table.get(kind)
-            return reducer(value) if reducer else kind.__reduce_ex__(value, 4)
-    except TypeError:
-        return None
-
-
-def _reduce_queue(queue: Any) -> Any:
-    """Return the recipe for a `SimpleQueue`, whose items can be read only by taking them."""
-    items = [queue.get_nowait() for _ in range(queue.qsize())]
-    for item in items:
-        queue.put(item)
-    return SimpleQueue, (), None, items
-
-
-def _without_deprecations() -> Any:
-    """Return a context that hides the warnings for pickling `itertools` objects, since 3.12."""
-    return warnings.catch_warnings(action="ignore", category=DeprecationWarning)
 
 
 _Rule = Callable[[TreeBuilder, Any], Tree]
@@ -560,7 +508,7 @@ def _rule(kind: type) -> _Rule:
         return TreeBuilder.method_in_c
     if issubclass(kind, enum.Enum):
         return TreeBuilder.member
-    if kind in _PATHS:
+    if kind in PATHS:
         return TreeBuilder.reduced
     base = base_in_c(kind)
     if base is tuple and not kind.__dictoffset__:
