@@ -8,38 +8,25 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from happysim.errors import HappysimError, ScheduleError
-from happysim.front.discovery.saved_traces import with_loaded_names
+from happysim.errors import ScheduleError
+from happysim.front.known_failures import KnownFailures, failure_key
 from happysim.front.reporting.drawn_findings import DrawnFindings
 from happysim.front.reporting.long_summary import ListedFinding, LongSummary
-from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.reporter import Reporter, Shown
 from happysim.front.reporting.rows import first_line_of
 from happysim.front.reporting.trace_commands import Origin, replayed_trace
-from happysim.front.saved_runs import SavedRuns
 from happysim.runner.series import Finding, Series
-from happysim.runner.worker_searches import Search
-from happysim.sandbox.watchdog import Watchdog, interruptible
 from happysim.spec.failure_kinds import has_place_in_code, kind_of_verdict
 from happysim.spec.injected_faults import InjectedFaults
-from happysim.spec.property import Property, Sort
+from happysim.spec.property import Property
 from happysim.spec.report import JobOutcome
 from happysim.spec.suite import invariant_of
 from happysim.spec.verdict import Broken, Holds
-from happysim.step.call_limit import is_hang
-from happysim.trace.file.apply_renames import renamed
-from happysim.trace.file.format import Trace
-from happysim.trace.file.storage import read
-from happysim.trace.needed_faults import faults_of_trace, needs_other_faults
-from happysim.trace.replay import replay
-from happysim.trace.replayed import Replayed
-
-# The replays of saved traces get this part of the check's time, and at least so many seconds.
-_REPLAY_SHARE, _REPLAY_SECONDS_MIN = 0.25, 1.0
+from happysim.trace.needed_faults import needs_other_faults
 
 
 class Source(NamedTuple):
@@ -117,39 +104,24 @@ class Entry:
         return self.is_known and is_violation and not has_place_in_code(self.reason)
 
 
-class _SavedTrace(NamedTuple):
-    """A trace whose replay has violated the properties that it `fails`."""
-
-    path: Path
-    steps: int
-    reason: str
-    faults: InjectedFaults
-    fails: Collection[Property]
-
-
 @dataclass
 class Findings:
     """Collects the findings of all searches, and lets `reporter` draw and save each kind.
 
     Attributes:
         knows_saved: Whether the saved traces are replayed first, so that a finding is new or known.
+        known: What those replays have shown.
         entries: By group, name and kind. Those of one key differ in their faults.
-        gone: The traces from before the check whose bugs are gone.
-        replayed: The traces whose result it knows. The front end must replay the others.
         notes: Why the entries may be incomplete.
         drawn: By group. The front end adds the diagrams that it draws itself.
     """
 
     reporter: Reporter
     knows_saved: bool = True
+    known: KnownFailures = field(default_factory=KnownFailures)
     entries: dict[Hashable, list[Entry]] = field(default_factory=dict)
-    gone: list[Path] = field(default_factory=list)
-    replayed: set[Path] = field(default_factory=set)
     notes: list[str] = field(default_factory=list)
     drawn: dict[Hashable, DrawnFindings] = field(default_factory=lambda: defaultdict(DrawnFindings))
-    _known: dict[Hashable, list[_SavedTrace]] = field(default_factory=dict)
-    # The traces that fail, but not as they were saved.
-    _changed: dict[Hashable, list[_SavedTrace]] = field(default_factory=dict)
     # The entry of each finding, and the run by which that was decided.
     _placed: dict[Finding, tuple[Entry, Broken | None]] = field(default_factory=dict)
     _overflowed: set[str] = field(default_factory=set)
@@ -159,103 +131,12 @@ class Findings:
 
         The violations of the `expected` properties do not count.
         """
-        changed = (
-            t for key, traces in self._changed.items() if key not in self._known for t in traces
-        )
-        if any(prop not in expected for trace in changed for prop in trace.fails):
+        if self.known.has_other_failure(expected):
             return True
         return any(not entry.is_known for entry in self._all_entries())
 
-    def failing_traces(self, properties: Collection[Property]) -> list[Path]:
-        """Return the shortest saved trace of each kind that still violates one of `properties`."""
-        paths = []
-        for traces in (*self._known.values(), *self._changed.values()):
-            failing = [trace for trace in traces if any(prop in properties for prop in trace.fails)]
-            paths += [trace.path for trace in failing[:1]]
-        return paths
-
     def _all_entries(self) -> list[Entry]:
         return [entry for entries in self.entries.values() for entry in entries]
-
-    def is_known(self, group: Hashable, prop: Property, kind: str) -> bool:
-        """Return whether a saved trace still shows this `kind` of failure of `prop` in `group`."""
-        return _key_of(group, prop, kind) in self._known
-
-    def replay_saved(
-        self,
-        saved: SavedRuns,
-        searches: Sequence[tuple[Search, Hashable]],
-        check_seconds: float,
-    ) -> None:
-        """Replay the `saved` traces of `searches`, each of which comes with its group.
-
-        They get a part of the `check_seconds`.
-        """
-        watchdog = Watchdog(max(_REPLAY_SECONDS_MIN, _REPLAY_SHARE * check_seconds), None)
-        try:
-            with watchdog, interruptible():
-                for path in saved.bases:
-                    self._replay(path, saved, searches)
-        except KeyboardInterrupt:
-            if watchdog.ended is None:
-                raise
-            self.notes.append("the time for the saved traces ran out, so a new finding may be old")
-
-    def _replay(
-        self, file: Path, saved: SavedRuns, searches: Sequence[tuple[Search, Hashable]]
-    ) -> None:
-        is_below = saved.root == Path.cwd() and file.is_relative_to(saved.root)
-        path = file.relative_to(saved.root) if is_below else file
-        base = saved.bases[file]
-        try:
-            trace = read(path)
-            current = renamed(trace, base)
-            loaded = [_as_loaded(current, base, search) for search, _ in searches]
-            searches = [pair for pair, own in zip(searches, loaded, strict=True) if own]
-            if not searches or trace.raises_caught_assertions:  # That is only a warning.
-                return
-            own = next(filter(None, loaded))
-            if own != current or base != saved.root:
-                trace = own
-            # These searches have no fixtures, so their bugs need none.
-            replayed = replay(replace(trace, test=""), saved.root)
-        except HappysimError as error:
-            self.notes.append(f"{path} was not replayed, so its bug is not known: {error}")
-            return
-        if trace.test and not replayed.broken:  # It may still fail in its test.
-            return
-        for search, group in searches:
-            if (prop := _property_of(replayed, search)) is not None:
-                fails = search.properties if replayed.prop.sort is Sort.NO_RAISE else [prop]
-                self._add_saved(path, replayed, fails, group)
-                self.replayed.add(file)
-                return
-
-    def _add_saved(
-        self, path: Path, replayed: Replayed, fails: Sequence[Property], group: Hashable
-    ) -> None:
-        if replayed.is_gone:
-            self.gone.append(path)
-        elif not replayed.broken or replayed.finds_other_failure:
-            self.notes.append(f"{path}: another failure comes first, and may hide its bug")
-        if not replayed.broken:
-            return
-        verdict = verdict_of(replayed)
-        assert isinstance(verdict, Broken)
-        if replayed.is_gone:
-            self.notes.append(f"{path} now fails in another way: {first_line_of(verdict.reason)}")
-        failed = verdict.of if verdict.of.sort is Sort.NO_RAISE else fails[0]
-        key = _key_of(group, failed, kind_of_verdict(verdict))
-        faults = InjectedFaults()
-        if is_hang(verdict.reason):
-            key = group, JobOutcome.HUNG
-        elif not replayed.finds_other_failure:
-            faults = faults_of_trace(replayed, verdict)
-        traces = (self._changed if replayed.finds_other_failure else self._known).setdefault(
-            key, []
-        )
-        traces.append(_SavedTrace(path, len(verdict.schedule), verdict.reason, faults, fails))
-        traces.sort(key=lambda saved: saved.steps)
 
     def take(self, series: Series, source: Source, seconds: float | None) -> None:
         """Add the findings of `series`, and save those without a trace. Shrink for `seconds`."""
@@ -293,7 +174,7 @@ class Findings:
         """
         key: Hashable = source.group, finding.outcome
         if finding.prop is not None:
-            key = _key_of(source.group, finding.prop, finding.kind)
+            key = failure_key(source.group, finding.prop, finding.kind)
         entry = None
         try:
             faults, shrunk = self._needed_faults(key, finding, shown, seconds)
@@ -352,7 +233,7 @@ class Findings:
 
     def _faults_within(self, key: Hashable, faults: InjectedFaults) -> list[InjectedFaults]:
         """Return the faults of each saved trace and entry of `key` that `faults` include."""
-        earlier = [saved.faults for saved in self._known.get(key, ())]
+        earlier = [saved.faults for saved in self.known.traces.get(key, ())]
         earlier += (entry.faults for entry in self.entries.get(key, ()))
         return [each for each in earlier if faults.includes(each)]
 
@@ -374,12 +255,15 @@ class Findings:
         command = source.repeat(finding.job) if finding.job else ""
         entry = Entry(source.group, name, scenario, command, [finding], faults)
         entries.append(entry)
-        saved = next((each for each in self._known.get(key, ()) if each.faults == faults), None)
+        saved = next(
+            (each for each in self.known.traces.get(key, ()) if each.faults == faults), None
+        )
         if saved is not None:
             entry.is_known = True
             entry.trace, entry.steps, entry.reason = saved.path, saved.steps, saved.reason
-        elif key in self._known:
-            others = " or ".join(dict.fromkeys(str(each.faults) for each in self._known[key]))
+        elif key in self.known.traces:
+            needed = (str(each.faults) for each in self.known.traces[key])
+            others = " or ".join(dict.fromkeys(needed))
             self.notes.append(f"{name} fails with {faults}, but its saved trace needs {others}")
         return entry
 
@@ -414,8 +298,9 @@ class Findings:
         """Return the findings of the check with `seed`. `name_of` gives a group a unique name."""
         entries = self._all_entries()
         findings = [self._listed(entry, name_of(entry.group)) for entry in entries]
-        gone = [path.as_posix() for path in self.gone]
-        notes = [*self.notes, *(_hiding_note(entry) for entry in entries if entry.may_hide_others)]
+        gone = [path.as_posix() for path in self.known.gone]
+        notes = [*self.known.notes, *self.notes]
+        notes += (_hiding_note(entry) for entry in entries if entry.may_hide_others)
         return LongSummary(seed, findings, gone=gone, notes=[*dict.fromkeys(notes)])
 
     def _listed(self, entry: Entry, group: str) -> ListedFinding:
@@ -455,28 +340,3 @@ def _has_just(verdict: Broken | Holds, faults: InjectedFaults) -> bool:
     """Return whether the run of `verdict` has `faults`, and no others."""
     own = InjectedFaults.of(verdict)
     return own.includes(faults) and faults.includes(own)
-
-
-def _key_of(group: Hashable, prop: Property, kind: str) -> Hashable:
-    return group, JobOutcome.FOUND, invariant_of(prop.name), kind
-
-
-def _as_loaded(trace: Trace, base: Path, search: Search) -> Trace | None:
-    """Return `trace` `with_loaded_names`, or None if it does not belong to `search`."""
-    home = search.home.__name__ if search.home else ""
-    trace = with_loaded_names(trace, base, search.scenario, home)
-    is_own = trace.prop.partition(":")[0] == home and trace.scenario == search.scenario.name
-    return trace if is_own else None
-
-
-def _property_of(replayed: Replayed, search: Search) -> Property | None:
-    """Return the property of `search` that a trace was `replayed` for, if it has findings."""
-    prop, scenario = replayed.prop, search.scenario
-    if prop.scenario.function is not scenario.function:
-        return None
-    if not all(argument in prop.scenario.arguments for argument in scenario.arguments):
-        return None
-    if prop.sort is Sort.NO_RAISE:
-        return prop
-    own = (each for each in search.properties if each.function is prop.function)
-    return next((e for e in own if not e.must_break and e.sort is not Sort.REACHABLE), None)

@@ -11,7 +11,7 @@ import pytest
 
 from happysim import uniform
 from happysim.cluster import job_pool
-from happysim.front import findings, saved_violations
+from happysim.front import known_failures, saved_violations
 from happysim.front.cli import main
 from happysim.front.discovery.property_files import import_file
 from happysim.front.verification import members_of, verify_alone
@@ -136,8 +136,8 @@ def test_a_long_check_finishes_or_reports_a_slow_replay(run, monkeypatch, slow, 
         return result(search)
 
     monkeypatch.setattr(BugSearch, "result", endless)
-    monkeypatch.setattr(findings, "_REPLAY_SHARE", 0)
-    monkeypatch.setattr(findings, "_REPLAY_SECONDS_MIN", 0.05)
+    monkeypatch.setattr(known_failures, "_REPLAY_SHARE", 0)
+    monkeypatch.setattr(known_failures, "_REPLAY_SECONDS_MIN", 0.05)
     if Effort.STEPS in slow:
         monkeypatch.setattr(saved_violations, "_STEPS_SECONDS_MIN", 0.05)
         monkeypatch.setattr(saved_violations, "_seconds_of", lambda search: 0.05)

@@ -191,6 +191,7 @@ ORDERS = {
         "manual options reporting wrong_commands",
         "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
         "long_checks reproduction saved_runs",
+        "known_failures",
         "findings saved_violations",
         "verification",
         "commands",

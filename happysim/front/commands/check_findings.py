@@ -33,24 +33,24 @@ class CheckFindings:
         self._findings = Findings(reporter, knows_saved=not options.job)
         if not (options.job or options.exitfirst):
             groups = [(each.search, each.group) for each in searches]
-            self._findings.replay_saved(saved, groups, options.duration)
+            self._findings.known.replay_saved(saved, groups, options.duration)
 
     @property
     def replayed(self) -> Collection[Path]:
-        """See `Findings`."""
-        return self._findings.replayed
+        """See `KnownFailures`."""
+        return self._findings.known.replayed
 
     def has_new(self, expected: Collection[Property]) -> bool:
         """See `Findings.has_new`."""
         return self._findings.has_new(expected)
 
     def failing_traces(self, properties: Collection[Property]) -> list[Path]:
-        """See `Findings.failing_traces`."""
-        return self._findings.failing_traces(properties)
+        """See `KnownFailures.failing_traces`."""
+        return self._findings.known.failing_traces(properties)
 
     def is_known(self, search: ScenarioSearch, prop: Property, kind: str) -> bool:
         """Return whether a saved trace still shows this `kind` of failure of `prop` in `search`."""
-        return self._findings.is_known(search.group, prop, kind)
+        return self._findings.known.includes(search.group, prop, kind)
 
     def repeat_words(self, search: ScenarioSearch, job: int) -> list[str]:
         """Return the command that repeats the `job` of `search`."""

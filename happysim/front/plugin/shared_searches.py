@@ -301,7 +301,7 @@ class SharedSearches(Observer):
         if knows_saved:
             groups = [(each.search, key_of(each.items[0])) for each in queue]
             with showing_argument_warnings(config):
-                findings.replay_saved(self.saved_runs, groups, long.seconds_left)
+                findings.known.replay_saved(self.saved_runs, groups, long.seconds_left)
         limit = self.failures.seconds
         runner.series = []
         if long.goes_on:
@@ -348,7 +348,7 @@ class SharedSearches(Observer):
     def is_known_failure(self, queued: TestsSearch, prop: Property, kind: str) -> bool:
         """See `Observer`."""
         group = key_of(queued.items[0])
-        return self._findings is not None and self._findings.is_known(group, prop, kind)
+        return self._findings is not None and self._findings.known.includes(group, prop, kind)
 
     def may_fail(self, queued: TestsSearch, prop: Property) -> bool:
         """See `Observer`. A test with another's values may pass once it has its own."""

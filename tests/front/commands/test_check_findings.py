@@ -141,7 +141,7 @@ def test_a_run_that_does_not_replay_leaves_the_summary_whole(project, monkeypatc
 @pytest.mark.usefixtures("one_job_here")
 def test_the_traces_of_other_scenarios_take_no_time(project, monkeypatch):
     night(project)
-    monkeypatch.setattr("happysim.front.findings.replay", None)
+    monkeypatch.setattr("happysim.front.known_failures.replay", None)
     other = "True\n\nother = sane.over(lambda: dials())"
     project.write("dials.py", MODEL.replace("VERDICT", other).replace("HOOK", "pass"))
     said = project.run("check", "dials.py::other", "--for", "1h", "--by", "bfs", "--max-depth", "2")
