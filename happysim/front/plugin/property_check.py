@@ -86,7 +86,8 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
     if isinstance(verdict, Broken) and verdict.schedule is not None and not passes:
         failures, peers = searches.failures, searches.peers(item)
         text = failures.message(verdict, (item, report), peers)
-        text = "\n".join(filter(None, [text, searches.repeat_lines.get(item.prop)]))
+        repeat = None if searches.long is None else searches.long.repeat_lines.get(item.prop)
+        text = "\n".join(filter(None, [text, repeat]))
         result = replace(result, verdict=failures.shown(verdict, (item, report)).verdict)
         item.stash[FAILURE] = result.verdict
         if any(failed_suite := searches.after_failure(item)):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -13,7 +12,6 @@ import pytest
 
 from happysim.content.plain_text import plain
 from happysim.errors import ExternalError
-from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.plugin.announcements import Announcements
 from happysim.front.plugin.argument_warnings import showing_argument_warnings
 from happysim.front.plugin.cache.replays import replay_with_cache
@@ -36,11 +34,9 @@ from happysim.front.plugin.tests_search import TestsSearch
 from happysim.front.policy_options import differs, group_by_policy, policy_text
 from happysim.front.reporting.caught_assertion_text import run_text, warning_lines
 from happysim.front.reporting.progress import ProgressLog
-from happysim.front.reporting.reporter import Shown
-from happysim.front.reporting.results import ResultStatus, is_cut_by_failure, result_of
+from happysim.front.reporting.results import is_cut_by_failure
 from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
-from happysim.front.reporting.trace_commands import quoted
 from happysim.front.saved_runs import SavedRuns
 from happysim.front.saved_violations import SavedViolations
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
@@ -58,7 +54,7 @@ from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Verdict
 
 if TYPE_CHECKING:
-    from happysim.front.findings import Findings
+    from happysim.front.plugin.long_session import LongSession
     from happysim.runner.seeded_jobs import Job
     from happysim.runner.series import Series
 
@@ -151,11 +147,19 @@ class SharedSearches(Observer):
         self._waiting_failure: PropertyTest | None = None
         # The runs to caught assertions that no terminal has shown.
         self.runs_to_assertions: list[str] = []
-        # Under `--happysim-for`: the commands that repeat the failures.
-        self.repeat_lines: dict[Property, str] = {}
-        self._shown_by_jobs: dict[int, Shown] = {}
-        self._findings: Findings | None = None
         self._unused_code = UnusedCodeWarnings(each.prop for each in self._tests)
+        self.long: LongSession | None = None
+        if self._is_long:
+            from happysim.front.plugin import long_session  # noqa: PLC0415 - seldom needed
+
+            self.long = long_session.LongSession(
+                config,
+                self._tests,
+                self.runner,
+                self.failures,
+                self.saved_runs,
+                self.limits["seconds"],
+            )
 
     def report(self, item: PropertyTest) -> Report:
         """Return the report on the property of `item`.
@@ -272,8 +276,9 @@ class SharedSearches(Observer):
         if not self._is_of_call:
             for suite in config.stash[STOPPED_SUITES]:
                 self.runner.failed_suites.stop(suite)
-        if self._is_long:
-            self._search_for_long(queue)
+        if self.long is not None:
+            self.announcements.awaited = None
+            self.long.run(queue, self.chosen.given, *self._count_searches())
         else:
             self.announcements.awaited = own
             self.runner.run(queue, own)
@@ -281,38 +286,13 @@ class SharedSearches(Observer):
             _exit_with_verdicts(queue)
         return own
 
-    def _search_for_long(self, queue: list[TestsSearch]) -> None:
-        """Make the searches of `queue`, and then their jobs, in their share of the time."""
-        from happysim.front.findings import Findings  # noqa: PLC0415 - seldom needed
-        from happysim.front.plugin.long_session import keep_part, share_of  # noqa: PLC0415
-
-        config, runner = self.session.config, self.runner
+    def _count_searches(self) -> tuple[int, int]:
+        """Return the number of the session's searches that are left, and that of all."""
         tests = [each for each in self.items.values() if not is_left_out(each)]
         numbers = search_numbers(tests)  # type: ignore[arg-type]
         ended = {key for key, queued in self._by_property.items() if not queued.is_pending}
         left = {numbers[each.nodeid] for each in tests if id(each.prop) not in ended}
-        counts = len(queue), len(left), len({*numbers.values()})
-        long = runner.long = share_of(config, self.chosen.given, *counts)
-        self.announcements.awaited = None
-        # A trace of a test with fixtures is replayed only by that test.
-        needs_fixtures = any(origin_of(each.items[0]).test for each in queue)
-        knows_saved = long.goes_on and not (long.job or needs_fixtures)
-        findings = self._findings = Findings(reporter_of(config), knows_saved)
-        if knows_saved:
-            groups = [(each.search, key_of(each.items[0])) for each in queue]
-            with showing_argument_warnings(config):
-                findings.known.replay_saved(self.saved_runs, groups, long.seconds_left)
-        limit = self.failures.seconds
-        runner.series = []
-        if long.goes_on:
-            self.failures.findings = findings
-        try:
-            runner.run(queue)
-            runner.run_jobs(queue)
-        finally:  # Ctrl-C during shrinking exits at once.
-            self.failures.seconds = limit
-            self.failures.findings = None
-            keep_part(config, findings, runner, self._tests)
+        return len(left), len({*numbers.values()})
 
     # -- the events of the runner ------------------------------------------------------------------
 
@@ -347,8 +327,7 @@ class SharedSearches(Observer):
 
     def is_known_failure(self, queued: TestsSearch, prop: Property, kind: str) -> bool:
         """See `Observer`."""
-        group = key_of(queued.items[0])
-        return self._findings is not None and self._findings.known.includes(group, prop, kind)
+        return self.long is not None and self.long.is_known(queued, prop, kind)
 
     def may_fail(self, queued: TestsSearch, prop: Property) -> bool:
         """See `Observer`. A test with another's values may pass once it has its own."""
@@ -422,41 +401,9 @@ class SharedSearches(Observer):
             self.announcements.announce_error(queued, error)
 
     def on_jobs(self, queued: TestsSearch, series: Series, job: Job | None) -> None:
-        """Print the new failures of `series`, and the command that repeats their `job`."""
-        from happysim.front.findings import Source  # noqa: PLC0415 - as above
-        from happysim.front.plugin.long_session import repeat_words  # noqa: PLC0415 - as above
-
-        config, failures, long = self.session.config, self.failures, self.runner.long
-        assert long is not None
-        assert self._findings is not None
-        if long.is_interrupted:
-            reporter_of(config).limits.hurry()
-        words_of = partial(repeat_words, config, queued.items, series, long.seed)
-        line = repeat_line(words_of(job.number)) if job else ""
-        failures.seconds = shrinking_seconds(self.limits["seconds"], self.runner.seconds_left)
-        for item in queued.items:
-            result = result_of(item.prop, series.report)
-            found, has_failed = result.verdict, result.status is ResultStatus.FAILED
-            if not (has_failed and isinstance(found, Broken) and found.schedule is not None):
-                continue
-            self.repeat_lines.setdefault(item.prop, line)
-            if id(found) not in self._shown_by_jobs:
-                test = item, series.report
-                shown = self._shown_by_jobs[id(found)] = failures.shown(found, test, [test])
-                if has_terminal(config) and long.goes_on:
-                    reporter_of(config).write([] if shown.is_drawn else [shown.text])
-                    reporter_of(config).write([line])
-        if not long.goes_on:
-            return
-        ids = (id(verdict) for verdict in series.report.verdicts.values())
-        source = Source(
-            key_of(queued.items[0]),
-            lambda number: quoted(words_of(number)),
-            [item.prop for item in queued.items if may_fail(item) or item.has_borrowed_values],
-            [self._shown_by_jobs[each] for each in ids if each in self._shown_by_jobs],
-            origin_of(queued.items[0]),
-        )
-        self._findings.take(series, source, failures.seconds)
+        """See `Observer`."""
+        assert self.long is not None
+        self.long.report_jobs(queued, series, job)
 
     # -- failures ----------------------------------------------------------------------------------
 
