@@ -47,9 +47,9 @@ def operation_of(model, *signatures):
         (KeyValue(), ["put(value, key)"], Put("key", "value")),
         (KeyValue(), ["set(*, v, k)"], Put("k", "v")),
         (KeyValue(), ["put(v, k)", "get(key)"], Put("k", "v")),
-        (KeyValue(), ["append(data, topic)"], Append("topic", "data")),
-        (KeyValue(), ["put(blob, digest)", "get(digest)"], Put("digest", "blob")),
-        (KeyValue(), ["put_if(key, value, expected)"], PutIf("key", "expected", "value")),
+        (KeyValue(), ["append(data, topic)", "get(topic)"], Append("topic", "data")),
+        (KeyValue(), ["put_if(key, new, expected)"], PutIf("key", "expected", "new")),
+        (CasRegister(), ["cas(to, from_)"], Cas("from_", "to")),
         (KeyValue(), ["cas(old, new, key)"], PutIf("key", "old", "new")),
         (CasRegister(), ["cas(new_value, old_value)"], Cas("old_value", "new_value")),
         (Queue(), ["enqueue(item, queue)"], Enqueue("item", "queue")),
@@ -68,16 +68,14 @@ def test_names_come_before_positions(model, signatures, operation):
 @pytest.mark.parametrize(
     ("model", "signatures", "operation"),
     [
-        (KeyValue(), ["put(a, b)"], Put("a", "b")),
+        (KeyValue(), ["put(key, x)", "get(name)"], Put("key", "x")),
         (KeyValue(), ["put(user, key)", "get(user)"], Put("user", "key")),
-        (KeyValue(), ["put(user, key)", "get(name)"], Put("user", "key")),
+        (KeyValue(), ["put(value, count)", "get(value)"], Put("value", "count")),
+        (KeyValue(), ["put_if(key, expected, value)"], PutIf("key", "expected", "value")),
         (KeyValue(), ["put(item, count)", "get(item)"], Put("item", "count")),
         (KeyValue(), ["put(item, value)"], Put("item", "value")),
-        (KeyValue(), ["put(item, count)", "get(sku)"], Put("item", "count")),
-        (KeyValue(), ["put(element, weight)"], Put("element", "weight")),
-        (KeyValue(), ["put(v, color)", "get(vertex)"], Put("v", "color")),
-        (CasRegister(), ["cas(value, other)"], Cas("value", "other")),
-        (CasRegister(), ["cas(last, current)"], Cas("last", "current")),
+        (CasRegister(), ["cas(current, new)"], Cas("current", "new")),
+        (Queue(), ["enqueue(topic, x)"], Enqueue("x", "topic")),
         (Queue(), ["enqueue(queue, job)"], Enqueue("job", "queue")),
         (Queue(), ["enqueue(job, key)"], Enqueue("job", "key")),
         (Queue(), ["enqueue(key)"], Enqueue("key")),
@@ -85,8 +83,30 @@ def test_names_come_before_positions(model, signatures, operation):
         (Lock(), ["acquire(lock_id)"], Acquire("lock_id")),
     ],
 )
-def test_positions_count_if_the_names_do_not_say_otherwise(model, signatures, operation):
+def test_the_usual_order_counts_if_a_name_confirms_it(model, signatures, operation):
     assert operation_of(model, *signatures) == operation
+
+
+@pytest.mark.parametrize(
+    ("model", "signatures", "remedy"),
+    [
+        (KeyValue(), ["put(a, b)"], "put(key, value)"),
+        (KeyValue(), ["put(blob, digest)", "get(d)"], "put(key, value)"),
+        (KeyValue(), ["put(path, name)", "get(name)"], "put(key, value)"),
+        (KeyValue(), ["put(user, key)", "get(name)"], "put(key, value)"),
+        (KeyValue(), ["put(v, color)", "get(vertex)"], "put(key, value)"),
+        (KeyValue(), ["put(data, count)", "get(d)"], "put(key, value)"),
+        (KeyValue(), ["put_if(key, a, b)"], "put_if(key, expect, update)"),
+        (CasRegister(), ["cas(value, other)"], "cas(expect, update)"),
+        (CasRegister(), ["cas(value, expected)"], "cas(expect, update)"),
+        (Queue(), ["enqueue(topic, key)", "dequeue(t)"], "enqueue(key, value)"),
+        (Queue(), ["enqueue(path, queue)"], "enqueue(key, value)"),
+    ],
+)
+def test_it_is_an_error_if_the_names_leave_the_order_in_doubt(model, signatures, remedy):
+    with pytest.raises(UnknownOperation, match="which parameter is which") as error:
+        operation_of(model, *signatures)
+    assert remedy in str(error.value)
 
 
 @pytest.mark.parametrize(
