@@ -18,10 +18,12 @@ class Foreign:
     content: Snapshot
 
     @classmethod
-    def of(cls, sent: Any, where: str, interns: bool = True, sender: Any = None) -> Foreign:
+    def of(
+        cls, sent: Any, where: str, interns: bool = True, owners: tuple[Any, ...] = ()
+    ) -> Foreign:
         """Take a snapshot of `sent`. Raises `ProtocolError` if it cannot be copied."""
         try:
-            content = Snapshot.of(sent, interns=interns, sender=sender)
+            content = Snapshot.of(sent, interns=interns, owners=owners)
         except FreezeError as error:
             raise ProtocolError(f"{where}: {error}") from None
         if content.uncopied:

@@ -13,6 +13,7 @@ import base64
 import copyreg
 import dataclasses
 import enum
+import logging
 import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Iterable
@@ -60,6 +61,8 @@ class Encoding:
         self._errors = tuple(errors)
         self.renamed = dict(renamed or {})
         self._names: dict[type, str] = {}
+        # The globals that a warning has named.
+        self._copied_globals: set[str] = set()
         self._plain = {_name(each): each for each in (*_BUILT_IN, *messages)}
         self._listed: dict[str, Any] = {
             _name(each): each for each in (*_BUILT_IN, *_MAKERS, *classes)
@@ -84,10 +87,22 @@ class Encoding:
         if type(frozen) is bytes:
             return {"bytes": base64.b64encode(frozen).decode()}
         if type(frozen) is Snapshot:
+            self._warn_of_copies(frozen)
             return {"object": self._encode_tree(frozen.tree)}
         if type(frozen) is ErrorClass:
             return {"error": _name(frozen.kind)}
         return {"class": self._note(frozen)} if isinstance(frozen, type) else frozen
+
+    def _warn_of_copies(self, snapshot: Snapshot) -> None:
+        """Log each global whose objects keep their identity in `snapshot`, but not in JSON."""
+        for name in snapshot.held.compared_by_identity() if snapshot.held else ():
+            if name not in self._copied_globals:
+                self._copied_globals.add(name)
+                logging.getLogger("happysim").warning(
+                    "a sent or durable object holds an object from `%s`, which will be read back "
+                    "as an unequal copy, unlike in a check; use an enum, or a class with __eq__",
+                    name,
+                )
 
     def _note(self, kind: type) -> str:
         name = standard_name(kind)

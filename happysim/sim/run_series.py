@@ -23,6 +23,7 @@ from happysim.model.note import (
     COPIED_CONSTANT,
     FOUND_IN,
     HIDDEN_CALLS,
+    MAY_ACCUSE,
     OWN_FOLDER,
     Note,
     NoteKind,
@@ -734,7 +735,7 @@ def _unevaluated(prop: Property) -> Note:
 
 def _assumed_by_classes(world: World) -> tuple[str, ...]:
     kinds = [version.kind for node in world.tables.nodes for version in (node, *node.upgrades)]
-    notes = {note for process in world.tables.processes for note in process.site.assumed}
-    details = (CAUGHT_ASSERTION, COPIED_CONSTANT, HIDDEN_CALLS)
+    notes = set(world.tables.assumptions)
+    details = (CAUGHT_ASSERTION, COPIED_CONSTANT, HIDDEN_CALLS, MAY_ACCUSE)
     warnings = [note for note in notes if getattr(note, "detail", None) in details]
     return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(warnings))

@@ -1,6 +1,8 @@
 """A correct object is still proved if a global leads to its own state, or a cache has seen it."""
 
 import heapq
+import itertools
+import random
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cache, cached_property, lru_cache
@@ -235,6 +237,25 @@ MAKERS = {
 @pytest.mark.parametrize("make", MAKERS.values(), ids=MAKERS)
 def test_a_state_does_not_depend_on_what_earlier_runs_have_left_in_a_global(make):
     assert_is_proved(stepping(make))
+
+
+SOURCES = {"numbers": itertools.count(), "draws": random.Random(1), "most": 2}
+
+
+@pytest.mark.parametrize(
+    ("key", "take"), [("numbers", next), ("draws", lambda source: source.random())]
+)
+def test_an_iterator_or_a_generator_of_draws_is_the_objects_own(key, take):
+    class Server:
+        def __init__(self, name):
+            self.source = SOURCES[key]
+            self.taken = []
+
+        def work(self):
+            if len(self.taken) < SOURCES["most"]:
+                self.taken.append(take(self.source))
+
+    assert check(always(world_of(Server, "work"))(lambda world: True)).exhaustive
 
 
 def test_a_growing_cache_does_not_have_the_module_read_again(monkeypatch):

@@ -1,5 +1,6 @@
 """An object that holds a part of a global behaves as in plain Python, or the check says so."""
 
+import random
 import weakref
 from collections import ChainMap
 from copy import deepcopy
@@ -10,7 +11,18 @@ from typing import NamedTuple
 
 import pytest
 
-from happysim import DeterminismError, Node, World, action, adopt, always, bfs, check, simulated
+from happysim import (
+    DeterminismError,
+    Faults,
+    Node,
+    World,
+    action,
+    adopt,
+    always,
+    bfs,
+    check,
+    simulated,
+)
 from happysim.content.snapshots import global_objects
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.sans_io import connect
@@ -201,6 +213,56 @@ def test_it_is_still_the_key_of_a_global_dict():
             self.role = following[self.role]
 
     assert is_proved(always(world_of(Server, "switch"))(lambda world: True))
+
+
+OLD_ROLE = Role()
+NEW_ROLE = Role()
+
+
+def named_role(name):
+    return OLD_ROLE if name == "old" else NEW_ROLE
+
+
+@pytest.mark.parametrize("is_alone", [True, False], ids=["alone", "in a tuple"])
+@pytest.mark.parametrize("look_up", [*LOOKUPS.values(), named_role], ids=[*LOOKUPS, "a name"])
+def test_it_stays_itself_in_durable_state(look_up, is_alone):
+    class Server(server_with(look_up)):
+        def __init__(self, name, saved):
+            super().__init__(name)
+            self.has_restarted = saved is not None
+            if self.has_restarted:
+                self.role = saved if is_alone else saved[0]
+
+    durable = (lambda server: server.role) if is_alone else ["role"]
+    node = connect(Server, timeouts=["promote", "look"], durable=durable)
+
+    def restarting():
+        return World.of(node("a"), faults=Faults(crashes=1, restarts=1))
+
+    def never_sees_later(seen):
+        def has_not_seen(world):
+            server = world["a"].impl
+            return server is None or not server.has_restarted or server.seen != seen
+
+        return always(restarting)(has_not_seen)
+
+    assert check(never_sees_later((False, True))).broken
+    assert is_proved(never_sees_later((False, False)))
+
+
+def test_a_property_that_compares_a_copied_part_gets_a_warning():
+    class Server:
+        def __init__(self, name):
+            self.role = TABLE["with a dict"]["old"]
+
+        def work(self):
+            pass
+
+    def is_not_old(world):
+        return world["a"].impl.role != TABLE["with a dict"]["old"]
+
+    verdict = check(always(world_of(Server, "work"))(is_not_old))
+    assert "its own copy of an object in `TABLE`" in warnings_of(verdict)
 
 
 @pytest.mark.parametrize("kind", ["plain", "named", "dataclass"])
@@ -416,7 +478,8 @@ def test_state_that_only_the_constructor_takes_from_a_global_is_the_objects_own(
     assert (STORES["a"].term, STORES["a"].log, LOGS["a"]) == (0, [], [])
 
 
-def test_state_that_a_method_also_reads_from_a_global_gets_a_warning():
+@pytest.mark.parametrize("by", [bfs(), simulated(runs=2, until=10)], ids=["search", "simulation"])
+def test_state_that_a_method_also_reads_from_a_global_gets_a_warning(by):
     class Server:
         def __init__(self, name):
             self.store = STORES[name]
@@ -428,7 +491,7 @@ def test_state_that_a_method_also_reads_from_a_global_gets_a_warning():
         def look(self):
             self.seen = STORES["a"].term
 
-    verdict = check(never_sees(world_of(Server, "save", "look"), 1))
+    verdict = check(never_sees(world_of(Server, "save", "look"), 1), by=by)
     assert "its own copy of an object in `STORES`" in warnings_of(verdict)
 
 
@@ -498,6 +561,40 @@ class Reader(Giver):
 def test_state_that_a_later_handler_reads_from_a_global_gets_a_warning(kind):
     verdict = check(always(lambda: World.of(kind("a")))(lambda world: True))
     assert ("its own copy of an object in `STORES`" in warnings_of(verdict)) == (kind is Reader)
+
+
+class LateGiver(Node):
+    keeper: Keeper | None = None
+
+    @action
+    def save(self, host):
+        self.keeper = adopt(Keeper, self.name)
+        self.keeper.save()
+
+
+class DefaultGiver(Node):
+    keeper: Keeper = adopt(Keeper, "a")
+
+    @action
+    def save(self, host):
+        self.keeper.save()
+
+
+class DrawingKeeper(Keeper):
+    def __init__(self, name):
+        super().__init__(name)
+        self.patience = random.randrange(2)
+
+
+@pytest.mark.parametrize("by", [bfs(), simulated(runs=2, until=10)], ids=["search", "simulation"])
+@pytest.mark.parametrize(
+    "kind", [Giver, LateGiver, DefaultGiver, connect(DrawingKeeper, timeouts=["save"])]
+)
+def test_a_pass_names_the_global_whenever_the_object_is_made(kind, by):
+    verdict = check(always(lambda: World.of(kind("a")))(lambda world: True), by=by)
+    assert not verdict.broken
+    assert "no other code uses the objects in `STORES`" in " ".join(verdict.notes)
+    assert "STORES" not in warnings_of(verdict)
 
 
 def registering(register):

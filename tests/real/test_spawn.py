@@ -214,6 +214,25 @@ async def test_objects_of_listed_classes_are_sent_and_stored(tmp_path):
     assert len({each.value for each in nodes["a"].got}) == 2
 
 
+TOKENS = {"first": Token()}
+
+
+class Keeper:
+    def __init__(self):
+        self.token = TOKENS["first"]
+
+
+class Keeping(Node):
+    keeper: Keeper = durable(adopt(Keeper))
+
+
+@really
+async def test_a_stored_object_from_a_global_gets_one_warning(tmp_path, caplog):
+    async with spawn(Keeping("a"), Keeping("b"), folder=tmp_path, classes=[Keeper, Token]):
+        pass
+    assert caplog.text.count("an object from `TOKENS`") == 1
+
+
 HELLO = b'["happysim/1", "c", "a"]\n'
 
 

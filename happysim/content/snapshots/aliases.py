@@ -32,7 +32,7 @@ def with_aliases(
     """
     sentinels = first_walk.identity_use().sentinels
     named = in_globals | {address_of(sentinel.value): sentinel for sentinel in sentinels}
-    if not _may_have_aliases(first_walk.numbered(), set(named), first_walk.large):
+    if not _may_have_aliases(own, first_walk.numbered(), set(named), first_walk.large):
         return found, ()
     walk = _AliasFinder(own, checks_constants=False)
     walk.sentinels = named
@@ -41,9 +41,12 @@ def with_aliases(
     return found, tuple(walk.aliases)
 
 
-def _may_have_aliases(parts: list[Any], seen: set[int], ids: set[int]) -> bool:
-    """Return whether `parts` hold a value twice, or one with an address `seen` or one of `ids`."""
-    held: list[Any] = []
+def _may_have_aliases(own: Any, parts: list[Any], seen: set[int], ids: set[int]) -> bool:
+    """Return whether `own` holds a value twice, or one with an address `seen` or one of `ids`.
+
+    `parts` are its numbered objects, among which it is not if it is a tuple.
+    """
+    held = [own]
     for part in parts:
         if base_in_c(type(part)) is object:
             held += attributes_of(part).values()

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import enum
+from collections.abc import Iterator
 from functools import lru_cache
+from random import Random  # noqa: TID251 - nothing is drawn
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any
 
@@ -14,6 +16,8 @@ from happysim.content.snapshots.tree import address_of
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c
 
 _CODE = (type, FunctionType, BuiltinFunctionType, ModuleType, enum.Enum)
+# Any use of these changes them.
+_CONSUMED = (Iterator, Random)
 
 
 class ForeseenChanges:
@@ -62,7 +66,7 @@ class ForeseenChanges:
         holders = self._holders.get(address_of(value), ())
         if issubclass(kind, _CODE) or (kind in (dict, list) and not holders):
             return False
-        if named_code(kind, False).assigns_itself:
+        if issubclass(kind, _CONSUMED) or named_code(kind, False).assigns_itself:
             return True
         if is_immutable(kind):
             return False

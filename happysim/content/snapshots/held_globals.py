@@ -45,6 +45,10 @@ class HeldGlobals(NamedTuple):
     tree: Tree
     copied: str
 
+    def compared_by_identity(self) -> list[str]:
+        """Return the name of the global of each original that is equal only to itself."""
+        return [original.name for original in self.originals if not _is_value(original.value)]
+
     def unchanged(self) -> list[Any]:
         """Return the originals. Raises `DeterminismError` if one has changed since the snapshot."""
         values = [original.value for original in self.originals]
@@ -68,8 +72,8 @@ class Division:
 
     `way` is the last in which code can look a global up later. If it is None, the object is a
     value such as a message, which shares only the parts that nothing changes. `uses_is` says
-    whether code depends on the identity of values. A message from an object of the class
-    `sender` shares only the parts that the code of that class can look up.
+    whether code depends on the identity of values. The globals of the classes and functions
+    `owners` count too. Their messages share only the parts that code can look up.
 
     Attributes:
         shared: The parts whose originals the copies hold.
@@ -80,15 +84,15 @@ class Division:
     copied = ""
 
     def __init__(
-        self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, sender: Any
+        self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, owners: tuple[Any, ...]
     ) -> None:
         self._walk = walk
         self._uses_is = uses_is
-        self._globals = global_objects(*walk.definitions(), sender)
+        self._globals = global_objects(*walk.definitions(), *owners)
         if self._globals is not None:
             current = self._globals.current()
             held = walk.numbered_among(current.objects)
-            if sender is not None:
+            if owners and way is None:
                 # The message and its deep copy have one text, so they should be one message.
                 held = [found for found in held if found.way is not Way.MODULE]
             if held:
@@ -153,22 +157,30 @@ class Division:
         return found.way is not Way.MODULE and not _has_order(found.value)
 
 
-def left_behind(tree: Tree, parts: list[Any], factory: Any = None) -> tuple[Constant, ...]:
-    """Return those `parts` of a new object that globals lead to, and that it seems to change.
+def left_behind(
+    tree: Tree, held_now: HeldGlobals | None, parts: list[Any], factory: Any = None
+) -> tuple[Constant, ...]:
+    """Return those `parts` of a new object that globals lead to, and that differ from their copies.
 
-    `tree` is that of the object, and `factory` has created it.
+    Such a part seems to be changed, or is mutable and equal only to itself. `tree` is that of the
+    object, and `factory` has created it.
     """
     classes = dict.fromkeys(value for value in constants_in(tree) if issubclass(type(value), type))
     functions = [without_state(factory)] if type(factory) is FunctionType else []
     near = global_objects(*classes, *functions)
     objects = {} if near is None else near.current().objects
     held = [objects[address] for address in map(address_of, parts) if address in objects]
+    shared = {address_of(original.value) for original in held_now.originals} if held_now else ()
+    held = [found for found in held if address_of(found.value) not in shared]
     held = [found for found in held if not found.is_registered]
     if near is None or not held:
         return ()
     changes = ForeseenChanges(near, parts)
-    changed = (found for found in held if changes.is_changed(found.value))
-    return tuple(Constant(found.value, found.name) for found in changed)
+    return tuple(
+        Constant(found.value, found.name)
+        for found in held
+        if changes.is_changed(found.value) or not _is_value(found.value)
+    )
 
 
 def _is_value(value: Any) -> bool:

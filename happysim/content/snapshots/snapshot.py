@@ -12,6 +12,7 @@ from happysim.content.snapshots.aliases import Aliases, AliasRestorer, with_alia
 from happysim.content.snapshots.displayed_text import DisplayedTexts
 from happysim.content.snapshots.global_objects import Way, position_of
 from happysim.content.snapshots.held_globals import Division, HeldGlobals
+from happysim.content.snapshots.identity_use import identity_use
 from happysim.content.snapshots.interning import Format
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.shortest_paths import ObjectGraph
@@ -39,7 +40,8 @@ class Snapshot:
     `held` is None, unless a global leads to one of its parts.
 
     `left_behind` has the global objects of which the constructor of an adopted object took a copy
-    that will change. It is neither compared nor pickled, because only initial states need it.
+    that code can tell from them. It is neither compared nor pickled, because only initial states
+    need it.
     """
 
     left_behind: tuple[Constant, ...] = ()
@@ -73,7 +75,7 @@ class Snapshot:
         parts: list[Any] | None = None,
         interns: bool = True,
         way: Way | None = None,
-        sender: Any = None,
+        owners: tuple[Any, ...] = (),
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
@@ -86,7 +88,8 @@ class Snapshot:
 
         An object whose own code goes on running has a `way`: the last in which that code can look
         up a global (see `held_globals.py`). If any code depends on identity, a copy of such an
-        object also shares tuples as `value` does. A message may have the class of its `sender`.
+        object also shares tuples as `value` does. If `value` is a message or the durable part of
+        an object, its `owners` are the class and the factory of that object.
         """
         name = type(value).__name__
         own = value if is_own else None
@@ -102,14 +105,15 @@ class Snapshot:
         if parts is not None:
             parts += walk.numbered()
         aliases: Aliases | None = None
-        if way is not None and (not interns or walk.identity_use().depends):
+        if way is not None and (not interns or identity_use(*walk.definitions(), *owners).depends):
             aliases = ()
         if walk.uncopied:  # The replay of its calls restores the aliases and the globals.
             uncopied = walk.uncopied[0][1].__name__
             is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
             return cls(tree, uncopied, is_opaque, history, aliases=aliases)
 
-        division = Division(walk, own, way, aliases is not None or not interns, sender)
+        uses_is = aliases is not None or not interns
+        division = Division(walk, None if owners else own, way, uses_is, owners)
         if aliases is not None:
             tree, aliases = with_aliases(value, tree, walk, division.tuples)
         shorter = tree

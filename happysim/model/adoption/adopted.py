@@ -23,7 +23,7 @@ from happysim.content.snapshots.tree import constants_in
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_operators import forwarding, proxy_class
 from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED, Outside
-from happysim.model.adoption.adopted_sharing import Sharing
+from happysim.model.adoption.adopted_sharing import Sharing, note_left_behind, unshared_globals
 from happysim.model.adoption.adopted_state import (
     ABSENT,
     OBSERVED,
@@ -227,10 +227,12 @@ class Saved(NamedTuple):
 
 
 def assumed_of(frozen: Frozen) -> Iterator[str]:
-    """Yield a verdict's assumption for each adopted object in `frozen` that fixed a random draw.
+    """Yield a verdict's assumptions about the making of each adopted object in `frozen`.
 
-    Such a draw got one outcome instead of being explored.
+    A random draw got one outcome instead of being explored, and a part of a global was copied.
     """
+    if type(frozen) is Snapshot:
+        yield from unshared_globals(frozen)
     if type(frozen) is tuple and frozen:
         if frozen[0] is Adopted and thaw(frozen)._happysim.outside.draws:
             yield RANDOMNESS_ASSUMED
@@ -299,8 +301,8 @@ class _Adopt:
         parts: list[Any] = []
         snapshot = snapshot_of(target, tuple, parts)
         # The object itself is left out, because it is documented to be copied.
-        changed = left_behind(snapshot.tree, parts)
-        snapshot.left_behind = tuple(part for part in changed if part.value is not target)
+        copied = left_behind(snapshot.tree, snapshot.held, parts)
+        snapshot.left_behind = tuple(part for part in copied if part.value is not target)
         return _adopted(snapshot, Outside(), parts, parts, target)
 
     def call(self, adopted: Any, function: Callable[..., _T], /, *given: Any, **named: Any) -> _T:
@@ -337,7 +339,7 @@ def constructed(
     made = maker.run((), function, arguments, keywords)
     snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)
     if not is_value:
-        snapshot.left_behind = left_behind(snapshot.tree, parts, factory or function)
+        snapshot.left_behind = left_behind(snapshot.tree, snapshot.held, parts, factory or function)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)
     proxy._happysim.has_read_clock = maker.has_read_clock
     if OBSERVED.by is not None:
@@ -354,6 +356,7 @@ def _adopted(
     """
     for code in constants_in(snapshot.tree):
         rebind_from(code)
+    note_left_behind(snapshot)
     made = Adopted(snapshot, *outside)
     made._happysim._sharing = Sharing((), source, interns=snapshot.interns)
     made._happysim.sharing.copied_from(parts, given)

@@ -24,7 +24,7 @@ from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_outside import PROXY_MODULES
 from happysim.model.host import Host
 from happysim.model.node import Node
-from happysim.model.note import MAY_ACCUSE, Note, unexplored
+from happysim.model.note import MAY_ACCUSE, Note, assumption, unexplored
 from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 
@@ -246,6 +246,20 @@ def copied_global_warning(name: str, subject: str = "") -> Note:
         "its changes, and `is` was false; keep that object in one place"
     )
     return unexplored(text, subject=subject, detail=MAY_ACCUSE)
+
+
+def note_left_behind(snapshot: Snapshot) -> None:
+    """Have the verdict name the `unshared_globals` of an object that a handler has adopted."""
+    if snapshot.left_behind and (host := on_stack(Host)) is not None:
+        host._site.assumed.update(unshared_globals(snapshot))
+
+
+def unshared_globals(snapshot: Snapshot) -> Iterator[Note]:
+    """Yield an assumption for each global from which the new object `snapshot` has a copy."""
+    for name in sorted({original.name for original in snapshot.left_behind}):
+        brief = f"no other code uses the objects in `{name}` that an adopted object has copied"
+        text = f"{brief}; the originals miss its changes, also across a restart"
+        yield assumption(text, brief, detail=MAY_ACCUSE)
 
 
 def parts_of(value: Any, interns: bool) -> list[Any]:

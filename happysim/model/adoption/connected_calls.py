@@ -16,6 +16,7 @@ from functools import partial
 from types import CoroutineType
 from typing import Any, NamedTuple, cast
 
+from happysim.content.snapshots.global_objects import Way
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
 from happysim.model.adoption.adopted_outside import AdoptedSandbox
@@ -72,6 +73,8 @@ class Effects:
         self.timers: tuple[str, ...] = ()
         self.result: Any = None
         self.has_read_clock = False
+        # As for the snapshot of the whole object, so that both keep the same globals.
+        self._way = Way.METHOD if made is None else Way.MODULE
 
     def __enter__(self) -> Effects:
         # One call can rebuild another object, by repeating that object's calls.
@@ -162,7 +165,14 @@ class Effects:
             value = tuple([attribute("durable", self.made, path) for path in durable])
         else:
             value = self._read("durable", durable)
-        found = Snapshot.of(value, is_own=True, parts=parts, interns=self._sandbox.interns)
+        found = Snapshot.of(
+            value,
+            is_own=True,
+            parts=parts,
+            interns=self._sandbox.interns,
+            way=self._way,
+            owners=(self.connection.construct, type(self.made)),
+        )
         if found.uncopied or (value is not self.made and any(it is self.made for it in parts)):
             held = f"a {found.uncopied}" if found.uncopied else "the whole object"
             raise FreezeError(
@@ -199,7 +209,7 @@ class Effects:
         if message is not None:
             to = to.copy() if type(to) in (list, set) else to
             sender = self.connection.construct if self.made is None else type(self.made)
-            sent = Foreign.of(message, "connect", self._sandbox.interns, sender)
+            sent = Foreign.of(message, "connect", self._sandbox.interns, (sender,))
             self.events.append(Sent(to, sent))
 
 
