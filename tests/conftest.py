@@ -18,6 +18,7 @@ from happysim.cluster import forked_workers
 from happysim.front.plugin.ci import CI_VARIABLES
 from happysim.front.plugin.keys import NEVER_CHECKED
 from happysim.front.policy_options import load_policies
+from happysim.model.assertions import text as assertion_text
 from happysim.search.stages import beyond_bound
 from happysim.trace import pass_doubts
 from happysim.trace.divergence.other_hash_seeds import doubt_about
@@ -140,6 +141,14 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
             if item.nodeid.startswith(folder):
                 for name in ("_WORK_OF_BFS", "_WORK_MIN", "_WORK_MAX"):
                     patch.setattr(beyond_bound, name, getattr(beyond_bound, name) // divisor)
+        return (yield)
+
+
+@pytest.hookimpl(wrapper=True, specname="pytest_runtest_protocol")
+def pytest_tolerate_no_error_in_assertion_texts() -> Generator[None, object, object]:
+    """Raise the errors that only cost a user the values in the text of a failed assertion."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(assertion_text, "_TOLERATED", ())
         return (yield)
 
 

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import asyncio
+import warnings
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 
 import pytest
 
 from happysim import Node, World, always, check, explore, program
+from happysim.model.assertions import text as assertion_text
 from happysim.model.assertions.text import exception_text
+from happysim.model.assertions.values import ValueWriter
 from happysim.spec.assertions.explanation import explain
+
+# While a test runs, `conftest.py` tolerates nothing.
+TOLERATED_FOR_USERS = assertion_text._TOLERATED
 
 SOURCE = """
 def changed_by_finally():
@@ -284,9 +290,20 @@ def test_a_program_shows_no_value_that_another_task_has_changed(functions, name,
     [("huge", "a == 0"), ("huge_message", "False"), ("unbound_proxy", "proxy is None")],
 )
 def test_a_value_that_cannot_be_written_does_not_hide_the_failure(
-    functions, write, name, statement
+    functions, monkeypatch, write, name, statement
 ):
+    monkeypatch.setattr(assertion_text, "_TOLERATED", TOLERATED_FOR_USERS)
     assert f"assert {statement}" in write(_error_of(functions[name]))
+
+
+@pytest.mark.parametrize("write", [exception_text, explain])
+def test_our_own_tests_see_a_bug_in_the_code_that_writes_values(functions, monkeypatch, write):
+    def deprecated(*arguments):
+        warnings.warn("it will be removed", DeprecationWarning, stacklevel=1)
+
+    monkeypatch.setattr(ValueWriter, "shown", deprecated)
+    with pytest.raises(DeprecationWarning):
+        write(_error_of(functions["after_cleanup"]))
 
 
 def test_the_comparison_of_a_mutable_object_does_not_run_again(functions):

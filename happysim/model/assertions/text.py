@@ -26,6 +26,10 @@ from happysim.sandbox.source_files import Syntax, parsed, source_at
 
 # What pytest adds to the message of an assertion that it has rewritten.
 _OF_PYTEST = re.compile(r"(?:^|\n)assert (?P<values>.*)(?:\n(?:[ +~].*)?)*\Z")
+# Any value may raise while it is written, and the failure must not be lost. The project's own tests
+# tolerate nothing, because this also hides a bug in the code that writes values. A traceback cannot
+# distinguish the two: the text of a huge integer raises in that code too.
+_TOLERATED: tuple[type[Exception], ...] = (Exception,)
 
 
 def is_from_assert(error: BaseException) -> bool:
@@ -49,7 +53,7 @@ def text_in_property(error: BaseException, writer: ValueWriter) -> str:
             return on_one_line(f"{message}: {text}" if message else text)
         if found is not None and (said := statement.message(variables, writer)) is not None:
             return on_one_line(f"{said}: {found}" if said else found)
-    except Exception:  # Any value may raise while it is written, and the failure must not be lost.
+    except _TOLERATED:
         return on_one_line(statement.as_written(has_message=True))
     return on_one_line(statement.as_written(has_message=True))
 
@@ -64,7 +68,7 @@ def exception_text(error: BaseException, is_late: bool = False) -> str:
     entry, (statement,) = _asserts_of(error, is_guarded=True)
     try:
         text = _text_in_handler(error, entry, statement, is_late)
-    except Exception:  # Any value may raise while it is written, and the failure must not be lost.
+    except _TOLERATED:
         text = statement.as_written(has_message=True)
     notes = map(str, getattr(error, "__notes__", ()))
     return "\n".join([on_one_line(f"AssertionError: {text}"), *notes])
