@@ -5,9 +5,13 @@ from __future__ import annotations
 from collections import deque
 from typing import Any
 
+from happysim.worlds.client_history.draft import Draft, finished
 from happysim.worlds.client_history.events import HistoryError
 from happysim.worlds.client_history.history import History
 from happysim.worlds.client_history.impossible import is_impossible, made_impossible
+
+# A `Draft` copies the calls twice, so it saves nothing for fewer events than this.
+_DRAFT_EVENTS_MIN = 3
 
 
 class ClientHistory:
@@ -39,12 +43,14 @@ class ClientHistory:
         return self._up_to(self.version)
 
     def _up_to(self, version: int) -> History:
-        history = self._history
-        for _ in range(version - self.version + len(self._unapplied)):
+        count = version - self.version + len(self._unapplied)
+        is_draft = count >= _DRAFT_EVENTS_MIN
+        history = Draft(self._history.lanes) if is_draft else self._history
+        for _ in range(count):
             what, client, value = self._unapplied.popleft()
             history = _after(history, what, client, value)
-        self._history = history
-        return history
+        self._history = finished(history) if is_draft else history
+        return self._history
 
 
 def _after(history: History, what: str, client: str, value: Any) -> History:

@@ -210,7 +210,7 @@ class History(_WithOrigin):
                 "open; complete or abandon that call first, or invoke this one from another client"
             )
         call = Call(client, operation, self._returned_to(client))
-        return self._with(client, calls + (call,))  # noqa: RUF005 - unpacking copies twice
+        return self._with_last(client, calls, len(calls), call)
 
     def _returned_to(self, client: str) -> tuple[tuple[str, int], ...]:
         """Return the name and last completed call's index of each client but `client` that has one.
@@ -239,7 +239,7 @@ class History(_WithOrigin):
                 f"client {client!r} got {result!r} but has no open call; invoke one first"
             )
         call = Call(client, calls[-1].operation, calls[-1].after, True, result)
-        return self._with(client, calls[:-1] + (call,))  # noqa: RUF005 - as in `invoke`
+        return self._with_last(client, calls, len(calls) - 1, call)
 
     def recorded(self, what: str, client: str, frozen: Frozen, known: object) -> History:
         """For the engine: return this history after `client` did `what`, with the value `frozen`.
@@ -301,6 +301,10 @@ class History(_WithOrigin):
         own = ((client, len(kept) - 1),) if kept else ()
         moved = Call(lane, lost.operation, tuple(sorted((*lost.after, *own))))
         return self._with(client, kept)._with(lane, (moved,))
+
+    def _with_last(self, client: str, calls: tuple[Call, ...], index: int, call: Call) -> History:
+        """Return a history in which `client` has its `calls` before `index`, and then `call`."""
+        return self._with(client, calls[:index] + (call,))  # noqa: RUF005 - unpacking copies twice
 
     def _with(self, client: str, calls: tuple[Call, ...]) -> History:
         lanes = self.lanes
