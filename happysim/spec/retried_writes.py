@@ -18,12 +18,14 @@ _STATES_MAX = 32
 
 def retried_write(history: History, model: SequentialObject) -> Call | None:
     """Return a call that was given up, was made again, and can change the state of `model`."""
+    states: list[Frozen] = []
     for call in _repeated_calls(history, model):
         # The checker takes all requests with one serial number for one operation.
         is_request = isinstance(call.operation, CommandRequest)
         if is_request and getattr(call.operation, "serial", None) is not None:
             continue
-        if _can_write(call.operation, history, model):
+        states = states or _reachable_states(history, model)
+        if _can_write(call.operation, states, model):
             return call
     return None
 
@@ -48,12 +50,17 @@ def _repeated_calls(history: History, model: SequentialObject) -> Iterator[Call]
         given_up.add((lane, operation))
 
 
-def _can_write(request: Any, history: History, model: SequentialObject) -> bool:
-    """Return whether `request` changes some state of `model` that calls in `history` lead to."""
+def _reachable_states(history: History, model: SequentialObject) -> list[Frozen]:
+    """Return the initial state of `model`, and some states that the calls in `history` lead to."""
     states = [freeze(model.initial)]
     for call in history.calls:
         following = [it for state in states for it in _next_states(model, state, call.operation)]
         states = [*dict.fromkeys(states + following)][:_STATES_MAX]
+    return states
+
+
+def _can_write(request: Any, states: list[Frozen], model: SequentialObject) -> bool:
+    """Return whether `request` changes one of the `states` of `model`."""
     return any(it != state for state in states for it in _next_states(model, state, request))
 
 
