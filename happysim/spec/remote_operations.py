@@ -47,8 +47,10 @@ _OPERATIONS: dict[Any, dict[str, type]] = {
     Lock.apply: {"acquire": Acquire, "lock": Acquire, "release": Release, "unlock": Release},
 }
 _WITHOUT_RESULT = (Write, Put, Append, Delete, Enqueue)
+_WITH_BOOL = (Acquire, Release, Cas, PutIf)
 # The exceptions of an empty list, `queue.Queue` and `asyncio.Queue`.
 _OF_EMPTY_QUEUES = ("IndexError", "Empty", "QueueEmpty")
+_NO_OWNERS = "Lock has no owners, so write a SequentialObject if only the holder can release it"
 _BRACKET = "record the operation with host.invoke and host.complete"
 
 
@@ -71,14 +73,21 @@ def as_operation(request: Any, model: SequentialObject) -> Any:
     kind = operations.get(name)
     if kind is None or (bound := bound_parameters(method, kind)) is None:
         takes = ", ".join(_signature(*item) for item in operations.items())
-        remedy = "name yours so"
-        if kind is not None and has_optional_key(kind):
-            remedy = "if a parameter says which one is meant, call it `key`; omit any other"
         raise UnknownOperation(
             f"{type(model).__name__} does not take the call {name}({', '.join(vars(request))}); "
-            f"it takes the methods {takes}; {remedy}, or {_BRACKET}"
+            f"it takes the methods {takes}; {_remedy(kind)}, or {_BRACKET}"
         )
     return kind(**{field: getattr(request, parameter) for field, parameter in bound})
+
+
+def _remedy(kind: type | None) -> str:
+    """Return the advice for a method that does not fit `kind`, the operation of its name."""
+    if kind is None:
+        return "name yours so"
+    if not has_optional_key(kind):
+        return "omit any other parameter"
+    remedy = "if a parameter says which one is meant, call it `key`; omit any other"
+    return f"{_NO_OWNERS}; {remedy}" if kind in (Acquire, Release) else remedy
 
 
 def unbracketed(operation: CallAll) -> UnknownOperation:
@@ -133,14 +142,14 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
         return call
     if may_name_holder(call.operation, call.client, model):
         raise UnknownOperation(
-            f"{call.client} passes its own name to {type(call.operation).__name__}; call that "
-            "parameter `owner` if it says who takes the lock, or `key` if it says which lock"
+            f"{call.client} passes its own name to {type(call.operation).__name__}; "
+            f"{_NO_OWNERS}; if that parameter says which lock is meant, call it `key`"
         )
     result = call.result
     if isinstance(result, NoResult):
         return Call(call.client, operation, call.after, call.done, result)
     if isinstance(result, Rejected):
-        if not _means_no_value(result, operation):
+        if not _means_no_value(result, operation, call.operation.happysim_raises):
             return None
         result = getattr(model, "default", None)
     elif isinstance(operation, _WITHOUT_RESULT):
@@ -151,7 +160,7 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
                 f"@remote(raises=...) if it had no effect; or {_BRACKET}"
             )
         result = None
-    elif call.done and isinstance(operation, Acquire | Release) and type(result) is not bool:
+    elif call.done and isinstance(operation, _WITH_BOOL) and type(result) is not bool:
         raise UnknownOperation(
             f"{type(call.operation).__name__} has returned {result!r:.60}; return True or False, "
             f"which says whether it has succeeded; or {_BRACKET}"
@@ -167,11 +176,15 @@ def may_name_holder(request: Any, client: str, model: SequentialObject) -> bool:
     return is_acquire and as_operation(request, model).key == client
 
 
-def _means_no_value(refusal: Rejected, operation: Any) -> bool:
-    """Return whether `refusal` is how Python says that `operation` has found nothing."""
+def _means_no_value(refusal: Rejected, operation: Any, declared: Iterable[type]) -> bool:
+    """Return whether `refusal` is how Python says that `operation` has found nothing.
+
+    `declared` are the exceptions of its method.
+    """
     if isinstance(operation, Dequeue):
         return refusal.error in _OF_EMPTY_QUEUES
-    if not (isinstance(operation, Get) and refusal.error == "KeyError"):
+    names = ["KeyError", *(kind.__name__ for kind in declared if issubclass(kind, KeyError))]
+    if not (isinstance(operation, Get) and refusal.error in names):
         return False
     texts = repr(operation.key), str(operation.key)
     return any(re.search(rf"(?<!\w){re.escape(text)}(?!\w)", refusal.message) for text in texts)
@@ -191,5 +204,11 @@ def unchecked_errors(declared: Iterable[type], operation: type) -> list[str]:
     """Return the names of the `declared` exceptions that may stand for a result of `operation`."""
     if not has_result(operation):
         return []
-    names = [kind.__name__ for kind in declared if not issubclass(kind, INDETERMINATE)]
-    return [name for name in names if not (operation is Dequeue and name in _OF_EMPTY_QUEUES)]
+    names = []
+    for kind in declared:
+        is_empty_queue = operation is Dequeue and kind.__name__ in _OF_EMPTY_QUEUES
+        if operation is Get and issubclass(kind, KeyError):
+            names.append(f"{kind.__name__} without its key")
+        elif not (is_empty_queue or issubclass(kind, INDETERMINATE)):
+            names.append(kind.__name__)
+    return names

@@ -16,7 +16,7 @@ from typing import Any
 
 from happysim.content.codec import field_names
 from happysim.spec.objects import Cas, PutIf, UnknownOperation
-from happysim.spec.queue_and_lock import Acquire, Enqueue, Release
+from happysim.spec.queue_and_lock import Enqueue
 
 _KEYS = ("key", "k")
 _VALUES = ("value", "val", "v", "data", "payload")
@@ -25,11 +25,11 @@ _ITEMS = (*_VALUES, "item", "element", "job", "task", "message")
 # Of a compare-and-swap, by the first word of a name. There `value` and `current` may mean either.
 _EXPECTED = ("expect", "expected", "old", "prev", "previous", "compare", "comparand", "from")
 _UPDATES = ("update", "updated", "new", "desired", "replacement", "to")
-# A lock's parameter with such a name says who takes it, and not which lock that is.
-_HOLDER = re.compile(r"(owner|holder|client|caller|requester|session|token|who)(_id|_name)?")
 # Only a parameter with such a name says which queue or lock is meant. With one for each caller or
 # request, a lock would exclude nobody, and a queue could lose every item.
-_SELECTS = re.compile(r"(key|k|name|lock|resource|path|file|queue|topic|channel)(_id|_name|_key)?")
+_SELECTS = re.compile(
+    r"(key|k|name|lock|resource|path|file|queue|topic|channel)_?(id|name|key|url)?", re.IGNORECASE
+)
 # The methods whose only parameter is a key.
 _TAKE_KEY = ("get", "read", "delete")
 
@@ -42,8 +42,6 @@ def bound_parameters(request: type, operation: type) -> tuple[tuple[str, str], .
     `UnknownOperation` if their names leave the order in doubt.
     """
     names = field_names(request)
-    if operation in (Acquire, Release):
-        names = tuple(name for name in names if not _HOLDER.fullmatch(name))
     if not len(required_fields(operation)) <= len(names) <= len(field_names(operation)):
         return None
     order = field_names(operation)[: len(names)]
@@ -108,7 +106,7 @@ def _meaning(name: str, operation: type) -> str | None:
 
 
 def _first_word(name: str) -> str:
-    return name.lower().strip("_").partition("_")[0]
+    return re.split(r"_|(?<=[a-z])(?=[A-Z])", name.strip("_"))[0].lower()
 
 
 def _fits(order: Sequence[str], meanings: Sequence[str | None]) -> bool:

@@ -159,10 +159,15 @@ def verdict_on_losing_store(error):
     return lambda model: check(linearizable(lambda: World.of(Forgetful("a"), User("c")), model))
 
 
+class NoSuchKey(KeyError):
+    pass
+
+
 @pytest.mark.parametrize(
     ("error", "model"),
     [
         (KeyError("no such key: k"), KeyValue()),
+        (NoSuchKey("k"), KeyValue()),
         (IndexError("pop from empty list"), Queue()),
         (asyncio.QueueEmpty(), Queue()),
     ],
@@ -177,6 +182,7 @@ def test_a_pass_says_that_any_other_exception_of_a_read_is_not_checked(error):
     assert verdict.holds
     (note,) = verdict.notes
     assert f"`get` that raises {type(error).__name__}" in note
+    assert ("without its key" in note.brief) == isinstance(error, KeyError)
     assert not note.fails_strict
 
 

@@ -55,10 +55,8 @@ def operation_of(model, *signatures):
         (Queue(), ["enqueue(item, queue)"], Enqueue("item", "queue")),
         (Queue(), ["put(job, topic)", "get(topic)"], Enqueue("job", "topic")),
         (Queue(), ["enqueue(job, queue)", "dequeue(name)"], Enqueue("job", "queue")),
-        (Lock(), ["acquire(owner)"], Acquire()),
-        (Lock(), ["acquire(client_id)"], Acquire()),
-        (Lock(), ["acquire(session)"], Acquire()),
-        (Lock(), ["acquire(owner, name)"], Acquire("name")),
+        (Queue(), ["enqueue(message, QueueUrl)"], Enqueue("message", "QueueUrl")),
+        (CasRegister(), ["cas(newValue, expectedValue)"], Cas("expectedValue", "newValue")),
     ],
 )
 def test_names_come_before_positions(model, signatures, operation):
@@ -116,6 +114,8 @@ def test_it_is_an_error_if_the_names_leave_the_order_in_doubt(model, signatures,
         (Lock(), "acquire(worker_name)"),
         (Lock(), "release(request_id)"),
         (Lock(), "acquire(name, ttl)"),
+        (Lock(), "acquire(owner)"),
+        (Lock(), "release(name, token)"),
         (Queue(), "enqueue(client, item)"),
         (Queue(), "enqueue(item, priority)"),
         (Queue(), "dequeue(client)"),
@@ -124,6 +124,25 @@ def test_it_is_an_error_if_the_names_leave_the_order_in_doubt(model, signatures,
 def test_no_parameter_selects_a_queue_or_a_lock_unless_its_name_says_so(model, signature):
     with pytest.raises(UnknownOperation, match=r"\[key\].*call it `key`"):
         operation_of(model, signature)
+
+
+def test_an_error_says_what_to_do_about_an_owner_or_an_option():
+    with pytest.raises(UnknownOperation, match=r"Lock has no owners.*SequentialObject"):
+        operation_of(Lock(), "release(key, session)")
+    with pytest.raises(UnknownOperation, match="omit any other parameter"):
+        operation_of(KeyValue(), "put(key, value, lease)")
+
+
+def test_a_swap_whose_result_is_not_a_bool_is_an_error():
+    class Silent(Node):
+        @remote
+        def cas(self, host, old, new): ...
+
+    def swap():
+        yield call("cell", Silent.cas(None, 1))
+
+    with pytest.raises(PropertyError, match="return True or False"):
+        check(linearizable(lambda: World.of(Silent("cell"), Script("c", swap)), CasRegister()))
 
 
 class Store(Node):

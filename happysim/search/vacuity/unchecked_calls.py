@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from happysim.model.client_role import Role
-from happysim.model.map_operations import Get
 from happysim.model.note import Note, assumption
 from happysim.spec.property import Property
 from happysim.spec.property_marks import ReadsCalls
@@ -24,11 +23,8 @@ def unchecked_calls(prop: Property, calls: ReadsCalls, tables: Tables) -> Iterat
         result = "None" if is_read(operation) else "False"
         call = f"{'an' if method[0] in 'aeiou' else 'a'} `{method}`"
         limit = f"{call} that raises {' or '.join(errors)} is not checked"
-        exception = ""
-        if "KeyError" in errors and operation is Get:
-            exception = ", unless a KeyError names its key"
         remedy = f"if that stands for {result}, return {result}"
-        yield assumption(f"{limit}{exception}; {remedy}", f"{limit} ({remedy})", prop.name)
+        yield assumption(f"{limit}; {remedy}", f"{limit} ({remedy})", prop.name)
 
 
 def _unchecked_errors(calls: ReadsCalls, tables: Tables) -> dict[str, list[str]]:
