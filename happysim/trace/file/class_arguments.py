@@ -31,7 +31,10 @@ def name_of(key: str, kind: type) -> ClassName:
     if not _is_allowed_argument(kind):
         why = f"it is not a node class and not in {_PROTOCOLS}; write a scenario that passes it"
     elif _found(name) is not kind:
-        why = "it is not made at the top level of its module; move its `class` or `connect` there"
+        why = (
+            "its module has no such name; define it at the top level, and give `connect` the name "
+            "of its variable as name="
+        )
     else:
         return name
     raise TraceError(f"argument {key} of the scenario is {name}, which a trace cannot name: {why}")

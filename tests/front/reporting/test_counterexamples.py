@@ -73,5 +73,5 @@ def test_what_a_trace_cannot_hold_is_reported_and_not_saved(tmp_path: Path) -> N
     assert isinstance(verdict, Broken)
     text = save_trace(verdict, tmp_path)
     assert text.startswith("not saved: argument kind of the scenario is ")
-    assert text.endswith(" at the top level of its module; move its `class` or `connect` there")
+    assert "define it at the top level, and give `connect` the name" in text
     assert not list(tmp_path.iterdir())
