@@ -13,7 +13,7 @@ from happysim.model.faults import Faults
 from happysim.model.node import Node, may_share_values
 from happysim.model.program_node import is_program
 from happysim.model.raised import AfterRaise
-from happysim.model.site import Site
+from happysim.model.site import Site, SiteOwner
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
@@ -31,7 +31,7 @@ CHECKED_EVERY = 61
 
 
 @dataclass
-class NodeSetup:
+class NodeSetup(SiteOwner):
     """The settings of one node's `NodeProcess`, with its sandboxes and its counts of calls.
 
     Attributes:

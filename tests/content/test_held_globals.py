@@ -25,7 +25,7 @@ from happysim import (
 )
 from happysim.content.snapshots import global_objects
 from happysim.content.snapshots.snapshot import Snapshot
-from happysim.sans_io import connect
+from happysim.sans_io import Timeout, connect
 
 
 class Role:
@@ -279,6 +279,65 @@ def test_a_property_can_compare_what_only_the_constructor_has_looked_up(kind):
         return world["a"].impl.role is not TABLE[kind]["old"]
 
     assert check(always(world_of(Server, "rename"))(is_not_old)).broken
+
+
+NAMED = {"old": Named(0), "new": Named(1)}
+
+
+def test_a_counter_of_the_object_does_not_count_as_a_change_of_a_global():
+    class Server(server_with(NAMED.get)):
+        name = 0
+
+        def count(self):
+            self.name |= 1
+
+        def look(self):
+            self.seen = self.role is NAMED["old"], self.role is NAMED["new"]
+
+    assert is_proved(never_sees(world_of(Server, "count", "look"), (False, False)))
+
+
+class Counting:
+    count = 0
+
+    def add(self):
+        self.count += 1
+
+
+FIRST_COUNTERS = [Counting()]
+SECOND_COUNTERS = [Counting()]
+
+
+def test_each_copy_is_named_even_if_no_step_follows_it():
+    class Server:
+        def __init__(self, name):
+            self.counters = []
+
+        def take(self):
+            self.counters = [FIRST_COUNTERS[0], SECOND_COUNTERS[0]]
+
+    once = Timeout("take", when=lambda server: not server.counters)
+    verdict = check(always(world_of(Server, once))(lambda world: True))
+    assert "`FIRST_COUNTERS`" in warnings_of(verdict)
+    assert "`SECOND_COUNTERS`" in warnings_of(verdict)
+
+
+def test_a_copy_in_a_message_gets_a_warning_if_the_object_uses_is():
+    class Server:
+        def __init__(self, name, broadcast):
+            self.broadcast = broadcast
+            self.seen = ()
+
+        def work(self):
+            self.broadcast(TABLE["with a dict"]["new"])
+            self.broadcast(WithTable())
+
+        def receive(self, role):
+            self.seen = role is TABLE["with a dict"]["new"]
+
+    node = connect(Server, receive="receive", start="work")
+    verdict = check(never_sees(lambda: World.of(node("a"), node("b")), True))
+    assert "its own copy of an object in `TABLE`" in warnings_of(verdict)
 
 
 class Candidate:

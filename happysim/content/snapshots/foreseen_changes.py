@@ -71,7 +71,7 @@ class ForeseenChanges:
         if is_immutable(kind):
             return False
         changed = [code.written for code in self._near.methods]
-        if base_in_c(kind) is not object:  # as by `self.votes |= others`
+        if base_in_c(kind) is not object:  # as by `peer.votes |= others`
             changed += [code.assigned_of_others for code in self._near.methods]
         if any(not names.isdisjoint(holders) for names in changed):
             return True

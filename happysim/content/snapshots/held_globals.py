@@ -43,7 +43,7 @@ class HeldGlobals(NamedTuple):
     originals: tuple[Constant, ...]
     content: Tree
     tree: Tree
-    copied: str
+    copied: tuple[str, ...]
 
     def compared_by_identity(self) -> list[str]:
         """Return the name of the global of each original that is equal only to itself."""
@@ -77,22 +77,23 @@ class Division:
 
     Attributes:
         shared: The parts whose originals the copies hold.
-        copied: A global that leads to a part which is copied although code can look it up, or "".
+        copied: The globals that lead to a part which is copied although code can look it up.
     """
 
     shared: Sequence[Global] = ()
-    copied = ""
+    copied: tuple[str, ...] = ()
 
     def __init__(
         self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, owners: tuple[Any, ...]
     ) -> None:
         self._walk = walk
         self._uses_is = uses_is
+        self._is_message = bool(owners) and way is None
         self._globals = global_objects(*walk.definitions(), *owners)
         if self._globals is not None:
             current = self._globals.current()
             held = walk.numbered_among(current.objects)
-            if owners and way is None:
+            if self._is_message:
                 # The message and its deep copy have one text, so they should be one message.
                 held = [found for found in held if found.way is not Way.MODULE]
             if held:
@@ -126,23 +127,31 @@ class Division:
                     self.shared.append(found)
             elif is_fixed and _is_value(value):
                 continue  # It comes from a table of values.
-            elif way is not None and found.way <= (Way.METHOD if found.is_registered else way):
+            elif self._may_meet_original(found, way):
                 changeable.append(found)
-        for found in changeable:
-            is_lost = found.is_registered and self._has_identity(found.value)
-            if is_lost or found.value is own or self._changes.is_changed(found.value):
-                # The other globals may be the parts of this one.
-                self.copied = found.name
-                return
-        self.shared += filter(self._needs_original, changeable)
+        copied = [found for found in changeable if self._must_be_copied(found, own)]
+        self.copied = tuple(sorted({found.name for found in copied}))
+        if not copied:  # Otherwise the other globals may be the parts of a copied one.
+            self.shared += filter(self._needs_original, changeable)
 
-    def _untracked_cache(self, current: Walk, own: Any) -> str:
-        """Return the name of a cache that a part with an identity may have come from, or ""."""
+    def _may_meet_original(self, found: Global, way: Way | None) -> bool:
+        """Return whether code would notice if the object held a copy of `found`."""
+        if way is None:
+            return self._is_message and self._uses_is and not _is_value(found.value)
+        return found.way <= (Way.METHOD if found.is_registered else way)
+
+    def _must_be_copied(self, found: Global, own: Any) -> bool:
+        is_lost = found.is_registered and self._has_identity(found.value)
+        is_own = self._is_message or found.value is own
+        return is_lost or is_own or self._changes.is_changed(found.value)
+
+    def _untracked_cache(self, current: Walk, own: Any) -> tuple[str, ...]:
+        """Return the name of a cache that a part with an identity may have come from, if any."""
         for part in self._walk.numbered():
             is_unknown = part is not own and address_of(part) not in current.objects
             if is_unknown and type(part) in current.untracked and self._has_identity(part):
-                return current.untracked[type(part)]
-        return ""
+                return (current.untracked[type(part)],)
+        return ()
 
     def _has_identity(self, value: Any) -> bool:
         return self._uses_is or not _is_value(value)

@@ -135,19 +135,33 @@ class _Changes(NamedTuple):
 def _changes_in(function: CodeType) -> _Changes:
     assigns_self = "setattr" in names_in(function)
     assigned_of_others = set()
-    rebound = set()
+    rebound: set[str] = set()
     written: set[str] = set()
     for code in nested_code(function):
         steps = [*instructions(code)]
         written.update(_written_in(steps))
-        for before, step in pairwise(steps):
-            if step.opname == "STORE_GLOBAL":
-                rebound.add(step.argval)
-            elif step.opname in _ASSIGNS and _loads_self(before):
-                assigns_self = True
-            elif step.opname in _ASSIGNS:
-                assigned_of_others.add(step.argval)
+        rebound.update(step.argval for step in steps if step.opname == "STORE_GLOBAL")
+        for owner, name, is_augmented in _assignments_in(steps):
+            if not _loads_self(owner):
+                assigned_of_others.add(name)
+                continue
+            assigns_self = True
+            if is_augmented:  # as by `self.votes |= others`
+                written.add(name)
     return _Changes(assigns_self, assigned_of_others, rebound, written)
+
+
+def _assignments_in(steps: list[Instruction]) -> Iterator[tuple[Instruction, str, bool]]:
+    """Yield the step that loads the owner of each assigned attribute, and that attribute.
+
+    The third item is whether the assignment is augmented. It then copies the owner to read the old
+    value, and swaps it with the new one.
+    """
+    for index, (before, step) in enumerate(pairwise(steps)):
+        if step.opname in _ASSIGNS and before.opname != "SWAP":
+            yield before, step.argval, False
+        elif step.opname == "LOAD_ATTR" and before.opname == "COPY":
+            yield steps[index - 1], step.argval, True
 
 
 def _loads_self(step: Instruction) -> bool:

@@ -104,15 +104,15 @@ class Snapshot:
             raise FreezeError(f"{name} is nested too deeply; use a flatter structure") from None
         if parts is not None:
             parts += walk.numbered()
-        aliases: Aliases | None = None
-        if way is not None and (not interns or identity_use(*walk.definitions(), *owners).depends):
-            aliases = ()
+        uses_is = not interns
+        if interns and (way is not None or owners):
+            uses_is = identity_use(*walk.definitions(), *owners).depends
+        aliases: Aliases | None = () if uses_is and way is not None else None
         if walk.uncopied:  # The replay of its calls restores the aliases and the globals.
             uncopied = walk.uncopied[0][1].__name__
             is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
             return cls(tree, uncopied, is_opaque, history, aliases=aliases)
 
-        uses_is = aliases is not None or not interns
         division = Division(walk, None if owners else own, way, uses_is, owners)
         if aliases is not None:
             tree, aliases = with_aliases(value, tree, walk, division.tuples)

@@ -25,6 +25,7 @@ from happysim.model.adoption.adopted_outside import PROXY_MODULES
 from happysim.model.host import Host
 from happysim.model.node import Node
 from happysim.model.note import MAY_ACCUSE, Note, assumption, unexplored
+from happysim.model.site import SiteOwner
 from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 
@@ -233,10 +234,15 @@ class Sharing:
                     yield from ((field, "", it) for it in (*originals, *value._happysim.parts()))
 
 
-def note_copied_global(name: str) -> None:
-    """Have the verdict say that an adopted object holds a copy of a part of the global `name`."""
+def note_copied_globals(snapshot: Snapshot) -> None:
+    """Have the verdict name each global of which `snapshot` holds a part only as a copy."""
+    if snapshot.held is None or not snapshot.held.copied:
+        return
+    warnings = map(copied_global_warning, snapshot.held.copied)
     if (host := on_stack(Host)) is not None:
-        host._site.assumed.add(copied_global_warning(name))
+        host._site.assumed.update(warnings)
+    elif (process := on_stack(SiteOwner)) is not None:
+        process.site.assumed.update(warnings)
 
 
 def copied_global_warning(name: str, subject: str = "") -> Note:

@@ -23,7 +23,7 @@ from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import BOOL, INSTANCE
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
 from happysim.model.adoption.adopted_outside import AdoptedSandbox, Outside
-from happysim.model.adoption.adopted_sharing import Sharing, note_copied_global, parts_of
+from happysim.model.adoption.adopted_sharing import Sharing, note_copied_globals, parts_of
 from happysim.model.adoption.connected_calls import fired
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sandbox.finalizers import FINALIZERS
@@ -216,8 +216,7 @@ class AdoptedState:
         around.interns = self.snapshot.interns
         if host is not None:
             around._host = host
-        if (held := self.snapshot.held) and held.copied:
-            note_copied_global(held.copied)
+        note_copied_globals(self.snapshot)
         try:
             call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
             call = partial(call, **keywords) if keywords else call
@@ -282,6 +281,7 @@ class AdoptedState:
             raise _lost_changes(self._object, found, value)
         if self.snapshot.left_behind:
             found.left_behind = self.snapshot.left_behind
+        note_copied_globals(found)
         return found
 
     def _history(self) -> tuple[Any, ...]:

@@ -14,7 +14,7 @@ from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.adoption import connected_calls
 from happysim.model.adoption.adopted import Adopted, adopt, constructed
 from happysim.model.adoption.adopted_outside import MOMENT_NS, STOPPED, ClockWasRead, Outside
-from happysim.model.adoption.adopted_sharing import on_stack
+from happysim.model.adoption.adopted_sharing import note_copied_globals, on_stack
 from happysim.model.adoption.connected_calls import Closed, Effects, Sent
 from happysim.model.adoption.connected_clock import LATE_CLOCK, has_kept_reading, may_read_clock
 from happysim.model.adoption.connection import (
@@ -218,6 +218,7 @@ class Connected(Node):
         return True
 
     def _send(self, host: Host, sent: Sent) -> None:
+        note_copied_globals(sent.message.content)
         to, names = sent.to, self._ids()[1]
         if isinstance(to, Everyone):
             host.broadcast(sent.message, self.peers if to is PEERS else _servers(self))

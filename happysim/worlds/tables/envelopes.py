@@ -42,8 +42,10 @@ def _merge_warning(first: Frozen, second: Frozen, text: str) -> Note:
 
     Raises `ProtocolError` if they differ in more than which of their parts are globals.
     """
-    held = (snapshot.held for snapshot in snapshots_in((first, second)) if snapshot.held)
-    names = [original.name for globals_of in held for original in globals_of.originals]
+    names: list[str] = []
+    for held in filter(None, (snapshot.held for snapshot in snapshots_in((first, second)))):
+        names += (original.name for original in held.originals)
+        names += held.copied
     if not (names and are_equal_but_for_copying(first, second)):
         raise ProtocolError(
             f"two different messages are both written as {text}; give the two classes different "
