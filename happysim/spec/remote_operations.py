@@ -140,11 +140,6 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     operation = as_operation(call.operation, model)
     if operation is call.operation:
         return call
-    if may_name_holder(call.operation, call.client, model):
-        raise UnknownOperation(
-            f"{call.client} passes its own name to {type(call.operation).__name__}; "
-            f"{_NO_OWNERS}; if that parameter says which lock is meant, call it `key`"
-        )
     result = call.result
     if isinstance(result, NoResult):
         return Call(call.client, operation, call.after, call.done, result)
@@ -166,14 +161,6 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
             f"which says whether it has succeeded; or {_BRACKET}"
         )
     return Call(call.client, operation, call.after, call.done, result)
-
-
-def may_name_holder(request: Any, client: str, model: SequentialObject) -> bool:
-    """Return whether `client` passes its own name in `request` as the key of the lock `model`."""
-    if not isinstance(request, RemoteRequest) or "key" in vars(request):
-        return False
-    is_acquire = operations_of(model).get(type(request).__name__) is Acquire
-    return is_acquire and as_operation(request, model).key == client
 
 
 def _means_no_value(refusal: Rejected, operation: Any, declared: Iterable[type]) -> bool:

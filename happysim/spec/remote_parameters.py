@@ -21,14 +21,15 @@ from happysim.spec.queue_and_lock import Enqueue
 _KEYS = ("key", "k")
 _VALUES = ("value", "val", "v", "data", "payload")
 # These are values in a queue. In a map they may be keys, as in `put(item, count)`.
-_ITEMS = (*_VALUES, "item", "element", "job", "task", "message")
+_ITEMS = (*_VALUES, "item", "element", "job", "task", "message", "msg")
 # Of a compare-and-swap, by the first word of a name. There `value` and `current` may mean either.
-_EXPECTED = ("expect", "expected", "old", "prev", "previous", "compare", "comparand", "from")
-_UPDATES = ("update", "updated", "new", "desired", "replacement", "to")
+_EXPECTED = ("expect", "expected", "old", "prev", "previous", "compare", "comparand")
+_UPDATES = ("update", "updated", "new", "desired", "replacement")
+_WHOLE_NAMES = {"from_": "expect", "to": "update"}
 # Only a parameter with such a name says which queue or lock is meant. With one for each caller or
-# request, a lock would exclude nobody, and a queue could lose every item.
+# request, a lock would exclude nobody, and a queue could lose every item. `name` may be either.
 _SELECTS = re.compile(
-    r"(key|k|name|lock|resource|path|file|queue|topic|channel)_?(id|name|key|url)?", re.IGNORECASE
+    r"(key|k|lock|resource|path|file|queue|topic|channel)_?(id|name|key|url)?", re.IGNORECASE
 )
 # The methods whose only parameter is a key.
 _TAKE_KEY = ("get", "read", "delete")
@@ -91,7 +92,7 @@ def _key_parameters(request: Any, operation: type) -> Sequence[str]:
     requests = (it for it in siblings if getattr(it, "happysim_is_request", False))
     keys = [own[0] for own in map(field_names, requests) if len(own) == 1]
     if names[0] in _KEYS:
-        return names[:1]
+        return [names[0], *keys]
     return _KEYS if set(keys).issubset(_KEYS) else keys
 
 
@@ -102,7 +103,7 @@ def _meaning(name: str, operation: type) -> str | None:
         return "value" if name.lower() in values else None
     if _first_word(name) in _EXPECTED:
         return "expect"
-    return "update" if _first_word(name) in _UPDATES else None
+    return "update" if _first_word(name) in _UPDATES else _WHOLE_NAMES.get(name)
 
 
 def _first_word(name: str) -> str:

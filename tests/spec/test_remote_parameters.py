@@ -54,7 +54,7 @@ def operation_of(model, *signatures):
         (CasRegister(), ["cas(new_value, old_value)"], Cas("old_value", "new_value")),
         (Queue(), ["enqueue(item, queue)"], Enqueue("item", "queue")),
         (Queue(), ["put(job, topic)", "get(topic)"], Enqueue("job", "topic")),
-        (Queue(), ["enqueue(job, queue)", "dequeue(name)"], Enqueue("job", "queue")),
+        (Queue(), ["enqueue(job, queue)", "dequeue(queue_name)"], Enqueue("job", "queue")),
         (Queue(), ["enqueue(message, QueueUrl)"], Enqueue("message", "QueueUrl")),
         (CasRegister(), ["cas(newValue, expectedValue)"], Cas("expectedValue", "newValue")),
     ],
@@ -77,7 +77,7 @@ def test_names_come_before_positions(model, signatures, operation):
         (Queue(), ["enqueue(queue, job)"], Enqueue("job", "queue")),
         (Queue(), ["enqueue(job, key)"], Enqueue("job", "key")),
         (Queue(), ["enqueue(key)"], Enqueue("key")),
-        (Lock(), ["acquire(name)"], Acquire("name")),
+        (Lock(), ["acquire(resource)"], Acquire("resource")),
         (Lock(), ["acquire(lock_id)"], Acquire("lock_id")),
     ],
 )
@@ -92,6 +92,8 @@ def test_the_usual_order_counts_if_a_name_confirms_it(model, signatures, operati
         (KeyValue(), ["put(blob, digest)", "get(d)"], "put(key, value)"),
         (KeyValue(), ["put(path, name)", "get(name)"], "put(key, value)"),
         (KeyValue(), ["put(user, key)", "get(name)"], "put(key, value)"),
+        (KeyValue(), ["put(key, owner)", "get(owner)"], "put(key, value)"),
+        (CasRegister(), ["cas(value, to_compare)"], "cas(expect, update)"),
         (KeyValue(), ["put(v, color)", "get(vertex)"], "put(key, value)"),
         (KeyValue(), ["put(data, count)", "get(d)"], "put(key, value)"),
         (KeyValue(), ["put_if(key, a, b)"], "put_if(key, expect, update)"),
@@ -113,9 +115,10 @@ def test_it_is_an_error_if_the_names_leave_the_order_in_doubt(model, signatures,
         (Lock(), "acquire(pid)"),
         (Lock(), "acquire(worker_name)"),
         (Lock(), "release(request_id)"),
-        (Lock(), "acquire(name, ttl)"),
+        (Lock(), "acquire(name)"),
+        (Lock(), "acquire(key, ttl)"),
         (Lock(), "acquire(owner)"),
-        (Lock(), "release(name, token)"),
+        (Lock(), "release(key, token)"),
         (Queue(), "enqueue(client, item)"),
         (Queue(), "enqueue(item, priority)"),
         (Queue(), "dequeue(client)"),
@@ -185,7 +188,7 @@ class OneLock(Node):
     is_held: bool = False
 
     @remote
-    def acquire(self, host, name):
+    def acquire(self, host, key):
         was_free = not self.is_held
         self.is_held = True
         return was_free
@@ -207,7 +210,7 @@ def test_a_server_that_has_one_lock_for_all_keys_fails():
 @pytest.mark.parametrize("result", [None, 1])
 def test_a_lock_whose_result_is_not_a_bool_is_an_error(result):
     class WithToken(OneLock):
-        def acquire(self, host, name):
+        def acquire(self, host, key):
             return result
 
     def alone():
@@ -215,20 +218,3 @@ def test_a_lock_whose_result_is_not_a_bool_is_an_error(result):
 
     with pytest.raises(PropertyError, match="return True or False"):
         check(linearizable(alone, Lock()))
-
-
-def test_a_lock_that_is_named_as_its_caller_is_an_error():
-    with pytest.raises(PropertyError, match="passes its own name to acquire"):
-        check(linearizable(lockers, Lock(), first="c", second="d"))
-
-
-def test_it_is_also_an_error_if_such_a_lock_grants_every_request():
-    class Generous(OneLock):
-        def acquire(self, host, name):
-            return True
-
-    def generous():
-        return World.of(Generous("lock"), Script("c", locker, "c"), Script("d", locker, "d"))
-
-    with pytest.raises(PropertyError, match="passes its own name to acquire"):
-        check(linearizable(generous, Lock()))

@@ -23,7 +23,7 @@ from happysim.content.freeze import freeze, thaw
 from happysim.spec.linearizability.model_calls import ModelCalls
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import KeyValue, SequentialObject
-from happysim.spec.remote_operations import as_operation, may_name_holder
+from happysim.spec.remote_operations import as_operation
 from happysim.worlds.client_history.history import Call, History, Record, SharedRecord
 from happysim.worlds.tables.rows import Numbering
 
@@ -116,8 +116,6 @@ class _FrontierAutomaton:
             return self._number(nameless, operations, ways)
         content = self._contents.number(frozen)
         if what == "invoke":
-            if may_name_holder(thaw(frozen), client, self._asked.object):
-                return _NONE  # `linearize` reports that.
             # Sorted by operation, so that the order of invocations rarely makes a new frontier.
             at = bisect(operations, content)
             self.kept += len(ways)
