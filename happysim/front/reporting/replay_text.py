@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 from happysim.content.plain_text import count_of, excerpt
-from happysim.front.reporting.results import possible_causes, with_possible_causes
-from happysim.model.adoption.adopted_outside import CONNECTED_CLOCK_ASSUMED
-from happysim.model.note import Note, NoteKind, as_notes
-from happysim.search.schedule import Run
+from happysim.front.reporting.results import assumed_in, possible_causes, with_possible_causes
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Sort
@@ -185,18 +182,9 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
         continuation=run.continuation,
         search_size=trace.search_size,
     )
-    return with_possible_causes(verdict, _assumed_in(run))
+    return with_possible_causes(verdict, assumed_in(run.world.tables, run.kind))
 
 
 def cause_lines(verdict: Broken | Holds) -> list[str]:
     """Return a line for each assumption that the failure `verdict` of a replay may rest on."""
     return [f"note: {note}" for note in possible_causes(verdict, verdict.notes)]
-
-
-def _assumed_in(run: Run) -> list[Note]:
-    """Return the assumptions and approximations that the steps of `run` have made."""
-    tables = run.world.tables
-    notes = [*as_notes(tables.assumptions, NoteKind.ASSUMPTION)]
-    if run.kind.has_times:  # It has only come from the untimed initial state.
-        notes = [note for note in notes if note != CONNECTED_CLOCK_ASSUMED]
-    return notes + ([] if tables.programs is None else tables.programs.approximations())

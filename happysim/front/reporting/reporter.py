@@ -15,7 +15,7 @@ from happysim.content.styled_text import clip
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.counterexamples import drawing
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.reporting.results import error_behind, verdict_text
+from happysim.front.reporting.results import assumed_in, error_behind, possible_causes, verdict_text
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.suite_errors import with_suite_advice
@@ -34,6 +34,7 @@ from happysim.model.note import FOUND_IN, ORIGIN, Note, NoteKind
 from happysim.sandbox.cap import CutShort
 from happysim.sandbox.signals import deferred_interrupt
 from happysim.search.programs.run_script import RunScript
+from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import NO_MEMORY, heartbeat
 from happysim.search.timing.early_timers import without_timer_note
 from happysim.search.verdict_run import run_of
@@ -264,16 +265,20 @@ class Reporter:
         path, saved, _, page = self._saved(verdict, origin)
         fold = fold and verdict.broken and not self.is_full
         draw = partial(drawing, verdict, is_whole=self.is_full, fold=fold, **screen.look | options)
+        notes = [*verdict.notes] if verdict.broken else []
         if verdict.holds:
             lines = [draw()]
         elif drawn := self.limits.attempt(draw, verdict, Output.DIAGRAM, self._say_drawing):
             lines = [drawn]
+            # While its search goes on, no report has these yet. The drawing has taken its steps.
+            tables = initial_world(verdict.of.scenario, verdict.start).tables
+            notes += possible_causes(verdict, assumed_in(tables, verdict.rules.kind))
         else:
             lines = [*screen.wrapped(f"{verdict.of.name}: {verdict_text(verdict)}", 0, "red")]
             remedy = "; `happysim show TRACE` draws it" if path else ""
             why = "interrupted" if self.limits.is_interrupted else "cut short by the cap on time"
             lines += screen.wrapped(f"not drawn: {why}{remedy}")
-        for note in dict.fromkeys(verdict.notes if verdict.broken else ()):
+        for note in dict.fromkeys(notes):
             if _is_origin(note) and not self.is_verbose:
                 continue
             if note.detail == FOUND_IN:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from happysim.front.reporting import search_listener
+
 HANDOVER = """
 import os
 from pathlib import Path
@@ -64,6 +66,13 @@ def test_a_check_and_a_replay_name_the_assumption_once(project, model, note):
     for words in (["check", "model.py"], ["check", "model.py"], ["replay", ".happysim"]):
         said = project.run(*words)
         assert (said.code, said.flat.count(note)) == (1, 1)
+
+
+def test_so_does_a_failure_that_is_drawn_while_the_search_goes_on(project, monkeypatch):
+    monkeypatch.setattr(search_listener, "PATIENCE", 0.0)
+    project.write("model.py", f"{PIDS}\nholds = always(workers)(lambda world: True)\n")
+    said = project.run("check", "model.py", "--by", "uniform", "--runs", "200", "--workers", "1")
+    assert said.flat.count("note: all adopted objects had the same process id") == 1
 
 
 def test_folders_that_no_other_program_uses_are_not_blamed(project):
