@@ -18,12 +18,10 @@ class Foreign:
     content: Snapshot
 
     @classmethod
-    def of(
-        cls, sent: Any, where: str, interns: bool = True, owners: tuple[Any, ...] = ()
-    ) -> Foreign:
+    def of(cls, sent: Any, where: str, interns: bool = True, owner: Any = None) -> Foreign:
         """Take a snapshot of `sent`. Raises `ProtocolError` if it cannot be copied."""
         try:
-            content = Snapshot.of(sent, interns=interns, owners=owners)
+            content = Snapshot.of(sent, interns=interns, owner=owner)
         except FreezeError as error:
             raise ProtocolError(f"{where}: {error}") from None
         if content.uncopied:

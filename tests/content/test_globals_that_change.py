@@ -146,6 +146,53 @@ def test_a_command_from_a_global_list_can_be_changed_copied_and_sent_again(index
     assert_is_proved(lambda: World.of(Proposer("a", ["b"]), kind("b", ["a"]), faults=faults))
 
 
+INITIAL = {"a": {"starts": 0}}
+
+
+class Recovering:
+    def __init__(self, disk, is_restart, broadcast):
+        self.disk = disk
+        broadcast("hello")
+        if is_restart:
+            disk["starts"] = 1
+
+    def receive(self, message):
+        pass
+
+
+def recovering(name, saved, broadcast):
+    return Recovering(saved or INITIAL[name], saved is not None, broadcast)
+
+
+@dataclass
+class UnhashableFactory:
+    def __call__(self, name, saved, broadcast):
+        return recovering(name, saved, broadcast)
+
+
+@pytest.mark.parametrize("make", [recovering, UnhashableFactory()], ids=["function", "object"])
+def test_a_restart_can_change_the_durable_part_that_a_factory_took_from_a_global(make):
+    kind = connect(make, receive="receive", durable="disk")
+    assert_is_proved(lambda: World.of(kind("a"), faults=Faults(crashes=1)))
+    assert INITIAL == {"a": {"starts": 0}}
+
+
+DEFAULTS = {"members": ["a", "b"]}
+
+
+def test_a_restart_can_change_a_saved_list_that_came_from_a_global():
+    class Server:
+        def __init__(self, name, saved):
+            if saved:
+                saved["members"].reverse()
+
+        def dump(self):
+            return {"members": DEFAULTS["members"]}
+
+    kind = connect(Server, durable="dump")
+    assert_is_proved(lambda: World.of(kind("a"), faults=Faults(crashes=2, restarts=2)))
+
+
 ENTRIES = [Entry(0)]
 
 

@@ -5,7 +5,7 @@ import weakref
 from collections import ChainMap
 from copy import deepcopy
 from dataclasses import dataclass
-from functools import cache, lru_cache
+from functools import cache, lru_cache, partial
 from types import SimpleNamespace
 from typing import NamedTuple
 
@@ -250,7 +250,15 @@ def test_it_stays_itself_in_durable_state(look_up, is_alone):
     assert is_proved(never_sees_later((False, False)))
 
 
-def test_a_property_that_compares_a_copied_part_gets_a_warning():
+@pytest.mark.parametrize(
+    ("reads", "is_warned"),
+    [
+        (lambda world: world["a"].impl.role is not TABLE["with a dict"]["old"], True),
+        (lambda world: bool(TABLE["with a dict"]["old"].following), False),
+    ],
+    ids=["is", "an attribute"],
+)
+def test_an_unchanged_copy_gets_a_warning_only_if_a_property_uses_is(reads, is_warned):
     class Server:
         def __init__(self, name):
             self.role = TABLE["with a dict"]["old"]
@@ -258,11 +266,9 @@ def test_a_property_that_compares_a_copied_part_gets_a_warning():
         def work(self):
             pass
 
-    def is_not_old(world):
-        return world["a"].impl.role != TABLE["with a dict"]["old"]
-
-    verdict = check(always(world_of(Server, "work"))(is_not_old))
-    assert "its own copy of an object in `TABLE`" in warnings_of(verdict)
+    verdict = check(always(world_of(Server, "work"))(reads))
+    assert "no other code uses the objects in `TABLE`" in " ".join(verdict.notes)
+    assert ("its own copy of an object in `TABLE`" in warnings_of(verdict)) == is_warned
 
 
 @pytest.mark.parametrize("kind", ["plain", "named", "dataclass"])
@@ -505,7 +511,7 @@ def test_a_mutable_default_of_a_part_that_a_step_creates_is_not_hidden():
         return not any(entry.acks for entry in world["a"].impl.entries[1:])
 
     verdict = check(always(world_of(Server, "propose", "acknowledge"))(is_second_new))
-    assert "its own copy" in warnings_of(verdict)
+    assert "its own copy of an object in `acks`" in warnings_of(verdict)
 
 
 class Store:
@@ -589,6 +595,21 @@ def test_a_property_can_read_a_global_that_the_object_does_not_change():
     assert is_proved(always(world_of(Keeper, "save"))(has_peers))
 
 
+def test_such_a_pass_assumes_that_no_change_was_overlooked():
+    def write(entries):
+        entries[:] = ["entry"]
+
+    class Server:
+        def __init__(self, name):
+            self.log = LOGS[name]
+
+        def save(self):
+            write(self.log)
+
+    verdict = check(always(world_of(Server, "save"))(lambda world: not LOGS["a"]))
+    assert "no adopted object changes its copy of an object in `LOGS`" in verdict.notes
+
+
 def test_a_new_closure_as_factory_does_not_have_the_module_read_again(monkeypatch):
     def adopted(name):
         return adopt(lambda: Keeper(name))
@@ -654,6 +675,48 @@ def test_a_pass_names_the_global_whenever_the_object_is_made(kind, by):
     assert not verdict.broken
     assert "no other code uses the objects in `STORES`" in " ".join(verdict.notes)
     assert "STORES" not in warnings_of(verdict)
+
+
+def make_saver(name, log):
+    return Saver(log)
+
+
+class Factory:
+    def __init__(self):
+        self.logs = {"a": []}
+
+    def make(self, name):
+        return Saver(self.logs[name])
+
+
+def enclosing(logs):
+    return lambda name: Saver(logs[name])
+
+
+class SaverGiver(Node):
+    saver: Saver | None = None
+
+    def on_start(self, host):
+        self.saver = adopt(Saver(LOGS[self.name]))
+
+
+NEW_LOGS = {}
+
+
+@pytest.mark.parametrize(
+    ("kind", "name"),
+    [
+        (connect(partial(make_saver, log=[]), timeouts="save"), "log"),
+        (connect(Factory().make, timeouts="save"), "Factory"),
+        (connect(enclosing({"a": []}), timeouts="save"), "logs"),
+        (connect(lambda name: Saver(NEW_LOGS.setdefault(name, [])), timeouts="save"), "NEW_LOGS"),
+        (SaverGiver, "LOGS"),
+    ],
+    ids=["a partial", "a method", "a closure", "a registry", "the caller of adopt"],
+)
+def test_and_however_a_library_is_given_the_part(kind, name):
+    verdict = check(always(lambda: World.of(kind("a"), allows=["state"]))(lambda world: True))
+    assert f"no other code uses the objects in `{name}`" in " ".join(verdict.notes)
 
 
 def registering(register):

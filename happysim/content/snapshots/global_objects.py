@@ -179,17 +179,25 @@ def _functions_in(codes: list[NamedCode]) -> Iterable[FunctionType]:
 
 
 def _values(codes: list[NamedCode], near: list[tuple[str, Any]], way: Way) -> Iterator[Global]:
-    """Yield the values that `codes` use, with a name from `near`, a closure or a class."""
+    """Yield the values that `codes` use, with a name from `near`, a function or a class."""
     named = [*near]
     values = {address_of(value): value for code in codes for value in code.values}
     for function in _functions_in(codes):
         named += closure_of(function).items()
+        named += _defaults_of(function)
     classes: list[Any] = [value for value in values.values() if issubclass(type(value), type)]
     for kind in classes:
         named += [(f"{kind.__name__}.{name}", value) for name, value in vars(kind).items()]
     names = {address_of(value): name for name, value in reversed(named)}
     for address, value in values.items():
         yield Global(value, names.get(address, "variable"), way)
+
+
+def _defaults_of(function: FunctionType) -> list[tuple[str, Any]]:
+    code = function.__code__
+    names = reversed(code.co_varnames[: code.co_argcount])
+    positional = zip(names, reversed(function.__defaults__ or ()), strict=False)
+    return [*positional, *(function.__kwdefaults__ or {}).items()]
 
 
 class Walk:

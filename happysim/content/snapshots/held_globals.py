@@ -20,13 +20,12 @@ All this stays beside the snapshot's tree, because traces and data folders hold 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from types import FunctionType
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.foreseen_changes import ForeseenChanges
 from happysim.content.snapshots.global_objects import Global, Walk, Way, global_objects, parts_of
-from happysim.content.snapshots.tree import Constant, Tree, address_of, constants_in
-from happysim.content.snapshots.tree_builder import TreeBuilder, built, without_state
+from happysim.content.snapshots.tree import Constant, Tree, address_of
+from happysim.content.snapshots.tree_builder import TreeBuilder, built
 from happysim.errors import DeterminismError
 from happysim.sandbox.cpython import ATOMS
 
@@ -47,7 +46,7 @@ class HeldGlobals(NamedTuple):
 
     def compared_by_identity(self) -> list[str]:
         """Return the name of the global of each original that is equal only to itself."""
-        return [original.name for original in self.originals if not _is_value(original.value)]
+        return [original.name for original in self.originals if not is_value(original.value)]
 
     def unchanged(self) -> list[Any]:
         """Return the originals. Raises `DeterminismError` if one has changed since the snapshot."""
@@ -72,8 +71,8 @@ class Division:
 
     `way` is the last in which code can look a global up later. If it is None, the object is a
     value such as a message, which shares only the parts that nothing changes. `uses_is` says
-    whether code depends on the identity of values. The globals of the classes and functions
-    `owners` count too. Their messages share only the parts that code can look up.
+    whether code depends on the identity of values. The globals of the class or function
+    `owner` count too. Its messages share only the parts that code can look up.
 
     Attributes:
         shared: The parts whose originals the copies hold.
@@ -84,18 +83,21 @@ class Division:
     copied: tuple[str, ...] = ()
 
     def __init__(
-        self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, owners: tuple[Any, ...]
+        self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, owner: Any
     ) -> None:
         self._walk = walk
         self._uses_is = uses_is
-        self._is_message = bool(owners) and way is None
-        self._globals = global_objects(*walk.definitions(), *owners)
+        self._is_message = owner is not None and way is None
+        self._is_durable = owner is not None and way is not None
+        self._globals = global_objects(*walk.definitions(), owner)
         if self._globals is not None:
             current = self._globals.current()
             held = walk.numbered_among(current.objects)
             if self._is_message:
                 # The message and its deep copy have one text, so they should be one message.
                 held = [found for found in held if found.way is not Way.MODULE]
+            if self._is_durable:  # A disk holds copies, and only identity would show that.
+                held = [found for found in held if self._has_identity(found.value)]
             if held:
                 self._changes = ForeseenChanges(self._globals, walk.numbered())
                 self._divide(held, own, way)
@@ -125,7 +127,7 @@ class Division:
                 is_plain = way is not None and not found.is_cached
                 if self._has_identity(value) or (is_plain and not _has_order(value)):
                     self.shared.append(found)
-            elif is_fixed and _is_value(value):
+            elif is_fixed and is_value(value):
                 continue  # It comes from a table of values.
             elif self._may_meet_original(found, way):
                 changeable.append(found)
@@ -137,7 +139,7 @@ class Division:
     def _may_meet_original(self, found: Global, way: Way | None) -> bool:
         """Return whether code would notice if the object held a copy of `found`."""
         if way is None:
-            return self._is_message and self._uses_is and not _is_value(found.value)
+            return self._is_message and self._uses_is and not is_value(found.value)
         return found.way <= (Way.METHOD if found.is_registered else way)
 
     def _must_be_copied(self, found: Global, own: Any) -> bool:
@@ -154,7 +156,7 @@ class Division:
         return ()
 
     def _has_identity(self, value: Any) -> bool:
-        return self._uses_is or not _is_value(value)
+        return self._uses_is or not is_value(value)
 
     def _needs_original(self, found: Global) -> bool:
         """Return whether to share `found`, which is mutable although no code seems to change it."""
@@ -166,33 +168,8 @@ class Division:
         return found.way is not Way.MODULE and not _has_order(found.value)
 
 
-def left_behind(
-    tree: Tree, held_now: HeldGlobals | None, parts: list[Any], factory: Any = None
-) -> tuple[Constant, ...]:
-    """Return those `parts` of a new object that globals lead to, and that differ from their copies.
-
-    Such a part seems to be changed, or is mutable and equal only to itself. `tree` is that of the
-    object, and `factory` has created it.
-    """
-    classes = dict.fromkeys(value for value in constants_in(tree) if issubclass(type(value), type))
-    functions = [without_state(factory)] if type(factory) is FunctionType else []
-    near = global_objects(*classes, *functions)
-    objects = {} if near is None else near.current().objects
-    held = [objects[address] for address in map(address_of, parts) if address in objects]
-    shared = {address_of(original.value) for original in held_now.originals} if held_now else ()
-    held = [found for found in held if address_of(found.value) not in shared]
-    held = [found for found in held if not found.is_registered]
-    if near is None or not held:
-        return ()
-    changes = ForeseenChanges(near, parts)
-    return tuple(
-        Constant(found.value, found.name)
-        for found in held
-        if changes.is_changed(found.value) or not _is_value(found.value)
-    )
-
-
-def _is_value(value: Any) -> bool:
+def is_value(value: Any) -> bool:
+    """Return whether `value` is equal to its copies."""
     kind: Any = type(value)
     return kind.__eq__ is not object.__eq__
 

@@ -14,10 +14,11 @@ from happysim.content.snapshots.global_objects import Way, position_of
 from happysim.content.snapshots.held_globals import Division, HeldGlobals
 from happysim.content.snapshots.identity_use import identity_use
 from happysim.content.snapshots.interning import Format
+from happysim.content.snapshots.left_behind import LeftBehind
 from happysim.content.snapshots.restoring import restored
 from happysim.content.snapshots.shortest_paths import ObjectGraph
 from happysim.content.snapshots.text import Texts
-from happysim.content.snapshots.tree import FUNCTION, OPAQUE, Constant, Tree, constants_in
+from happysim.content.snapshots.tree import FUNCTION, OPAQUE, Tree, constants_in
 from happysim.content.snapshots.tree_builder import ExternalResource, built
 from happysim.content.stable_set import set_ordering
 from happysim.errors import FreezeError
@@ -44,7 +45,7 @@ class Snapshot:
     need it.
     """
 
-    left_behind: tuple[Constant, ...] = ()
+    left_behind: tuple[LeftBehind, ...] = ()
 
     def __init__(
         self,
@@ -75,7 +76,7 @@ class Snapshot:
         parts: list[Any] | None = None,
         interns: bool = True,
         way: Way | None = None,
-        owners: tuple[Any, ...] = (),
+        owner: Any = None,
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
@@ -89,7 +90,7 @@ class Snapshot:
         An object whose own code goes on running has a `way`: the last in which that code can look
         up a global (see `held_globals.py`). If any code depends on identity, a copy of such an
         object also shares tuples as `value` does. If `value` is a message or the durable part of
-        an object, its `owners` are the class and the factory of that object.
+        an object, its `owner` is the class of that object, or the function that is creating it.
         """
         name = type(value).__name__
         own = value if is_own else None
@@ -105,15 +106,17 @@ class Snapshot:
         if parts is not None:
             parts += walk.numbered()
         uses_is = not interns
-        if interns and (way is not None or owners):
-            uses_is = identity_use(*walk.definitions(), *owners).depends
+        if interns and owner is not None:
+            uses_is = identity_use(*walk.definitions(), owner).depends
+        elif interns and way is not None:
+            uses_is = walk.identity_use().depends
         aliases: Aliases | None = () if uses_is and way is not None else None
         if walk.uncopied:  # The replay of its calls restores the aliases and the globals.
             uncopied = walk.uncopied[0][1].__name__
             is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
             return cls(tree, uncopied, is_opaque, history, aliases=aliases)
 
-        division = Division(walk, None if owners else own, way, uses_is, owners)
+        division = Division(walk, own if owner is None else None, way, uses_is, owner)
         if aliases is not None:
             tree, aliases = with_aliases(value, tree, walk, division.tuples)
         shorter = tree

@@ -429,9 +429,9 @@ class TreeBuilder:
 _constant = lru_cache(maxsize=1024)(Constant)
 
 
-def without_state(function: types.FunctionType) -> types.FunctionType:
-    """Return the one function that stands for all closures with the code of `function`."""
-    return _without_state(function.__code__, Constant(function.__globals__, "globals"))
+def without_state(code: types.CodeType, home: dict[str, Any]) -> types.FunctionType:
+    """Return the one function that stands for all closures of `code` with the globals `home`."""
+    return _without_state(code, Constant(home, "globals"))
 
 
 @lru_cache(maxsize=1024)

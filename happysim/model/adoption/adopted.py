@@ -8,6 +8,7 @@ from __future__ import annotations
 import enum
 import inspect
 import math
+import sys
 from collections.abc import Callable, Iterator
 from functools import cache, lru_cache, partial
 from types import FunctionType, GeneratorType
@@ -15,7 +16,7 @@ from typing import Any, NamedTuple, TypeVar, overload
 
 from happysim.content.freeze import Frozen, thaw
 from happysim.content.snapshots.global_objects import Way
-from happysim.content.snapshots.held_globals import left_behind
+from happysim.content.snapshots.left_behind import Makers, left_behind
 from happysim.content.snapshots.restoring import class_of
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
@@ -287,8 +288,9 @@ class _Adopt:
         watch()
         if isinstance(target, Adopted) and not (arguments or keywords):
             return target.__deepcopy__(None)
+        makers = Makers.of_call(sys._getframe(1), target)
         if isinstance(target, type | partial) or inspect.isroutine(target):
-            made, proxy = constructed(target, arguments, keywords)
+            made, proxy = constructed(target, arguments, keywords, makers=makers)
             return made if isinstance(made, _SINGLETONS) else proxy
         if arguments or keywords:
             name = type(target).__name__
@@ -301,7 +303,7 @@ class _Adopt:
         parts: list[Any] = []
         snapshot = snapshot_of(target, tuple, parts)
         # The object itself is left out, because it is documented to be copied.
-        copied = left_behind(snapshot.tree, snapshot.held, parts)
+        copied = left_behind(snapshot.tree, snapshot.held, parts, makers)
         snapshot.left_behind = tuple(part for part in copied if part.value is not target)
         return _adopted(snapshot, Outside(), parts, parts, target)
 
@@ -327,19 +329,19 @@ def constructed(
     is_value: bool = False,
     *,
     interns: bool = True,
-    factory: Any = None,
+    makers: Makers | None = None,
 ) -> tuple[Any, Adopted]:
     """Return the object that `function` creates, from the clock `outside`, and a copy's proxy.
 
-    `factory` is the user's class or function, if `function` only calls that.
+    With the user's `makers`, the verdict names the globals of which the object has copies.
     """
     rebind_from(function)
     maker = AdoptedState(Snapshot(None, aliases=None if interns else ()), outside, is_value)
     parts: list[Any] = []
     made = maker.run((), function, arguments, keywords)
     snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)
-    if not is_value:
-        snapshot.left_behind = left_behind(snapshot.tree, snapshot.held, parts, factory or function)
+    if makers is not None:
+        snapshot.left_behind = left_behind(snapshot.tree, snapshot.held, parts, makers)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)
     proxy._happysim.has_read_clock = maker.has_read_clock
     if OBSERVED.by is not None:

@@ -9,6 +9,7 @@ from functools import lru_cache
 from typing import Any, ClassVar
 
 from happysim.content.snapshots.identity_use import identity_use
+from happysim.content.snapshots.left_behind import Makers
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.adoption import connected_calls
@@ -107,7 +108,7 @@ class Connected(Node):
             {},
             outside,
             interns=interns,
-            factory=self.connection.construct,
+            makers=Makers.of_factory(self.connection.construct),
         )[1]
         self._perform(host, connected_calls.first_effects(), is_first=True)
 

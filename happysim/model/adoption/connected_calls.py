@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Callable, ItemsView, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from types import CoroutineType
+from types import CoroutineType, FunctionType
 from typing import Any, NamedTuple, cast
 
 from happysim.content.snapshots.global_objects import Way
@@ -171,7 +171,7 @@ class Effects:
             parts=parts,
             interns=self._sandbox.interns,
             way=self._way,
-            owners=(self.connection.construct, type(self.made)),
+            owner=type(self.made),
         )
         if found.uncopied or (value is not self.made and any(it is self.made for it in parts)):
             held = f"a {found.uncopied}" if found.uncopied else "the whole object"
@@ -209,7 +209,8 @@ class Effects:
         if message is not None:
             to = to.copy() if type(to) in (list, set) else to
             sender = self.connection.construct if self.made is None else type(self.made)
-            sent = Foreign.of(message, "connect", self._sandbox.interns, (sender,))
+            owner = sender if isinstance(sender, type | FunctionType) else None
+            sent = Foreign.of(message, "connect", self._sandbox.interns, owner)
             self.events.append(Sent(to, sent))
 
 

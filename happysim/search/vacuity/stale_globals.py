@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from types import FunctionType
+from typing import Any
 
 from happysim.content.snapshots.global_objects import Way, global_objects
+from happysim.content.snapshots.identity_use import identity_use
+from happysim.content.snapshots.left_behind import LeftBehind
 from happysim.content.snapshots.snapshot import Snapshot, snapshots_in
-from happysim.content.snapshots.tree import Constant, address_of
+from happysim.content.snapshots.tree import address_of
 from happysim.model.adoption.adopted_sharing import copied_global_warning
-from happysim.model.note import Note
+from happysim.model.note import Note, assumption
 from happysim.search.vacuity.absent_classes import classes_in
 from happysim.search.vacuity.misspelled_texts import roots_of
 from happysim.search.vacuity.sources import is_users
@@ -20,7 +23,7 @@ from happysim.worlds.world import World
 
 
 def stale_globals(properties: Sequence[Property], starts: list[World]) -> Iterator[Note]:
-    """Yield a warning for each such global of the objects in the initial states `starts`."""
+    """Yield a note for each such global of the objects in the initial states `starts`."""
     snapshots = (snapshot for start in starts for snapshot in _snapshots_of(start))
     originals = [original for snapshot in snapshots for original in snapshot.left_behind]
     if not originals:
@@ -28,10 +31,9 @@ def stale_globals(properties: Sequence[Property], starts: list[World]) -> Iterat
     methods = (method for kind in classes_in(starts) for method in users_methods(kind))
     # `on_start` is where a node gives the global to the constructor.
     handlers = [method for method in filter(is_users, methods) if method.__name__ != "on_start"]
-    yield from map(copied_global_warning, _read_by(handlers, originals))
+    yield from _notes(handlers, originals)
     for prop in properties:
-        for name in _read_by(roots_of(prop), originals):
-            yield copied_global_warning(name, prop.name)
+        yield from _notes(roots_of(prop), originals, prop.name)
 
 
 def _snapshots_of(start: World) -> Iterator[Snapshot]:
@@ -41,9 +43,25 @@ def _snapshots_of(start: World) -> Iterator[Snapshot]:
             yield from snapshots_in(state.fields)
 
 
-def _read_by(code: Iterable[object], originals: list[Constant]) -> list[str]:
-    """Return the names of the globals by which `code` can look up one of the `originals`."""
-    named = global_objects(*(root for root in code if isinstance(root, type | FunctionType)))
+def _notes(
+    code: Iterable[object], originals: list[LeftBehind], subject: str = ""
+) -> Iterator[Note]:
+    """Yield the notes on the `originals` that `code` can look up, for the property `subject`."""
+    roots = [root for root in code if isinstance(root, type | FunctionType)]
+    uses_is = identity_use(*roots).depends
+    differing = [part for part in originals if part.is_changed or (uses_is and part.has_identity)]
+    stale = _read_by(roots, differing)
+    yield from (copied_global_warning(name, subject) for name in sorted(stale))
+    # Those with an identity have an assumption in any case.
+    values = [part for part in originals if not part.has_identity]
+    for name in sorted(_read_by(roots, values) - stale):
+        text = f"no adopted object changes its copy of an object in `{name}`"
+        yield assumption(text, subject=subject)
+
+
+def _read_by(roots: list[Any], originals: list[LeftBehind]) -> set[str]:
+    """Return the names of the globals by which the code `roots` can look up an original."""
+    named = global_objects(*roots)
     objects = {} if named is None else named.current().objects
     found = filter(None, (objects.get(address_of(original.value)) for original in originals))
-    return sorted({read.name for read in found if read.way is Way.METHOD})
+    return {read.name for read in found if read.way is Way.METHOD}
