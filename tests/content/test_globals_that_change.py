@@ -5,7 +5,7 @@ import itertools
 import random
 from copy import deepcopy
 from dataclasses import dataclass
-from functools import cache, cached_property, lru_cache
+from functools import cache, cached_property, lru_cache, partial
 
 import pytest
 
@@ -199,6 +199,11 @@ ENTRIES = [Entry(0)]
 def test_a_value_from_a_global_equals_its_copy_in_a_message():
     assert Snapshot.of({"entry": ENTRIES[0]}) == Snapshot.of({"entry": Entry(0)})
     assert Snapshot.of(COMMANDS[2]).copy() is not COMMANDS[2]
+
+
+def test_looking_for_changes_does_not_change_the_text_of_a_partial():
+    parts = [ENTRIES[0], partial(len, "")]
+    assert Snapshot.of(parts).tree == Snapshot.of(parts).tree
 
 
 def stepping(make):

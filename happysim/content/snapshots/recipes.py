@@ -12,6 +12,7 @@ import struct
 import warnings
 from collections import OrderedDict, defaultdict, deque
 from contextlib import nullcontext
+from functools import partial
 from pathlib import PosixPath, PurePosixPath, PureWindowsPath, WindowsPath
 from queue import SimpleQueue
 from typing import Any
@@ -41,6 +42,8 @@ def recipe_for(value: Any) -> Any:
         arguments = OSError.__reduce__(value)[1] if isinstance(value, OSError) else value.args
         cause = {} if value.__cause__ is None else {"__cause__": value.__cause__}
         return restoring.error, (kind, arguments), vars(value) | cause or None
+    if kind is partial:  # Its own recipe shows whether anything has looked at its `__dict__`.
+        return kind, (value.func,), (value.func, value.args, value.keywords, vars(value) or None)
     if isinstance(value, set | frozenset):
         return kind, (frozenset(value),), getattr(value, "__dict__", None) or None
     try:
