@@ -18,7 +18,7 @@ from happysim.errors import CheckpointError
 from happysim.kernel.switch import VARIABLE
 from happysim.search import checkpoint
 from happysim.search.strategies.bfs import Bfs
-from tests.search.checkpoints import adding, stamping, two_syncs
+from tests.search.checkpoints import adding, promoting, stamping, two_syncs
 from tests.support.kernels import needs_native
 
 pytestmark = needs_native
@@ -242,6 +242,13 @@ def test_a_search_starts_over_from_a_checkpoint_with_the_old_monotonic_clock(tmp
     verdict = check(stamping.few_stamps, by=bfs(resume=file))
     assert verdict.holds
     assert any("monotonic clock" in note and "started over" in note for note in verdict.notes)
+
+
+def test_a_search_starts_over_from_a_checkpoint_whose_objects_held_copies_of_globals(tmp_path):
+    file = shutil.copy(CHECKPOINTS / "promoting.checkpoint", tmp_path)
+    verdict = check(promoting.counts_little, by=bfs(resume=file))
+    assert verdict.exhaustive
+    assert any("from globals" in note and "started over" in note for note in verdict.notes)
 
 
 def with_files(change: Callable[[dict[str, str]], None], to: Path) -> None:

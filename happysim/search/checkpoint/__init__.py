@@ -20,6 +20,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from happysim.content.snapshots.snapshot import snapshots_in
 from happysim.errors import CheckpointError
 from happysim.search import evaluation_journal
 from happysim.search.checkpoint.file import read_head
@@ -29,6 +30,7 @@ from happysim.search.property_checker import PropertyChecker, reads_messages
 from happysim.spec.constraint import parts_of
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
+from happysim.step.local_step import NodeState
 from happysim.worlds.tables.journal import (
     HasCrashPoints,
     digest_of,
@@ -113,6 +115,7 @@ class Checkpointer:
             "uses_up": self.tables.uses_up,
             "crash_points": True,
             "wakes": True,
+            "globals": True,
             "all_crashes": self.all_crashes,
             "constrained": sorted(self.tables.constrained),
             "quiescent": self.checker.quiescent_worlds,
@@ -217,6 +220,10 @@ class Checkpoint:
         try:
             attempt(to)
         except CheckpointError:
+            if "globals" not in self.head and _holds_globals(to.tables):
+                # Up to 0.10.0, an adopted object held copies of them.
+                self._compare(to)
+                raise LacksSteps("the identity of objects from globals") from None
             if "all_crashes" in self.head:
                 raise
             # Up to 0.4.0, an adopted object's monotonic clock showed the wall clock's time.
@@ -235,6 +242,14 @@ class Checkpoint:
             evaluation_journal.restore(
                 tables, checker.journaled, head["judged"], reevaluate=changed
             )
+
+
+def _holds_globals(tables: Tables) -> bool:
+    """Return whether an adopted object in `tables` has kept the identity of one of its parts."""
+    states = (state for numbering in tables.states for state in numbering.values)
+    fields = (state.fields for state in states if isinstance(state, NodeState))
+    snapshots = (snapshot for frozen in fields for snapshot in snapshots_in(frozen))
+    return any(snapshot.held or snapshot.aliases for snapshot in snapshots)
 
 
 def _compare_files(theirs: dict[str, str], ours: dict[str, str]) -> None:
