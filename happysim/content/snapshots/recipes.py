@@ -42,13 +42,11 @@ def recipe_for(value: Any) -> Any:
         arguments = OSError.__reduce__(value)[1] if isinstance(value, OSError) else value.args
         cause = {} if value.__cause__ is None else {"__cause__": value.__cause__}
         return restoring.error, (kind, arguments), vars(value) | cause or None
-    if kind is partial:  # Its own recipe shows whether anything has looked at its `__dict__`.
-        return kind, (value.func,), (value.func, value.args, value.keywords, vars(value) or None)
     if isinstance(value, set | frozenset):
         return kind, (frozenset(value),), getattr(value, "__dict__", None) or None
     try:
         with nullcontext() if kind in _COLLECTIONS else _without_deprecations():
-            reducer = _reduce_queue if kind is SimpleQueue else copyreg.dispatch_table.get(kind)
+            reducer = _REDUCERS.get(kind) or copyreg.dispatch_table.get(kind)
             return reducer(value) if reducer else kind.__reduce_ex__(value, 4)
     except TypeError:
         return None
@@ -60,6 +58,14 @@ def _reduce_queue(queue: Any) -> Any:
     for item in items:
         queue.put(item)
     return SimpleQueue, (), None, items
+
+
+def _reduce_partial(call: Any) -> Any:
+    """Return the recipe for a `partial`, whose own shows if anything has read its `__dict__`."""
+    return partial, (call.func,), (call.func, call.args, call.keywords, vars(call) or None)
+
+
+_REDUCERS = {SimpleQueue: _reduce_queue, partial: _reduce_partial}
 
 
 def _without_deprecations() -> Any:
