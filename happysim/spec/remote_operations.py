@@ -144,7 +144,7 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     if isinstance(result, NoResult):
         return Call(call.client, operation, call.after, call.done, result)
     if isinstance(result, Rejected):
-        if not _means_no_value(result, operation, call.operation.happysim_raises):
+        if not _means_no_value(result, operation):
             return None
         result = getattr(model, "default", None)
     elif isinstance(operation, _WITHOUT_RESULT):
@@ -163,15 +163,14 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     return Call(call.client, operation, call.after, call.done, result)
 
 
-def _means_no_value(refusal: Rejected, operation: Any, declared: Iterable[type]) -> bool:
+def _means_no_value(refusal: Rejected, operation: Any) -> bool:
     """Return whether `refusal` is how Python says that `operation` has found nothing.
 
-    `declared` are the exceptions of its method.
+    A subclass of `KeyError` does not count, because it may say that the key is on another shard.
     """
     if isinstance(operation, Dequeue):
         return refusal.error in _OF_EMPTY_QUEUES
-    names = ["KeyError", *(kind.__name__ for kind in declared if issubclass(kind, KeyError))]
-    if not (isinstance(operation, Get) and refusal.error in names):
+    if not (isinstance(operation, Get) and refusal.error == "KeyError"):
         return False
     texts = repr(operation.key), str(operation.key)
     return any(re.search(rf"(?<!\w){re.escape(text)}(?!\w)", refusal.message) for text in texts)
@@ -194,8 +193,8 @@ def unchecked_errors(declared: Iterable[type], operation: type) -> list[str]:
     names = []
     for kind in declared:
         is_empty_queue = operation is Dequeue and kind.__name__ in _OF_EMPTY_QUEUES
-        if operation is Get and issubclass(kind, KeyError):
-            names.append(f"{kind.__name__} without its key")
+        if operation is Get and kind is KeyError:
+            names += "KeyError without its key", "a subclass"
         elif not (is_empty_queue or issubclass(kind, INDETERMINATE)):
             names.append(kind.__name__)
     return names

@@ -25,7 +25,7 @@ _ITEMS = (*_VALUES, "item", "element", "job", "task", "message", "msg")
 # Of a compare-and-swap, by the first word of a name. There `value` and `current` may mean either.
 _EXPECTED = ("expect", "expected", "old", "prev", "previous", "compare", "comparand")
 _UPDATES = ("update", "updated", "new", "desired", "replacement")
-_WHOLE_NAMES = {"from_": "expect", "to": "update"}
+_WHOLE_NAMES = {"from_": "expect", "from_value": "expect", "to": "update", "to_value": "update"}
 # Only a parameter with such a name says which queue or lock is meant. With one for each caller or
 # request, a lock would exclude nobody, and a queue could lose every item. `name` may be either.
 _SELECTS = re.compile(

@@ -159,7 +159,7 @@ def verdict_on_losing_store(error):
     return lambda model: check(linearizable(lambda: World.of(Forgetful("a"), User("c")), model))
 
 
-class NoSuchKey(KeyError):
+class WrongShard(KeyError):
     pass
 
 
@@ -167,7 +167,6 @@ class NoSuchKey(KeyError):
     ("error", "model"),
     [
         (KeyError("no such key: k"), KeyValue()),
-        (NoSuchKey("k"), KeyValue()),
         (IndexError("pop from empty list"), Queue()),
         (asyncio.QueueEmpty(), Queue()),
     ],
@@ -176,13 +175,15 @@ def test_an_exception_that_means_no_value_is_a_result(error, model):
     assert verdict_on_losing_store(error)(model).broken
 
 
-@pytest.mark.parametrize("error", [KeyError("unknown session"), FileNotFoundError("k")])
+@pytest.mark.parametrize(
+    "error", [KeyError("unknown session"), FileNotFoundError("k"), WrongShard("k")]
+)
 def test_a_pass_says_that_any_other_exception_of_a_read_is_not_checked(error):
     verdict = verdict_on_losing_store(error)(KeyValue())
     assert verdict.holds
     (note,) = verdict.notes
     assert f"`get` that raises {type(error).__name__}" in note
-    assert ("without its key" in note.brief) == isinstance(error, KeyError)
+    assert ("without its key" in note.brief) == (type(error) is KeyError)
     assert not note.fails_strict
 
 

@@ -50,6 +50,7 @@ def operation_of(model, *signatures):
         (KeyValue(), ["append(data, topic)", "get(topic)"], Append("topic", "data")),
         (KeyValue(), ["put_if(key, new, expected)"], PutIf("key", "expected", "new")),
         (CasRegister(), ["cas(to, from_)"], Cas("from_", "to")),
+        (CasRegister(), ["cas(to_value, from_value)"], Cas("from_value", "to_value")),
         (KeyValue(), ["cas(old, new, key)"], PutIf("key", "old", "new")),
         (CasRegister(), ["cas(new_value, old_value)"], Cas("old_value", "new_value")),
         (Queue(), ["enqueue(item, queue)"], Enqueue("item", "queue")),
