@@ -7,7 +7,7 @@ from copy import deepcopy
 from dataclasses import dataclass
 from functools import cache, lru_cache, partial
 from types import SimpleNamespace
-from typing import NamedTuple
+from typing import ClassVar, NamedTuple
 
 import pytest
 
@@ -688,6 +688,8 @@ class Factory:
     def make(self, name):
         return Saver(self.logs[name])
 
+    __call__ = make
+
 
 def enclosing(logs):
     return lambda name: Saver(logs[name])
@@ -700,6 +702,31 @@ class SaverGiver(Node):
         self.saver = adopt(Saver(LOGS[self.name]))
 
 
+def adopted_saver(log):
+    return adopt(Saver, log)
+
+
+class HelpedGiver(SaverGiver):
+    def on_start(self, host):
+        (self.saver,) = (adopted_saver(log) for log in LOGS.values())
+
+
+class OwningGiver(SaverGiver):
+    logs: ClassVar = {"a": []}
+
+    def on_start(self, host):
+        self.saver = adopt(Saver, self.logs[self.name])
+
+
+class Voting:
+    def __init__(self, name):
+        self.counts = COUNTS[name]
+
+    def save(self):
+        self.counts["votes"] |= 1
+
+
+COUNTS = {"a": {"votes": 0}}
 NEW_LOGS = {}
 
 
@@ -710,13 +737,35 @@ NEW_LOGS = {}
         (connect(Factory().make, timeouts="save"), "Factory"),
         (connect(enclosing({"a": []}), timeouts="save"), "logs"),
         (connect(lambda name: Saver(NEW_LOGS.setdefault(name, [])), timeouts="save"), "NEW_LOGS"),
+        (connect(lambda name, given=LOGS: Saver(given[name]), timeouts="save"), "given"),
+        (connect(Factory(), timeouts="save"), "Factory"),
+        (connect(Voting, timeouts="save"), "COUNTS"),
         (SaverGiver, "LOGS"),
+        (HelpedGiver, "LOGS"),
+        (OwningGiver, "OwningGiver.logs"),
     ],
-    ids=["a partial", "a method", "a closure", "a registry", "the caller of adopt"],
 )
 def test_and_however_a_library_is_given_the_part(kind, name):
     verdict = check(always(lambda: World.of(kind("a"), allows=["state"]))(lambda world: True))
     assert f"no other code uses the objects in `{name}`" in " ".join(verdict.notes)
+
+
+TEMPLATE = Saver([])
+
+
+def test_a_handler_can_adopt_a_global_object_again():
+    class Resetting(Node):
+        saver: Saver = adopt(TEMPLATE)
+
+        @action
+        def save(self, host):
+            self.saver.save()
+
+        @action
+        def reset(self, host):
+            self.saver = adopt(TEMPLATE)
+
+    assert is_proved(always(lambda: World.of(Resetting("a")))(lambda world: True))
 
 
 def registering(register):

@@ -14,20 +14,23 @@ from typing import Any, NamedTuple
 from happysim.content.snapshots.foreseen_changes import ForeseenChanges
 from happysim.content.snapshots.global_objects import Global, Walk, Way, global_objects
 from happysim.content.snapshots.held_globals import HeldGlobals, is_value
+from happysim.content.snapshots.identity_use import TRUSTED
 from happysim.content.snapshots.tree import Tree, address_of, constants_in
 from happysim.content.snapshots.tree_builder import without_state
-from happysim.sandbox.cpython import closure_of
+from happysim.sandbox.ownership import is_installed
 
 
 class LeftBehind(NamedTuple):
     """The original `value` of a part, to which the global `name` leads.
 
-    `is_changed` says whether the object seems to change its copy.
+    `is_changed` says whether the object seems to change its copy. It `is_of_template` if the whole
+    object is a copy of a global, which a handler may name in order to adopt it again.
     """
 
     value: Any
     name: str
     is_changed: bool
+    is_of_template: bool
 
     @property
     def has_identity(self) -> bool:
@@ -36,9 +39,9 @@ class LeftBehind(NamedTuple):
 
 
 class Makers(NamedTuple):
-    """The code that has created an object: `functions`, and the values that are `bound` to them."""
+    """The `code` that has created an object, as functions and classes, and its `bound` values."""
 
-    functions: tuple[FunctionType, ...] = ()
+    code: tuple[Any, ...]
     bound: tuple[Global, ...] = ()
 
     @classmethod
@@ -50,20 +53,31 @@ class Makers(NamedTuple):
             bound += factory.keywords.items()
             factory = factory.func
         if type(factory) is MethodType:
-            bound.append((type(factory.__self__).__name__, factory.__self__))
-            factory = factory.__func__
-        functions = []
-        if type(factory) is FunctionType:
-            bound += closure_of(factory).items()
-            functions.append(without_state(factory.__code__, factory.__globals__))
+            factory = factory.__self__
+        if not isinstance(factory, type | FunctionType):
+            bound.append((type(factory).__name__, factory))
+            factory = type(factory)
         roots = (Global(value, name, Way.CONSTRUCTOR) for name, value in bound)
-        return cls(tuple(functions), tuple(roots))
+        return cls((factory,), tuple(roots))
 
     @classmethod
-    def of_call(cls, caller: FrameType, target: Any) -> Makers:
-        """Return those of a call of `adopt` on `target`, whose closure may end with the step."""
-        own = without_state(caller.f_code, caller.f_globals)
-        return cls((own, *cls.of_factory(target).functions))
+    def of_call(cls, caller: FrameType, target: Any, node: Any) -> Makers:
+        """Return those of a call of `adopt` on `target`, in a handler of `node` or with None.
+
+        Closures are left out, because they may end with the step.
+        """
+        frames = [caller]
+        while (outer := frames[-1].f_back) is not None and _is_users(outer):
+            frames.append(outer)
+        functions = [without_state(frame.f_code, frame.f_globals) for frame in frames]
+        if type(target) is FunctionType:
+            functions.append(without_state(target.__code__, target.__globals__))
+        return cls((*functions, type(node)))
+
+
+def _is_users(frame: FrameType) -> bool:
+    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    return package not in TRUSTED and not is_installed(frame.f_code.co_filename)
 
 
 def left_behind(
@@ -74,7 +88,7 @@ def left_behind(
     `tree` and `held` are those of its snapshot.
     """
     classes = dict.fromkeys(value for value in constants_in(tree) if issubclass(type(value), type))
-    near = global_objects(*classes, *makers.functions)
+    near = global_objects(*classes, *makers.code)
     if near is None:
         return ()
     objects = ChainMap(near.current().objects, Walk(makers.bound, frozenset()).objects)
@@ -84,8 +98,9 @@ def left_behind(
     if not copied:
         return ()
     changes = ForeseenChanges(near, parts)
+    is_of_template = copied[0].value is parts[0]
     return tuple(
-        LeftBehind(found.value, found.name, changes.is_changed(found.value))
+        LeftBehind(found.value, found.name, changes.is_changed(found.value), is_of_template)
         for found in copied
         if not (is_value(found.value) and changes.is_fixed(found.value))
     )

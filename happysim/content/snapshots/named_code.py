@@ -174,7 +174,9 @@ def _written_in(steps: list[Instruction]) -> Iterator[str]:
     """Yield `name` for each `name.append(...)`, `name[key] = ...`, `name.x = ...` and the like."""
     for index, step in enumerate(steps):
         is_method = step.opname in ("LOAD_ATTR", "LOAD_METHOD") and step.argval in _WRITING_METHODS
-        if step.opname in ("STORE_SUBSCR", "DELETE_SUBSCR"):
+        # `name[key] += ...` copies both operands, to read the old value.
+        is_augmented = step.opname == "COPY" and steps[index + 1].opname == "COPY"
+        if is_augmented or step.opname in ("STORE_SUBSCR", "DELETE_SUBSCR"):
             end = _start_of_operand(steps, index)
         elif is_method or step.opname in _ASSIGNS:
             end = index

@@ -24,7 +24,12 @@ from happysim.content.snapshots.tree import constants_in
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_operators import forwarding, proxy_class
 from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED, Outside
-from happysim.model.adoption.adopted_sharing import Sharing, note_left_behind, unshared_globals
+from happysim.model.adoption.adopted_sharing import (
+    Sharing,
+    note_left_behind,
+    on_stack,
+    unshared_globals,
+)
 from happysim.model.adoption.adopted_state import (
     ABSENT,
     OBSERVED,
@@ -33,6 +38,7 @@ from happysim.model.adoption.adopted_state import (
     snapshot_of,
 )
 from happysim.model.latency import NS_PER_S
+from happysim.model.node import Node
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
@@ -288,7 +294,7 @@ class _Adopt:
         watch()
         if isinstance(target, Adopted) and not (arguments or keywords):
             return target.__deepcopy__(None)
-        makers = Makers.of_call(sys._getframe(1), target)
+        makers = Makers.of_call(sys._getframe(1), target, on_stack(Node))
         if isinstance(target, type | partial) or inspect.isroutine(target):
             made, proxy = constructed(target, arguments, keywords, makers=makers)
             return made if isinstance(made, _SINGLETONS) else proxy

@@ -31,7 +31,7 @@ def stale_globals(properties: Sequence[Property], starts: list[World]) -> Iterat
     methods = (method for kind in classes_in(starts) for method in users_methods(kind))
     # `on_start` is where a node gives the global to the constructor.
     handlers = [method for method in filter(is_users, methods) if method.__name__ != "on_start"]
-    yield from _notes(handlers, originals)
+    yield from _notes(handlers, [part for part in originals if not part.is_of_template])
     for prop in properties:
         yield from _notes(roots_of(prop), originals, prop.name)
 
