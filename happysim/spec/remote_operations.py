@@ -190,7 +190,7 @@ def unchecked_errors(declared: Iterable[type], operation: type) -> list[str]:
     """Return the names of the `declared` exceptions that may stand for a result of `operation`."""
     if not has_result(operation):
         return []
-    names = []
+    names: list[str] = []
     for kind in declared:
         is_empty_queue = operation is Dequeue and kind.__name__ in _OF_EMPTY_QUEUES
         if operation is Get and kind is KeyError:
