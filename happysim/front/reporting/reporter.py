@@ -270,9 +270,7 @@ class Reporter:
             lines = [draw()]
         elif drawn := self.limits.attempt(draw, verdict, Output.DIAGRAM, self._say_drawing):
             lines = [drawn]
-            # While its search goes on, no report has these yet. The drawing has taken its steps.
-            tables = initial_world(verdict.of.scenario, verdict.start).tables
-            notes += possible_causes(verdict, assumed_in(tables, verdict.rules.kind))
+            notes += _causes_in_steps(verdict)
         else:
             lines = [*screen.wrapped(f"{verdict.of.name}: {verdict_text(verdict)}", 0, "red")]
             remedy = "; `happysim show TRACE` draws it" if path else ""
@@ -341,6 +339,17 @@ def _with_schedule(verdict: Broken, schedule: tuple[Choice, ...]) -> Broken:
     if not verdict.reason:
         return shorter
     return replace(shorter, reason=run_of(shorter).wrong or verdict.reason)
+
+
+def _causes_in_steps(verdict: Broken) -> list[Note]:
+    """Return the assumptions that `verdict` may rest on, once its steps have been taken.
+
+    No report has them yet if its search still goes on.
+    """
+    if verdict.schedule is None:
+        return []
+    tables = initial_world(verdict.of.scenario, verdict.start).tables
+    return possible_causes(verdict, assumed_in(tables, verdict.rules.kind))
 
 
 def _is_origin(note: Note) -> bool:
