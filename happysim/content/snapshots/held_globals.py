@@ -11,8 +11,8 @@ if code can look the original up, the verdict says so. It also does for the resu
 has evicted one or is too large to watch.
 
 A part that is compared by value is also copied if no code uses `is`, and the original would do
-harm: in a message, which must equal its copies; from a cache, whose content depends on earlier
-runs; and with a set, which follows the hash seed.
+harm: in a message, which must equal its copies; in durable state, which a restart may change; from
+a cache, whose content depends on earlier runs; and with a set, which follows the hash seed.
 
 All this stays beside the snapshot's tree, because traces and data folders hold that.
 """
