@@ -341,7 +341,7 @@ def _with_schedule(verdict: Broken, schedule: tuple[Choice, ...]) -> Broken:
     return replace(shorter, reason=run_of(shorter).wrong or verdict.reason)
 
 
-def _causes_in_steps(verdict: Broken) -> list[Note]:
+def _causes_in_steps(verdict: Broken | Holds) -> list[Note]:
     """Return the assumptions that `verdict` may rest on, once its steps have been taken.
 
     No report has them yet if its search still goes on.
