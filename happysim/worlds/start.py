@@ -33,7 +33,10 @@ def started_world(world_class: type[World], tables: Tables) -> World:
     """Return the initial state of the scenario that has these `tables`."""
     cells = []
     for slot, process in enumerate(tables.processes):
-        state = tables.states[slot].number(process.initial())
+        initial = process.initial()
+        if tables.pasts is not None:
+            initial = tables.pasts.started(slot, initial)
+        state = tables.states[slot].number(initial)
         cells.append(tables.cells[slot].number(Cell(state, ())))
     world = _started(world_class(tables, tuple(cells)))
     tables.first = world.numbers

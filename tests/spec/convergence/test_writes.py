@@ -2,7 +2,9 @@
 
 import pytest
 
-from happysim import Node, World, action, message, on, remote
+from happysim import Node, World, action, explore, message, on, remote
+from happysim.invariants import converges, single_leader_per_term
+from happysim.proofs import state_sets
 from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.convergence.replicas import Replicas, Subject
 from happysim.spec.convergence.updates import Updates
@@ -347,6 +349,17 @@ def test_an_action_is_seen_although_an_assumption_rules_it_out():
     world = World.of(Adding("a"), Adding("b"))
     world.tables.assumption = lambda world: world["a"].value == 0
     assert {source.what for source in observed_writers(replicas_of(world)).sources} == {"add"}
+
+
+def test_the_trials_can_start_beside_a_property_with_a_history_variable():
+    def cells():
+        return World.of(Adding("a"), Adding("b"))
+
+    agree = converges(cells, value="value", updates="add")
+    one_leader = single_leader_per_term(cells, term="value", leads=lambda node: node.name == "a")
+    report = explore(cells, agree, one_leader, by=state_sets())
+    assert not report[agree].broken
+    assert report[one_leader].holds
 
 
 def test_an_action_that_raises_does_not_hide_the_next():
