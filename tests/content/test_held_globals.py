@@ -595,19 +595,21 @@ def test_a_property_can_read_a_global_that_the_object_does_not_change():
     assert is_proved(always(world_of(Keeper, "save"))(has_peers))
 
 
-def test_such_a_pass_assumes_that_no_change_was_overlooked():
+@pytest.mark.parametrize("draws", [False, True], ids=["in the initial state", "later"])
+def test_such_a_pass_assumes_that_no_change_was_overlooked(draws):
     def write(entries):
         entries[:] = ["entry"]
 
     class Server:
         def __init__(self, name):
             self.log = LOGS[name]
+            self.patience = draws and random.randrange(2)
 
         def save(self):
             write(self.log)
 
     verdict = check(always(world_of(Server, "save"))(lambda world: not LOGS["a"]))
-    assert "no adopted object changes its copy of an object in `LOGS`" in verdict.notes
+    assert "no adopted object changes its copy of an object in `LOGS`" in " ".join(verdict.notes)
 
 
 def test_a_new_closure_as_factory_does_not_have_the_module_read_again(monkeypatch):

@@ -261,9 +261,13 @@ def note_left_behind(snapshot: Snapshot) -> None:
 
 
 def unshared_globals(snapshot: Snapshot) -> Iterator[Note]:
-    """Yield an assumption for each global that differs from its copy in the new `snapshot`."""
-    differing = (part for part in snapshot.left_behind if part.is_changed or part.has_identity)
-    for name in sorted({part.name for part in differing}):
+    """Yield an assumption for each global from which the new object `snapshot` has a copy."""
+    parts = snapshot.left_behind
+    differing = {part.name for part in parts if part.is_changed or part.has_identity}
+    # A change through a variable or a parameter is not foreseen.
+    for name in sorted({part.name for part in parts} - differing):
+        yield assumption(f"no adopted object changes its copy of an object in `{name}`")
+    for name in sorted(differing):
         brief = f"no other code uses the objects in `{name}` that an adopted object has copied"
         text = f"{brief}; the originals miss its changes, also across a restart"
         yield assumption(text, brief, detail=MAY_ACCUSE)

@@ -12,7 +12,7 @@ from happysim.content.snapshots.left_behind import LeftBehind
 from happysim.content.snapshots.snapshot import Snapshot, snapshots_in
 from happysim.content.snapshots.tree import address_of
 from happysim.model.adoption.adopted_sharing import copied_global_warning
-from happysim.model.note import Note, assumption
+from happysim.model.note import Note
 from happysim.search.vacuity.absent_classes import classes_in
 from happysim.search.vacuity.misspelled_texts import roots_of
 from happysim.search.vacuity.sources import is_users
@@ -23,7 +23,7 @@ from happysim.worlds.world import World
 
 
 def stale_globals(properties: Sequence[Property], starts: list[World]) -> Iterator[Note]:
-    """Yield a note for each such global of the objects in the initial states `starts`."""
+    """Yield a warning for each such global of the objects in the initial states `starts`."""
     snapshots = (snapshot for start in starts for snapshot in _snapshots_of(start))
     originals = [original for snapshot in snapshots for original in snapshot.left_behind]
     if not originals:
@@ -46,17 +46,12 @@ def _snapshots_of(start: World) -> Iterator[Snapshot]:
 def _notes(
     code: Iterable[object], originals: list[LeftBehind], subject: str = ""
 ) -> Iterator[Note]:
-    """Yield the notes on the `originals` that `code` can look up, for the property `subject`."""
+    """Yield the warnings on the `originals` that `code` can look up, for the property `subject`."""
     roots = [root for root in code if isinstance(root, type | FunctionType)]
     uses_is = identity_use(*roots).depends
     differing = [part for part in originals if part.is_changed or (uses_is and part.has_identity)]
-    stale = _read_by(roots, differing)
-    yield from (copied_global_warning(name, subject) for name in sorted(stale))
-    # Those with an identity have an assumption in any case.
-    values = [part for part in originals if not part.has_identity]
-    for name in sorted(_read_by(roots, values) - stale):
-        text = f"no adopted object changes its copy of an object in `{name}`"
-        yield assumption(text, subject=subject)
+    for name in sorted(_read_by(roots, differing)):
+        yield copied_global_warning(name, subject)
 
 
 def _read_by(roots: list[Any], originals: list[LeftBehind]) -> set[str]:
