@@ -218,19 +218,28 @@ def test_pytest_gives_a_suite_of_nodes_the_same_work_as_the_command(project, run
     assert "broken has failed, so it skipped later, last" in result.stdout.str()
 
 
+# Only the controller's reports have a `node`. Its environment does not distinguish it from a
+# worker, because this test may itself run in one.
+WAITS_FOR_FAILURE = """
+import os, time, pytest
+
+DEADLINE = time.monotonic() + 300
+
+def pytest_runtest_setup(item):
+    while "[fails]" not in item.name and not os.path.exists("failed"):
+        assert time.monotonic() < DEADLINE, "the controller has seen no failure"
+        time.sleep(0.05)
+
+@pytest.hookimpl(trylast=True)
+def pytest_runtest_logreport(report):
+    if report.failed and hasattr(report, "node"):
+        open("failed", "w").close()
+"""
+
+
 @pytest.mark.slow
 def test_a_worker_of_xdist_skips_a_suite_that_has_failed_on_another(project, run):
-    waits = (
-        "import os, time, pytest\n"
-        "def pytest_runtest_setup(item):\n"
-        "    while '[fails]' not in item.name and not os.path.exists('failed'):\n"
-        "        time.sleep(0.05)\n"
-        "@pytest.hookimpl(trylast=True)\n"
-        "def pytest_runtest_logreport(report):\n"
-        "    if report.failed and 'PYTEST_XDIST_WORKER' not in os.environ:\n"
-        "        open('failed', 'w').close()\n"
-    )
-    project.write("conftest.py", waits)
+    project.write("conftest.py", WAITS_FOR_FAILURE)
     suite = 'servers = Suite("s", [case("fails", "rises", 0), *map(case, "abcde")])'
     project.write(FILE, SERVERS + suite)
     outcomes = run("-n", "2").parseoutcomes()
