@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
-from happysim.content.snapshots.snapshot import Snapshot, differences
+from happysim.content.snapshots.global_objects import learn_registries
+from happysim.content.snapshots.snapshot import Snapshot, are_equal_but_for_copying, differences
 from happysim.content.snapshots.tree import constants_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node, own_fields
@@ -27,17 +28,28 @@ _ADOPTED_ADVICE = (
 )
 
 
-def check_deterministic(
-    process: NodeSetup, name: str, outcome: Outcome, run_again: Callable[[], HandlerResult]
-) -> None:
-    """Raise `DeterminismError` unless `run_again` gives the handler `name` the same `outcome`."""
+def confirmed(
+    process: NodeSetup, name: str, run: HandlerResult, run_again: Callable[[], HandlerResult]
+) -> HandlerResult:
+    """Return the result `run` of the handler `name`, or a better one from `run_again`.
+
+    Raises `DeterminismError` if two runs have different outcomes.
+    """
     if is_program(process.kind):  # A program's steps are cached, and have their own audit.
-        return
+        return run
     # Under `run_shifted`, `id` and the hashes of strings give other results.
     again = run_shifted(run_again).outcome
-    if again != outcome:
+    if again == run.outcome:
+        return run
+    if are_equal_but_for_copying(run.outcome, again):
+        # Each run may have put a new object into a global, where it was taken for a constant.
+        learn_registries(run_again)
+        run = run_again()
+        again = run_shifted(run_again).outcome
+    if again != run.outcome:
         where = process._where(name)
-        raise DeterminismError(describe_difference(where, process.kind, outcome, again))
+        raise DeterminismError(describe_difference(where, process.kind, run.outcome, again))
+    return run
 
 
 def describe_difference(handler: str, kind: type[Node], first: Outcome, second: Outcome) -> str:

@@ -36,7 +36,7 @@ from happysim.step.handler_result import HandlerResult, Picks, other_picks
 from happysim.step.local_step import DISABLED, NEW, UP, Event, NodeState, Outcome
 from happysim.step.node_faults import NodeFaults
 from happysim.step.node_setup import CHECKED_EVERY
-from happysim.step.nondeterminism import check_deterministic
+from happysim.step.nondeterminism import confirmed
 from happysim.step.outcomes import result_of, result_of_failure
 from happysim.step.program_steps import step_programs
 from happysim.step.script_process import ScriptProcess
@@ -181,7 +181,7 @@ class NodeProcess(NodeFaults):
         run = self._run_once(state, event, name, picks)
         if self._should_rerun(name):
             run_again = partial(self._run_once, state, event, name, picks)
-            check_deterministic(self, name, run.outcome, run_again)
+            run = confirmed(self, name, run, run_again)
         if event.kind == "act" and run.outcome is not DISABLED:
             self._actions_taken.add(name)  # A verdict warns of actions that were never taken.
         return run

@@ -76,7 +76,9 @@ class ForeseenChanges:
         if any(not names.isdisjoint(holders) for names in changed):
             return True
         attributes = {*attributes_of(value), *_defaults_of(kind)}
-        return bool(attributes) and not self._near.assigned.isdisjoint(attributes)
+        if any(code.assigns_any for code in self._near.methods):
+            return bool(attributes)
+        return not self._near.assigned.isdisjoint(attributes)
 
 
 @lru_cache(maxsize=4096)

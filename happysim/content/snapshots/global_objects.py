@@ -11,7 +11,7 @@ import gc
 import sys
 import weakref
 from collections import ChainMap, UserDict, UserList, deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache, cached_property, lru_cache, partial
 from operator import is_
 from types import FunctionType, MappingProxyType, MethodType, ModuleType, NoneType, SimpleNamespace
@@ -46,6 +46,8 @@ _FOLLOWED = (
 _OBJECTS_MAX = 20_000
 # The most references that each snapshot compares, to see whether a container has changed.
 _WATCHED_MAX = 500
+# The globals to which a step was seen to add objects, by address; see `learn_registries`.
+_REGISTRIES: dict[int, Any] = {}
 
 
 class Way(enum.IntEnum):
@@ -60,7 +62,8 @@ class Global(NamedTuple):
     """An object `value` to which the global `name` leads, and the `way` in which code gets there.
 
     If it `is_registered`, code has put it there, and may put another one there in each run.
-    If it `is_cached`, a cache holds it as a result, or as a part of one.
+    If it `is_cached`, a cache holds it as a result, or as a part of one. `root` is the value of
+    the global, unless it is that value itself.
     """
 
     value: Any
@@ -68,6 +71,7 @@ class Global(NamedTuple):
     way: Way
     is_registered: bool = False
     is_cached: bool = False
+    root: Any = None
 
 
 @lru_cache(maxsize=1024)
@@ -85,6 +89,21 @@ def position_of(value: Any) -> int:
     kind: Any = type(value)
     near = global_objects(kind)
     return 0 if near is None else near.current().positions.get(address_of(value), 0)
+
+
+def learn_registries(step: Callable[[], object]) -> None:
+    """Call `step`, and treat each global to which it adds an object as a registry from then on.
+
+    This finds the changes that are made through a variable, which bytecode does not show.
+    """
+    before = {objects: objects.current() for objects in _INSTANCES}
+    step()
+    for objects, walk in before.items():
+        for address, found in objects.current().objects.items():
+            if address not in walk.objects and not (found.is_registered or found.is_cached):
+                _REGISTRIES[address_of(found.root)] = found.root
+    for objects in before:
+        objects.walk_again()
 
 
 def _is_users(definition: Any) -> bool:
@@ -114,6 +133,7 @@ class GlobalObjects:
         self._written = frozenset(name for names in changed for name in names)
         self._rebound = frozenset(name for code in whole for name in code.rebound)
         self._read_modules()
+        _INSTANCES.add(self)
 
     @cached_property
     def assigned(self) -> set[str]:
@@ -129,7 +149,7 @@ class GlobalObjects:
         references = self._watched_references()
         is_as_long = len(references) == len(self._references)
         if not (is_as_long and all(map(is_, references, self._references))):
-            self._walk_again()
+            self.walk_again()
         return self._walk
 
     def _read_modules(self) -> None:
@@ -143,9 +163,10 @@ class GlobalObjects:
         near = [(name, value) for name, value in near if not name.endswith("__")]
         self._values = {way: [*_values(codes, near, way)] for way, codes in self._code.items()}
         self._near = Walk((Global(value, name, Way.MODULE) for name, value in near), self._written)
-        self._walk_again()
+        self.walk_again()
 
-    def _walk_again(self) -> None:
+    def walk_again(self) -> None:
+        """Find the objects that the code names."""
         self._walk = Walk(self._roots(), self._written)
         self._walk.objects = self._near.objects | self._walk.objects
         self._references = self._watched_references()
@@ -162,6 +183,7 @@ class GlobalObjects:
 
 
 _global_objects = lru_cache(maxsize=1024)(GlobalObjects)
+_INSTANCES: weakref.WeakSet[GlobalObjects] = weakref.WeakSet()
 
 
 def _variables(codes: list[NamedCode]) -> Iterator[tuple[dict[str, Any], str]]:
@@ -254,11 +276,12 @@ class Walk:
                 parts = [pair for pair in vars(value).items() if not pair[0].endswith("__")]
             if root.way is not Way.MODULE:
                 self._watch(value)
-            is_registry = found.is_registered or name in self._written or _is_weak(value)
+            is_written = name in self._written or address_of(value) in _REGISTRIES
+            is_registry = found.is_registered or is_written or _is_weak(value)
             is_cache = found.is_cached or type(value) is _CACHE
             for inner_name, part in parts:
                 if type(part) not in ATOMS:
-                    inner = Global(part, root.name, root.way, is_registry, is_cache)
+                    inner = Global(part, root.name, root.way, is_registry, is_cache, root.value)
                     waiting.append((inner, inner_name))
 
     def _note_if_untracked(self, cached: Any, name: str) -> None:

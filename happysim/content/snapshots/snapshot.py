@@ -40,9 +40,8 @@ class Snapshot:
     `aliases` is None, unless the code of an adopted object depends on the identity of its values.
     `held` is None, unless a global leads to one of its parts.
 
-    `left_behind` has the global objects of which the constructor of an adopted object took a copy
-    that code can tell from them. It is neither compared nor pickled, because only initial states
-    need it.
+    `left_behind` has the mutable global objects of which an adopted object got copies when it was
+    made. It is neither compared nor pickled, because its notes are taken at that time.
     """
 
     left_behind: tuple[LeftBehind, ...] = ()
@@ -219,7 +218,7 @@ def are_equal_but_for_copying(one: Frozen, other: Frozen) -> bool:
 def _without_empty_cells(part: Any) -> object:
     if type(part) is Snapshot:
         return _without_empty_cells(part.tree)
-    if type(part) is not tuple:
+    if not issubclass(type(part), tuple):
         return part
     if part[:1] == (FUNCTION,) and type(part[3]) is tuple and not part[3][2:]:
         part = *part[:3], None, *part[4:]
