@@ -95,7 +95,9 @@ class Encoding:
 
     def _warn_of_copies(self, snapshot: Snapshot) -> None:
         """Log each global whose objects keep their identity in `snapshot`, but not in JSON."""
-        for name in snapshot.held.compared_by_identity() if snapshot.held else ():
+        if snapshot.held is None:
+            return
+        for name in snapshot.held.compared_by_identity():
             if name not in self._copied_globals:
                 self._copied_globals.add(name)
                 logging.getLogger("happysim").warning(

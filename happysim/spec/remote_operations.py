@@ -194,7 +194,7 @@ def unchecked_errors(declared: Iterable[type], operation: type) -> list[str]:
     for kind in declared:
         is_empty_queue = operation is Dequeue and kind.__name__ in _OF_EMPTY_QUEUES
         if operation is Get and kind is KeyError:
-            names += "KeyError without its key", "a subclass"
+            names.append("KeyError without its key or a subclass")  # See `_means_no_value`.
         elif not (is_empty_queue or issubclass(kind, INDETERMINATE)):
             names.append(kind.__name__)
     return names
