@@ -147,10 +147,6 @@ SET_ASIDE = "exception set aside"
 LIKELY_BUG = "likely bug set aside"
 # The `detail` of the warning that a program has caught a failed assertion.
 CAUGHT_ASSERTION = "caught assertion"
-# The `detail` of the warning that `is` may meet a copy of a constant.
-COPIED_CONSTANT = "copied constant"
-# The `detail` of the assumption that some calls of a client belong to an earlier operation.
-HIDDEN_CALLS = "hidden calls"
 # The `detail` of the assumption that the steps which `converges` takes for repairs do not write.
 REPAIRS = "repairs"
 # The `detail` of a note on the handlers that run only beyond the user's bound.

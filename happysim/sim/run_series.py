@@ -20,10 +20,7 @@ from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CL
 from happysim.model.external_control import children_stopped
 from happysim.model.note import (
     CAUGHT_ASSERTION,
-    COPIED_CONSTANT,
     FOUND_IN,
-    HIDDEN_CALLS,
-    MAY_ACCUSE,
     OWN_FOLDER,
     Note,
     NoteKind,
@@ -44,6 +41,7 @@ from happysim.sim.overtime import DefaultCalm, overtime
 from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
+from happysim.spec.assumptions import assumed_in
 from happysim.spec.budget import Decision, Outlook
 from happysim.spec.convergence.answers import Answers, notes_on
 from happysim.spec.determinism.hidden_state import (
@@ -86,7 +84,6 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
 from happysim.spec.witness import in_runs, is_companion
 from happysim.worlds.confirmation import confirm_simulated_externals
 from happysim.worlds.program_forms import in_form
-from happysim.worlds.world import World
 
 # The kinds of property that get a warning if they were never evaluated.
 _WARN_IF_UNEVALUATED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
@@ -287,7 +284,7 @@ class RunSeries:
             tuple(sorted(self.properties.index(each) for each in simulation.reached)),
             tuple(simulation.judged.get(each, 0) for each in self.properties),
             world.tables.allows,
-            (*programs.approximations(),) if programs else _assumed_by_classes(world),
+            tuple(assumed_in(world.tables, RunKind.SIMULATED)),
             covered=covered,
             aliasing=() if number else tuple(p.name for p in simulation.monitors_aliasing_state()),
             actions=tuple(actions_taken(simulation.nodes).items()),
@@ -731,11 +728,3 @@ def _with_simultaneous(
 def _unevaluated(prop: Property) -> Note:
     """Return the warning that no run has evaluated `prop`."""
     return vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
-
-
-def _assumed_by_classes(world: World) -> tuple[str, ...]:
-    kinds = [version.kind for node in world.tables.nodes for version in (node, *node.upgrades)]
-    notes = set(world.tables.assumptions)
-    details = (CAUGHT_ASSERTION, COPIED_CONSTANT, HIDDEN_CALLS, MAY_ACCUSE)
-    warnings = [note for note in notes if getattr(note, "detail", None) in details]
-    return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(warnings))

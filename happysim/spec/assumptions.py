@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from itertools import permutations
 
-from happysim.model.note import Note, NoteKind
+from happysim.model.adoption.adopted_outside import CONNECTED_CLOCK_ASSUMED
+from happysim.model.note import Note, NoteKind, as_notes
 from happysim.model.waivers import WAIVERS
 from happysim.spec.property import Property, Sort
+from happysim.spec.run_rules import RunKind
 from happysim.worlds.tables.tables import Tables
 
 
@@ -28,6 +30,14 @@ def assumption(
         assumed.append("the scenario's random draws are representative")
     text = " and ".join(assumed)
     return Note(NoteKind.ASSUMPTION, f"assuming that {text}", text) if assumed else ""
+
+
+def assumed_in(tables: Tables, kind: RunKind) -> list[Note]:
+    """Return the assumptions and approximations of the steps in `tables`, for a `kind` of run."""
+    notes = [*as_notes(tables.assumptions, NoteKind.ASSUMPTION)]
+    if kind.has_times:  # It has only come from the untimed initial state.
+        notes = [note for note in notes if note != CONNECTED_CLOCK_ASSUMED]
+    return notes + ([] if tables.programs is None else tables.programs.approximations())
 
 
 def ignored_of_links(tables: Tables, properties: Collection[Property]) -> tuple[str, ...]:

@@ -19,7 +19,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.content.snapshots.identity_use import compared_globals, compares_variables, is_trusted
 from happysim.errors import FreezeError
 from happysim.model.node import Node, own_fields
-from happysim.model.note import COPIED_CONSTANT, Note, NoteKind
+from happysim.model.note import Note, NoteKind
 from happysim.model.program_node import is_program
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.intercept import sandboxed
@@ -62,7 +62,7 @@ def _warning(function: str, name: str) -> Note:
         f"{function} tests `is {name}`, but a field or a message has only a copy of {name}, for "
         f"which that is false; write `== {name}`"
     )
-    return Note(NoteKind.WARNING, text, f"`is {name}` is false for a copy", detail=COPIED_CONSTANT)
+    return Note(NoteKind.WARNING, text, f"`is {name}` is false for a copy")
 
 
 def copy_warnings(kind: type[Node], fields: tuple[Frozen, ...], message: Frozen) -> Iterator[Note]:
@@ -113,7 +113,7 @@ def _shared(function: str, record: str, places: str) -> Note:
         f"{function} uses `is`, but a {record} that is twice in {places} becomes two copies after "
         "a step, for which that is false; write `==`"
     )
-    return Note(NoteKind.WARNING, text, "`is` is false for a copy", detail=COPIED_CONSTANT)
+    return Note(NoteKind.WARNING, text, "`is` is false for a copy")
 
 
 def _records_in(value: Any) -> Iterator[Any]:

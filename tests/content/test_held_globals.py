@@ -595,8 +595,9 @@ def test_a_property_can_read_a_global_that_the_object_does_not_change():
     assert is_proved(always(world_of(Keeper, "save"))(has_peers))
 
 
+@pytest.mark.parametrize("by", [bfs(), simulated(runs=2, until=10)], ids=["search", "simulation"])
 @pytest.mark.parametrize("draws", [False, True], ids=["in the initial state", "later"])
-def test_such_a_pass_assumes_that_no_change_was_overlooked(draws):
+def test_such_a_pass_assumes_that_no_change_was_overlooked(draws, by):
     def write(entries):
         entries[:] = ["entry"]
 
@@ -608,7 +609,7 @@ def test_such_a_pass_assumes_that_no_change_was_overlooked(draws):
         def save(self):
             write(self.log)
 
-    verdict = check(always(world_of(Server, "save"))(lambda world: not LOGS["a"]))
+    verdict = check(always(world_of(Server, "save"))(lambda world: not LOGS["a"]), by=by)
     assert "no adopted object changes its copy of an object in `LOGS`" in " ".join(verdict.notes)
 
 

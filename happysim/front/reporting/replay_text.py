@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from happysim.content.plain_text import count_of, excerpt
-from happysim.front.reporting.results import assumed_in, possible_causes, with_possible_causes
+from happysim.front.reporting.results import possible_causes, with_possible_causes
 from happysim.search.timing.validation import forbidden_by_timing
+from happysim.spec.assumptions import assumed_in
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds

@@ -15,7 +15,7 @@ from happysim.content.styled_text import clip
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.counterexamples import drawing
 from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.reporting.results import assumed_in, error_behind, possible_causes, verdict_text
+from happysim.front.reporting.results import error_behind, possible_causes, verdict_text
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.suite_errors import with_suite_advice
@@ -38,6 +38,7 @@ from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import NO_MEMORY, heartbeat
 from happysim.search.timing.early_timers import without_timer_note
 from happysim.search.verdict_run import run_of
+from happysim.spec.assumptions import assumed_in
 from happysim.spec.failure_kinds import kind_of_verdict
 from happysim.spec.run_rules import RunKind
 from happysim.spec.suite import invariant_of

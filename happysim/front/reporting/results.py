@@ -9,8 +9,8 @@ from typing import TypeVar
 
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
-from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
-from happysim.model.note import OWN_FOLDER, Note, NoteKind, as_notes
+from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED
+from happysim.model.note import OWN_FOLDER, Note, NoteKind
 from happysim.model.raised import is_deadlock
 from happysim.search.vacuity.required import missing_in
 from happysim.spec.budget import budget_sample_of
@@ -18,11 +18,9 @@ from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.run_log import CUT_BY_FAILURE
-from happysim.spec.run_rules import RunKind
 from happysim.spec.suite import PROOF_LEFT_OUT, is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict
 from happysim.spec.witness import INCONCLUSIVE
-from happysim.worlds.tables.tables import Tables
 
 _Verdict = TypeVar("_Verdict", bound=Verdict)
 _WARNINGS = NoteKind.VACUOUS, NoteKind.WARNING
@@ -116,14 +114,6 @@ def with_possible_causes(verdict: _Verdict, notes: Iterable[Note]) -> _Verdict:
     """Return `verdict`, if it is a violation, with those of `notes` that may have caused it."""
     causes = possible_causes(verdict, notes)
     return replace(verdict, notes=(*verdict.notes, *causes)) if causes else verdict
-
-
-def assumed_in(tables: Tables, kind: RunKind) -> list[Note]:
-    """Return the assumptions and approximations of the steps in `tables`, for a `kind` of run."""
-    notes = [*as_notes(tables.assumptions, NoteKind.ASSUMPTION)]
-    if kind.has_times:  # It has only come from the untimed initial state.
-        notes = [note for note in notes if note != CONNECTED_CLOCK_ASSUMED]
-    return notes + ([] if tables.programs is None else tables.programs.approximations())
 
 
 def possible_causes(verdict: Verdict, notes: Iterable[Note]) -> list[Note]:

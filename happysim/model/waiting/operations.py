@@ -23,7 +23,7 @@ from happysim.model.answers import AnswerOutcome, outcome_of, response_for
 from happysim.model.client_role import CallAll, has_lanes, lane_name
 from happysim.model.host_uses import may_complete
 from happysim.model.node import own_fields
-from happysim.model.note import HIDDEN_CALLS, assumption
+from happysim.model.note import assumption
 from happysim.model.timer import BEGIN
 from happysim.model.waiting.brackets import completes_in_place, leads_to_complete
 from happysim.model.waiting.gathering import Gatherer
@@ -168,7 +168,7 @@ class Recorder(Gatherer):
             f"{brief}, because they count as part of an earlier "
             "host.invoke; if they do not belong to it, give each a host.invoke of its own"
         )
-        self._host._site.assumed.add(assumption(text, brief, detail=HIDDEN_CALLS))
+        self._host._site.assumed.add(assumption(text, brief))
 
     def _record_answer(self, wait: Calling, result: Any, error: BaseException | None) -> None:
         """Record that the call of `wait` has ended with the `result` or the `error`."""
