@@ -203,7 +203,8 @@ def _verdict_in(report: Report, prop: Property) -> Verdict:
     verdict = report[prop]
     raised = exception_in(report)
     if raised is not None and not verdict.broken:
-        return raised
+        causes = [note for note in report.notes if note.may_accuse and note not in raised.notes]
+        return replace(raised, notes=(*raised.notes, *causes))
     notes = [*verdict.notes, *report.notes_on(prop)]
     if raised is not None and prop.sort is not Sort.NO_RAISE:
         text = f"{raised.of.name} is violated too: {raised.reason}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from happysim import check
 from happysim.front.reporting import search_listener
 
 HANDOVER = """
@@ -73,6 +74,15 @@ def test_so_does_a_failure_that_is_drawn_while_the_search_goes_on(project, monke
     project.write("model.py", f"{PIDS}\nholds = always(workers)(lambda world: True)\n")
     said = project.run("check", "model.py", "--by", "uniform", "--runs", "200", "--workers", "1")
     assert said.flat.count("note: all adopted objects had the same process id") == 1
+
+
+def test_so_does_the_verdict_on_an_exception_in_python(project):
+    raises = PIDS.replace("self.pid = os.getpid()", "assert os.getpid() < 0")
+    project.write("model.py", raises)
+    with project.imported("model.py") as module:
+        verdict = check(module.differ)
+    assert "raised AssertionError" in verdict.reason
+    assert "all adopted objects had the same process id" in verdict.notes
 
 
 def test_folders_that_no_other_program_uses_are_not_blamed(project):
