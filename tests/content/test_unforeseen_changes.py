@@ -80,20 +80,19 @@ def test_a_handler_can_record_a_part_of_the_object_that_it_has_made():
     assert check(scenario(lambda world: True)).exhaustive
 
 
-def test_the_other_globals_of_such_a_method_keep_their_identity():
-    events = []
-    phases = {"open": Event(0), "closed": Event(0)}
+def test_the_other_parts_of_such_a_global_keep_their_identity():
+    app = {"events": [], "open": Event(0), "closed": Event(0)}
 
     class Server:
         def __init__(self, name):
-            self.phase = phases["open"]
+            self.phase = app["open"]
             self.last = None
 
         def step(self):
-            assert self.phase is not phases["closed"]
-            self.phase = phases["closed"]
+            assert self.phase is not app["closed"]
+            self.phase = app["closed"]
             self.last = Entry(0)
-            append_to(events, self.last)
+            append_to(app["events"], self.last)
 
     verdict = check(always(world_of(Server, "step", allows=["state"]))(lambda world: True))
     assert len(verdict.schedule) == 2

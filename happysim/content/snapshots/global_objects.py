@@ -46,7 +46,7 @@ _FOLLOWED = (
 _OBJECTS_MAX = 20_000
 # The most references that each snapshot compares, to see whether a container has changed.
 _WATCHED_MAX = 500
-# The globals to which a step was seen to add objects, by address; see `learn_registries`.
+# The containers to which a step was seen to add objects, by address; see `learn_registries`.
 _REGISTRIES: dict[int, Any] = {}
 
 
@@ -62,8 +62,8 @@ class Global(NamedTuple):
     """An object `value` to which the global `name` leads, and the `way` in which code gets there.
 
     If it `is_registered`, code has put it there, and may put another one there in each run.
-    If it `is_cached`, a cache holds it as a result, or as a part of one. `root` is the value of
-    the global, unless it is that value itself.
+    If it `is_cached`, a cache holds it as a result, or as a part of one. `holder` is the
+    object before it on the way, or None.
     """
 
     value: Any
@@ -71,7 +71,7 @@ class Global(NamedTuple):
     way: Way
     is_registered: bool = False
     is_cached: bool = False
-    root: Any = None
+    holder: Any = None
 
 
 @lru_cache(maxsize=1024)
@@ -92,7 +92,7 @@ def position_of(value: Any) -> int:
 
 
 def learn_registries(step: Callable[[], object]) -> None:
-    """Call `step`, and treat each global to which it adds an object as a registry from then on.
+    """Call `step`, and treat each global container that it adds to as a registry from then on.
 
     This finds the changes that are made through a variable, which bytecode does not show.
     """
@@ -100,8 +100,9 @@ def learn_registries(step: Callable[[], object]) -> None:
     step()
     for objects, walk in before.items():
         for address, found in objects.current().objects.items():
-            if address not in walk.objects and not (found.is_registered or found.is_cached):
-                _REGISTRIES[address_of(found.root)] = found.root
+            is_added = address not in walk.objects and address_of(found.holder) in walk.objects
+            if is_added and not (found.is_registered or found.is_cached):
+                _REGISTRIES[address_of(found.holder)] = found.holder
     for objects in before:
         objects.walk_again()
 
@@ -281,7 +282,7 @@ class Walk:
             is_cache = found.is_cached or type(value) is _CACHE
             for inner_name, part in parts:
                 if type(part) not in ATOMS:
-                    inner = Global(part, root.name, root.way, is_registry, is_cache, root.value)
+                    inner = Global(part, root.name, root.way, is_registry, is_cache, value)
                     waiting.append((inner, inner_name))
 
     def _note_if_untracked(self, cached: Any, name: str) -> None:
