@@ -27,6 +27,8 @@ from happysim.sandbox.panics import exception_or_panic
 
 # A longer text is shown as its beginning and a digest.
 _TEXT_MAX, _BEGINNING = 240, 60
+# The states whose texts are cached. Saving and drawing a run each go over its states several times.
+_STATES_OF_RUN = 256
 # A part that is a copy of a value in a node's field: its number, the field, and the value's path.
 SharedPart = tuple[int, str, str]
 
@@ -277,8 +279,17 @@ def texts_of(adopted: Frozen) -> DisplayedTexts:
     return _displayed_texts(next(snapshots_in(adopted)))
 
 
-# A run has each state after one step and before the next step of that node.
-@lru_cache(maxsize=32)
+def saved_texts_of(snapshot: Snapshot) -> dict[str, str]:
+    """Return the text for traces of each attribute of `snapshot`, by its path."""
+    return Texts(snapshot.tree).by_path if Format.is_legacy else _saved_texts(snapshot)
+
+
+@lru_cache(maxsize=_STATES_OF_RUN)
+def _saved_texts(snapshot: Snapshot) -> dict[str, str]:
+    return Texts(snapshot.tree).by_path
+
+
+@lru_cache(maxsize=_STATES_OF_RUN)
 def _displayed_texts(snapshot: Snapshot) -> DisplayedTexts:
     return DisplayedTexts(ObjectGraph(snapshot.tree))
 

@@ -18,8 +18,7 @@ from happysim.content.freeze import Frozen, thaw
 from happysim.content.snapshots.global_objects import Way
 from happysim.content.snapshots.left_behind import Makers, left_behind
 from happysim.content.snapshots.restoring import class_of
-from happysim.content.snapshots.snapshot import Snapshot
-from happysim.content.snapshots.text import Texts
+from happysim.content.snapshots.snapshot import Snapshot, saved_texts_of
 from happysim.content.snapshots.tree import constants_in
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_operators import forwarding, proxy_class
@@ -166,7 +165,7 @@ class Adopted(View):
     def happysim_parts(cls, frozen: Frozen) -> dict[str, str]:
         """Return the text of each attribute of the `frozen` object by its path, for reports."""
         held = cls.__thaw__(thaw(frozen))._happysim
-        return Texts(held.snapshot.tree).by_path | cls.happysim_clock(frozen)
+        return saved_texts_of(held.snapshot) | cls.happysim_clock(frozen)
 
     @classmethod
     def happysim_clock(cls, frozen: Frozen) -> dict[str, str]:

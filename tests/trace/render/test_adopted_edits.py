@@ -9,6 +9,8 @@ from pathlib import PurePosixPath
 import pytest
 
 from happysim import Node, World, action, adopt, always, on
+from happysim.content.snapshots.displayed_text import DisplayedTexts
+from happysim.content.snapshots.text import Texts
 from happysim.sans_io import connect
 from happysim.search.schedule import follow
 from happysim.trace.file.record import record
@@ -138,6 +140,19 @@ def test_a_property_reads_the_attributes_that_it_names_or_else_the_changed_ones(
     run = follow(talliers(), ["act b much", "act a much", "act a little"])
     assert list(fields_read(run, always(talliers)(holds))) == values
     assert list(last_inputs(run)) == ["impl.big = 100"]
+
+
+@pytest.mark.parametrize("texts", [Texts, DisplayedTexts])
+def test_the_texts_of_a_state_are_written_once_for_all_traces_and_diagrams(texts, monkeypatch):
+    def save_and_draw():
+        record(run, prop="m:p", scenario="m:s")
+        diagram(run)
+
+    run = follow(talliers(), ["act a much"] * 60)
+    save_and_draw()
+    monkeypatch.setattr(texts, "__init__", None)
+    save_and_draw()
+    assert "6000" in diagram(run)
 
 
 class Follower:
