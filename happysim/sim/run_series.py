@@ -16,7 +16,6 @@ from happysim.cluster.forked_workers import results
 from happysim.cluster.runs import results_on
 from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
-from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED, CONNECTED_CLOCK_ASSUMED
 from happysim.model.external_control import children_stopped
 from happysim.model.note import (
     CAUGHT_ASSERTION,
@@ -584,13 +583,9 @@ class RunSeries:
             reason += first.waited
         of = replace(prop, scenario=loose, case_of=prop)
         drawn = f": {knobs.description}" if knobs.description else ""
-        assumed = {text for each in world.tables.processes for text in each.site.assumed}
-        assumed.discard(CONNECTED_CLOCK_ASSUMED)  # That was in the untimed initial state.
-        clocks = as_notes([each for each in CLOCKS_ASSUMED if each in assumed], NoteKind.WARNING)
         notes = (
             *self._causes(prop, first),
             info(f"run {number}, seed {knobs.seed}{drawn}", detail=FOUND_IN),
-            *clocks,
         )
         if programs:  # Whether private folders may be a cause is decided from the report.
             notes += tuple(note for note in programs.approximations() if note.detail != OWN_FOLDER)

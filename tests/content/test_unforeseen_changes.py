@@ -4,7 +4,19 @@ from dataclasses import dataclass
 
 import pytest
 
-from happysim import DeterminismError, Node, World, action, adopt, always, bfs, check, simulated
+from happysim import (
+    DeterminismError,
+    Faults,
+    Node,
+    World,
+    action,
+    adopt,
+    always,
+    bfs,
+    check,
+    durable,
+    simulated,
+)
 from tests.content.test_held_globals import warnings_of, world_of
 
 
@@ -113,7 +125,55 @@ def test_a_method_that_takes_turns_among_equal_globals_is_still_not_deterministi
         check(always(world_of(Server, "step", allows=["state"]))(lambda world: True))
 
 
+def test_what_a_container_held_before_keeps_its_identity_in_later_checks():
+    def put(table, key, value):
+        table[key] = value
+
+    table = {"first": Entry(0)}
+
+    class Server:
+        def __init__(self, name):
+            self.entry = table["first"]
+            self.last = None
+
+        def record(self):
+            self.last = Entry(1)
+            put(table, "last", self.last)
+
+        def look(self):
+            assert self.entry is table["first"]
+
+    for method in ("look", "record", "look"):
+        verdict = check(always(world_of(Server, method, allows=["state"]))(lambda world: True))
+        assert verdict.exhaustive
+    assert not warnings_of(verdict)
+
+
+def test_a_copied_value_from_a_registry_gets_a_warning_if_code_uses_is():
+    table = {"first": Entry(0)}
+
+    class Server:
+        def __init__(self, name):
+            self.entry = table["first"]
+            self.is_first = False
+
+        def step(self):
+            table["last"] = Entry(1)
+            self.is_first = self.entry is table["first"]
+
+    scenario = world_of(Server, "step", allows=["state"])
+    verdict = check(always(scenario)(lambda world: not world["a"].impl.is_first))
+    assert "its own copy of an object in `table`" in warnings_of(verdict)
+
+
 class Term:
+    def __init__(self):
+        self.count = 0
+
+
+class SlottedTerm:
+    __slots__ = ("count", "votes")
+
     def __init__(self):
         self.count = 0
 
@@ -122,67 +182,94 @@ def by_dict(term):
     term.__dict__["count"] = min(term.count + 1, 3)
 
 
-def by_vars(term):
-    vars(term).update(count=min(term.count + 1, 3))
-
-
 def by_setattr(term):
-    for name, value in {"count": min(term.count + 1, 3)}.items():
+    for name, value in {"count": min(term.count + 1, 3), "votes": 1}.items():
         setattr(term, name, value)
 
 
-def by_base(term):
-    object.__setattr__(term, "count", min(term.count + 1, 3))
-
-
-class LoadedTerm(Term):
-    def load(self):
-        self.__dict__.update(count=min(self.count + 1, 3))
-
-
-@pytest.mark.parametrize("by", [bfs(), simulated(runs=3, until=10)], ids=["search", "simulation"])
-@pytest.mark.parametrize("change", [by_dict, by_vars, by_setattr, by_base, lambda it: it.load()])
-def test_a_method_can_assign_to_a_computed_name_in_what_its_constructor_looked_up(change, by):
-    terms = {"a": LoadedTerm() if change.__name__ == "<lambda>" else Term()}
-
+def server_of(terms, change):
     class Server:
         def __init__(self, name):
-            self.term = terms[name]
+            self.terms = (terms["first"],)
 
         def step(self):
-            change(self.term)
+            change(self.terms[0])
 
-    scenario = world_of(Server, "step")
+        def fail(self):
+            self.step()
+            raise ValueError("it has failed")
+
+    return Server
+
+
+STRATEGIES = pytest.mark.parametrize(
+    "by", [bfs(), simulated(runs=3, until=10)], ids=["search", "simulation"]
+)
+
+
+@STRATEGIES
+@pytest.mark.parametrize(
+    ("kind", "change"), [(Term, by_dict), (Term, by_setattr), (SlottedTerm, by_setattr)]
+)
+def test_an_object_from_a_global_becomes_a_copy_when_a_call_assigns_to_it(kind, change, by):
+    terms = {"first": kind()}
+    scenario = world_of(server_of(terms, change), "step")
+
     verdict = check(always(scenario)(lambda world: True), by=by)
     assert not verdict.broken
-    assert "no other code uses the objects in `terms`" in " ".join(verdict.notes)
+    assert "its own copy of an object in `terms`" in warnings_of(verdict)
 
-    stays_low = always(scenario)(lambda world: world["a"].impl.term.count < 3)
+    stays_low = always(scenario)(lambda world: world["a"].impl.terms[0].count < 3)
     assert len(check(stays_low, by=by).schedule) == 3
-    assert terms["a"].count == 0
+    assert terms["first"].count == 0
+    assert not hasattr(terms["first"], "votes")
 
 
-def test_a_method_that_assigns_only_to_itself_or_a_copy_keeps_the_originals():
-    terms = {"a": Term()}
+@STRATEGIES
+def test_another_node_does_not_see_that_change(by):
+    server = server_of({"first": Term()}, by_dict)
+
+    class Owner(Node):
+        impl: object = adopt(server, "a")
+
+        @action(when=lambda self: self.name == "a")
+        def step(self, host):
+            self.impl.step()
+            self.impl.step()
+            assert self.impl.terms[0].count >= 2
+
+    scenario = always(lambda: World.of(Owner("a"), Owner("b")))
+    assert not check(scenario(lambda world: not world["b"].impl.terms[0].count), by=by).broken
+
+
+@STRATEGIES
+def test_a_call_that_raises_after_it_is_a_violation_and_leaves_the_global_alone(by):
+    terms = {"first": Term()}
+    verdict = check(always(world_of(server_of(terms, by_dict), "fail"))(lambda world: True), by=by)
+    assert "it has failed" in verdict.reason
+    assert terms["first"].count == 0
+
+
+def test_a_pass_names_the_global_that_an_upgraded_class_has_copied():
+    logs = {"a": Holder([])}
 
     class Server:
-        def __init__(self, name):
-            self.term = terms[name]
+        def __init__(self):
+            self.log = logs["a"].event
 
-        def load(self):
-            for name, value in vars(self.term).items():
-                setattr(self, name, value)
-            assert self.term is terms["a"]
+        def save(self):
+            self.log[:] = ["entry"]
 
-        def clear(self):
-            self.__dict__.update(count=0)
-            object.__setattr__(self, "is_clear", True)
+    class Old(Node):
+        term: int = durable(0)
 
-        def copy(self):
-            made = object.__new__(Server)
-            made.__dict__.update(self.__dict__)
-            return made
+    class New(Old):
+        server: Server = adopt(Server)
 
-    verdict = check(always(world_of(Server, "load", "clear"))(lambda world: True))
-    assert verdict.exhaustive
-    assert not warnings_of(verdict)
+        @action
+        def save(self, host):
+            self.server.save()
+
+    faults = Faults(crashes=1, upgrades=(("a", New),))
+    verdict = check(always(lambda: World.of(Old("a"), faults=faults))(lambda world: True))
+    assert "`logs`" in " ".join(verdict.notes)

@@ -52,6 +52,19 @@ def test_a_simulation_has_the_note_of_a_search(method, text):
         assert text in " ".join(notes_of(scenario_of(method), by))
 
 
+def test_a_failure_names_a_possible_cause_once():
+    class Sleeper(Server):
+        def wait(self):
+            super().wait()
+            self.value = 1
+
+    kind = connect(Sleeper, timeouts=["wait"])
+    is_zero = always(lambda: World.of(kind("a")))(lambda world: not world["a"].impl.value)
+    verdict = check(is_zero, by=SIMULATION)
+    assert verdict.broken
+    assert " ".join(verdict.notes).count("time.sleep()") == 1
+
+
 def test_it_does_not_assume_the_clocks_of_a_search():
     class Timed(Server):
         def __init__(self, name):

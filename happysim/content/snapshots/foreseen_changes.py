@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from random import Random  # noqa: TID251 - nothing is drawn
 from types import BuiltinFunctionType, FunctionType, ModuleType
@@ -21,10 +21,14 @@ _CONSUMED = (Iterator, Random)
 
 
 class ForeseenChanges:
-    """The changes that the code of `near` seems to make to the `parts` of one object."""
+    """The changes that the code of `near` seems to make to the `parts` of one object.
 
-    def __init__(self, near: GlobalObjects, parts: list[Any]) -> None:
+    It is known to change the parts `changed`.
+    """
+
+    def __init__(self, near: GlobalObjects, parts: list[Any], changed: Iterable[Any] = ()) -> None:
         self._near = near
+        self._changed = {*map(address_of, changed)}
         self._fixed: set[int] = set()
         # The names of the attributes that hold each part, by its address.
         self._holders: dict[int, list[str]] = {}
@@ -62,6 +66,8 @@ class ForeseenChanges:
 
     def is_changed(self, value: Any) -> bool:
         """Return whether some code seems to change `value` in place."""
+        if address_of(value) in self._changed:
+            return True
         kind: Any = type(value)
         holders = self._holders.get(address_of(value), ())
         if issubclass(kind, _CODE) or (kind in (dict, list) and not holders):
@@ -76,9 +82,7 @@ class ForeseenChanges:
         if any(not names.isdisjoint(holders) for names in changed):
             return True
         attributes = {*attributes_of(value), *_defaults_of(kind)}
-        if any(code.assigns_any for code in self._near.methods):
-            return bool(attributes)
-        return not self._near.assigned.isdisjoint(attributes)
+        return bool(attributes) and not self._near.assigned.isdisjoint(attributes)
 
 
 @lru_cache(maxsize=4096)

@@ -46,8 +46,8 @@ _FOLLOWED = (
 _OBJECTS_MAX = 20_000
 # The most references that each snapshot compares, to see whether a container has changed.
 _WATCHED_MAX = 500
-# The containers to which a step was seen to add objects, by address; see `learn_registries`.
-_REGISTRIES: dict[int, Any] = {}
+# For the address of each container to which a step was seen to add objects, the walk from before.
+_REGISTRIES: dict[int, Walk] = {}
 
 
 class Way(enum.IntEnum):
@@ -92,9 +92,10 @@ def position_of(value: Any) -> int:
 
 
 def learn_registries(step: Callable[[], object]) -> None:
-    """Call `step`, and treat each global container that it adds to as a registry from then on.
+    """Call `step`, and note each global container to which it adds an object.
 
-    This finds the changes that are made through a variable, which bytecode does not show.
+    This finds the changes that are made through a variable, which bytecode does not show. The
+    objects that such a container gets from now on count as registered, unlike the earlier ones.
     """
     before = {objects: objects.current() for objects in _INSTANCES}
     step()
@@ -102,7 +103,7 @@ def learn_registries(step: Callable[[], object]) -> None:
         for address, found in objects.current().objects.items():
             is_added = address not in walk.objects and address_of(found.holder) in walk.objects
             if is_added and not (found.is_registered or found.is_cached):
-                _REGISTRIES[address_of(found.holder)] = found.holder
+                _REGISTRIES.setdefault(address_of(found.holder), walk)
     for objects in before:
         objects.walk_again()
 
@@ -277,12 +278,14 @@ class Walk:
                 parts = [pair for pair in vars(value).items() if not pair[0].endswith("__")]
             if root.way is not Way.MODULE:
                 self._watch(value)
-            is_written = name in self._written or address_of(value) in _REGISTRIES
-            is_registry = found.is_registered or is_written or _is_weak(value)
+            is_registry = found.is_registered or name in self._written or _is_weak(value)
+            earlier = _REGISTRIES.get(address_of(value))
             is_cache = found.is_cached or type(value) is _CACHE
             for inner_name, part in parts:
                 if type(part) not in ATOMS:
-                    inner = Global(part, root.name, root.way, is_registry, is_cache, value)
+                    is_added = earlier is not None and address_of(part) not in earlier.objects
+                    is_registered = is_registry or is_added
+                    inner = Global(part, root.name, root.way, is_registered, is_cache, value)
                     waiting.append((inner, inner_name))
 
     def _note_if_untracked(self, cached: Any, name: str) -> None:

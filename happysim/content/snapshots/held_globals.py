@@ -6,9 +6,9 @@ would miss the global list that it stands for. So the copies of the object hold 
 - always, if that part holds no mutable container and nothing seems to change it;
 - otherwise only if code can look it up again. A change is then an error, as for a named global.
 
-A part that code has registered, or seems to change, is the object's own state. That is copied, and
-if code can look the original up, the verdict says so. It also does for the results of a cache that
-has evicted one or is too large to watch.
+A part that code has registered, seems to change, or is seen to assign to in a call of the object,
+is the object's own state. That is copied, and if code can look the original up, the verdict says
+so. It also does for the results of a cache that has evicted one or is too large to watch.
 
 A part that is compared by value is also copied if no code uses `is`, and the original would do
 harm: in a message, which must equal its copies; in durable state, which a restart may change; from
@@ -19,7 +19,7 @@ All this stays beside the snapshot's tree, because traces and data folders hold 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.foreseen_changes import ForeseenChanges
@@ -72,7 +72,8 @@ class Division:
     `way` is the last in which code can look a global up later. If it is None, the object is a
     value such as a message, which shares only the parts that nothing changes. `uses_is` says
     whether code depends on the identity of values. The globals of the class or function
-    `owner` count too. Its messages share only the parts that code can look up.
+    `owner` count too. Its messages share only the parts that code can look up. The parts
+    `changed` are known to have been changed.
 
     Attributes:
         shared: The parts whose originals the copies hold.
@@ -83,7 +84,14 @@ class Division:
     copied: tuple[str, ...] = ()
 
     def __init__(
-        self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, owner: Any
+        self,
+        walk: TreeBuilder,
+        own: Any,
+        way: Way | None,
+        uses_is: bool,
+        owner: Any,
+        *,
+        changed: Iterable[Any],
     ) -> None:
         self._walk = walk
         self._uses_is = uses_is
@@ -99,7 +107,7 @@ class Division:
             if self._is_durable:  # A disk holds copies, and only identity would show that.
                 held = [found for found in held if self._has_identity(found.value)]
             if held:
-                self._changes = ForeseenChanges(self._globals, walk.numbered())
+                self._changes = ForeseenChanges(self._globals, walk.numbered(), changed)
                 self._divide(held, own, way)
             if current.untracked and way is not None:
                 self.copied = self.copied or self._untracked_cache(current, own)
@@ -127,7 +135,7 @@ class Division:
                 is_plain = way is not None and not found.is_cached
                 if self._has_identity(value) or (is_plain and not _has_order(value)):
                     self.shared.append(found)
-            elif is_fixed and is_value(value):
+            elif is_fixed and not self._has_identity(value):
                 continue  # It comes from a table of values.
             elif self._may_meet_original(found, way):
                 changeable.append(found)

@@ -14,7 +14,7 @@ from types import CodeType, FunctionType
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.identity_use import TRUSTED, is_trusted, package_of
-from happysim.sandbox.cpython import instructions, nested_code
+from happysim.sandbox.cpython import instructions, names_in, nested_code
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.sandbox.source_files import nodes_in, source_of
@@ -92,11 +92,6 @@ class NamedCode:
         return frozenset(name for changes in self._changes for name in changes.assigned_of_others)
 
     @cached_property
-    def assigns_any(self) -> bool:
-        """Whether a computed attribute is assigned, of an object other than `self`."""
-        return any(changes.assigns_any for changes in self._changes)
-
-    @cached_property
     def rebound(self) -> frozenset[str]:
         """The globals that are assigned."""
         return frozenset(name for changes in self._changes for name in changes.rebound)
@@ -130,7 +125,6 @@ class _Changes(NamedTuple):
     """What one function changes; see `NamedCode`."""
 
     assigns_self: bool
-    assigns_any: bool
     assigned_of_others: set[str]
     rebound: set[str]
     written: set[str]
@@ -139,8 +133,7 @@ class _Changes(NamedTuple):
 # The classes of one library reach mostly the same functions.
 @lru_cache(maxsize=8192)
 def _changes_in(function: CodeType) -> _Changes:
-    assigns_self = False
-    assigns_any = False
+    assigns_self = "setattr" in names_in(function)
     assigned_of_others = set()
     rebound: set[str] = set()
     written: set[str] = set()
@@ -148,9 +141,6 @@ def _changes_in(function: CodeType) -> _Changes:
         steps = [*instructions(code)]
         written.update(_written_in(steps))
         rebound.update(step.argval for step in steps if step.opname == "STORE_GLOBAL")
-        for name in _computed_assignments_in(steps):
-            assigns_self |= name == "self"
-            assigns_any |= name != "self"
         for owner, name, is_augmented in _assignments_in(steps):
             if not _loads_self(owner):
                 assigned_of_others.add(name)
@@ -158,7 +148,7 @@ def _changes_in(function: CodeType) -> _Changes:
             assigns_self = True
             if is_augmented:  # as by `self.votes |= others`
                 written.add(name)
-    return _Changes(assigns_self, assigns_any, assigned_of_others, rebound, written)
+    return _Changes(assigns_self, assigned_of_others, rebound, written)
 
 
 def _assignments_in(steps: list[Instruction]) -> Iterator[tuple[Instruction, str, bool]]:
@@ -174,48 +164,14 @@ def _assignments_in(steps: list[Instruction]) -> Iterator[tuple[Instruction, str
             yield steps[index - 1], step.argval, True
 
 
-def _computed_assignments_in(steps: list[Instruction]) -> Iterator[str]:
-    """Yield the last name in `x` for each `setattr(x, ...)`, `x.__dict__[...] = ...` and the like.
-
-    A variable that holds the result of a call is left out. It is usually a copy that is filled in.
-    """
-    stores = (after for before, after in pairwise(steps) if before.opname.startswith("CALL"))
-    results = {_names_of(step)[0] for step in stores if step.opname.startswith("STORE_FAST")}
-    written = {*_written_operands_in(steps)}
-    for index, step in enumerate(steps):
-        if step.opname not in _LOADS_NAME:
-            continue
-        end = _end_of_argument(steps, index + 1)
-        is_of_object = step.argval == "__setattr__" and steps[index - 1].argval == "object"
-        is_written_vars = step.argval == "vars" and _end_of_call(steps, end) in written
-        if step.argval in ("delattr", "setattr") or is_of_object or is_written_vars:
-            name = _names_of(steps[end - 1])[0]
-        elif step.argval == "__dict__" and index + 1 in written:
-            name = _names_of(steps[index - 1])[-1]
-        else:
-            continue
-        if name not in results:
-            yield name
-
-
 def _loads_self(step: Instruction) -> bool:
-    return "LOAD_" in step.opname and _names_of(step)[-1] == "self"
-
-
-def _names_of(step: Instruction) -> tuple[Any, ...]:
-    """Return the operands of `step`. From Python 3.13 on, it may load or store two variables."""
-    return step.argval if "_FAST_" in step.opname and type(step.argval) is tuple else (step.argval,)
+    # From Python 3.13 on, one instruction may load two variables.
+    names = step.argval if type(step.argval) is tuple else (step.argval,)
+    return "LOAD_" in step.opname and names[-1:] == ("self",)
 
 
 def _written_in(steps: list[Instruction]) -> Iterator[str]:
     """Yield `name` for each `name.append(...)`, `name[key] = ...`, `name.x = ...` and the like."""
-    for end in _written_operands_in(steps):
-        if end and steps[end - 1].opname in _LOADS_NAME:
-            yield steps[end - 1].argval
-
-
-def _written_operands_in(steps: list[Instruction]) -> Iterator[int]:
-    """Yield the index after each expression whose value is changed in place, without subscripts."""
     for index, step in enumerate(steps):
         is_method = step.opname in ("LOAD_ATTR", "LOAD_METHOD") and step.argval in _WRITING_METHODS
         # `name[key] += ...` copies both operands, to read the old value.
@@ -230,7 +186,8 @@ def _written_operands_in(steps: list[Instruction]) -> Iterator[int]:
             continue
         while end and steps[end - 1].opname == "BINARY_SUBSCR":
             end = _start_of_operand(steps, end - 1)
-        yield end
+        if end and steps[end - 1].opname in _LOADS_NAME:
+            yield steps[end - 1].argval
 
 
 def _start_of_operand(steps: list[Instruction], end: int) -> int:
@@ -248,8 +205,3 @@ def _end_of_argument(steps: list[Instruction], start: int) -> int:
     while end < len(steps) and steps[end].opname == "LOAD_ATTR":
         end += 1
     return end
-
-
-def _end_of_call(steps: list[Instruction], start: int) -> int:
-    """Return the index after the call whose last argument ends at the index `start`."""
-    return start + (2 if steps[start].opname == "PRECALL" else 1)

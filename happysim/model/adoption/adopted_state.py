@@ -18,6 +18,7 @@ from types import FunctionType, GeneratorType
 from typing import Any, NamedTuple, Protocol
 
 from happysim.content.snapshots.global_objects import Way
+from happysim.content.snapshots.saved_attributes import SavedAttributes
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import BOOL, INSTANCE
@@ -217,6 +218,9 @@ class AdoptedState:
         if host is not None:
             around._host = host
         note_copied_globals(self.snapshot)
+        originals = None
+        if self.snapshot.held is not None:
+            originals = SavedAttributes(shared.value for shared in self.snapshot.held.originals)
         try:
             call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
             call = partial(call, **keywords) if keywords else call
@@ -227,9 +231,26 @@ class AdoptedState:
             self.calls.append(tuple.__new__(_Call, made))
             self.outside = around.outside
             self.has_read_clock |= around.has_read_clock
+            if originals is not None and originals.changed():
+                self._take_copies(originals)
             if around.rejected is not None:
                 raise around.rejected
         return result
+
+    def _take_copies(self, originals: SavedAttributes) -> None:
+        """Move the changes that a call has made to the `originals` into copies, and say so."""
+        now = Snapshot.of(
+            self._object,
+            is_own=True,
+            interns=self.snapshot.interns,
+            way=Way.MODULE,
+            changed=originals.changed(),
+        )
+        if now.uncopied:  # The change stays, and the next use of an earlier state reports it.
+            return
+        originals.restore()
+        self._object = now.copy()
+        note_copied_globals(now)
 
     def current(self) -> Any:
         """Return the live copy, with the current values of the fields that it shares."""

@@ -171,11 +171,12 @@ class LocalSteps:
     @property
     def assumptions(self) -> tuple[str, ...]:
         """The assumptions, for a verdict, of the node classes and the objects they adopt."""
-        texts = {text for node in self.nodes for text in node.assumed}
+        versions = [version for node in self.nodes for version in (node, *node.upgrades)]
+        texts = {text for version in versions for text in version.assumed}
         texts.update(text for process in self.processes for text in process.site.assumed)
         texts.update(self.envelopes.assumed)
-        kinds = [version.kind for node in self.nodes for version in (node, *node.upgrades)]
-        return (*filter(None, (kind.happysim_assumption() for kind in kinds)), *sorted(texts))
+        of_classes = (version.kind.happysim_assumption() for version in versions)
+        return (*filter(None, of_classes), *sorted(texts))
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
