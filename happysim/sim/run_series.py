@@ -283,7 +283,7 @@ class RunSeries:
             tuple(sorted(self.properties.index(each) for each in simulation.reached)),
             tuple(simulation.judged.get(each, 0) for each in self.properties),
             world.tables.allows,
-            tuple(assumed_in(world.tables, RunKind.SIMULATED)),
+            tuple(assumed_in(in_form(world).tables, RunKind.SIMULATED)),
             covered=covered,
             aliasing=() if number else tuple(p.name for p in simulation.monitors_aliasing_state()),
             actions=tuple(actions_taken(simulation.nodes).items()),
