@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from itertools import permutations
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
@@ -19,18 +20,25 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
 from happysim.step.script_process import ScriptProcess
+from happysim.worlds.tables.tables import Tables
 
 # The `detail` of these notes.
 FAULT_LIMIT = "fault limit"
-# The budgets that a simulation uses only if it is given the fault of this class.
+# The budgets that a simulation uses only if it is given a fault of one of these classes. A link's
+# own rates also give drops and duplicates.
 _SIMULATED_AS = {
-    "wipes": "Wipe",
-    "stales": "RollBack",
-    "restores": "Restore",
-    "rots": "Rot",
-    "misdirects": "Misdirect",
-    "resets": "Reset",
-    "upgrades": "Upgrade",
+    "drops": {"Degrade", "Partition", "Bridge", "Ring"},
+    "duplicates": {"Degrade", "Echo"},
+    "tears": {"TearWrites"},
+    "lies": {"LyingSync"},
+    "fills": {"FillDisk"},
+    "wipes": {"Wipe"},
+    "stales": {"RollBack"},
+    "restores": {"Restore"},
+    "rots": {"Rot"},
+    "misdirects": {"Misdirect"},
+    "resets": {"Reset"},
+    "upgrades": {"Upgrade"},
 }
 
 
@@ -56,6 +64,7 @@ class _Pass:
         self.is_simulated = report.is_simulated
         self.menu = getattr(policy, "drawn_faults", None) or ()
         self.draws_resets = getattr(policy, "has_usual_menu", False)
+        self.of_links = _faults_of_links(tables, policy) if report.is_simulated else set()
         timing = tables.declared.timing
         self.is_timed = self.is_search and timing is not None
         self.needs_progress = self.is_search and any(map(_is_about_progress, passed))
@@ -65,6 +74,18 @@ class _Pass:
     def planned(self, name: str) -> list[Any]:
         """Return the simulated faults of the class `name`, which this layer cannot import."""
         return [fault for fault in self.plans if type(fault).__name__ == name]
+
+
+def _faults_of_links(tables: Tables, policy: object) -> set[str]:
+    """Return the budgets whose faults the links have by themselves, in the simulation `policy`."""
+    pairs = permutations(tables.names, 2)
+    links = [link for pair in pairs if (link := tables.topology.link(*pair))]
+    found = set()
+    if getattr(policy, "loss_max", 0) or any(link.loss or link.corrupt for link in links):
+        found.add("drops")
+    if getattr(policy, "duplicate_max", 0) or any(link.duplicate for link in links):
+        found.add("duplicates")
+    return found
 
 
 def _is_about_progress(prop: Property) -> bool:
@@ -136,7 +157,8 @@ def _unplanned(run: _Pass) -> list[str]:
     if run.draws_resets:
         names.add("Reset")
     declared = [budget for budget in _SIMULATED_AS if getattr(run.faults, budget)]
-    return [budget for budget in declared if _SIMULATED_AS[budget] not in names]
+    planned = {budget for budget in declared if _SIMULATED_AS[budget] & names}
+    return [budget for budget in declared if budget not in planned | run.of_links]
 
 
 def _excess_budgets(run: _Pass) -> list[str]:

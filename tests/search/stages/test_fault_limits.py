@@ -23,8 +23,8 @@ from happysim import (
     simulated,
     swarm,
 )
-from happysim.faults import Echo, Partition, Restore, at
-from happysim.networks import ordered, tcp, unordered
+from happysim.faults import Degrade, Echo, FillDisk, LyingSync, Partition, Restore, TearWrites, at
+from happysim.networks import Link, Network, constant, ordered, tcp, unordered
 from happysim.objects import Read
 
 PROMPT = Timing(latency=(0, 0.1), loses=False)
@@ -255,6 +255,51 @@ def test_only_on_tcp_does_a_message_outlive_its_sender():
 def test_a_partition_ends_no_connection_without_a_reset():
     assert passes_with("resets=1", levels_rise(tcp(), partitions=1))
     assert not passes_with("resets=1", levels_rise(tcp(), partitions=1, resets=1))
+
+
+RELIABLE = Link(constant(0.01))
+LOSSY = Link(constant(0.01), loss=0.1)
+ECHOING = Link(constant(0.01), duplicate=0.1)
+
+
+def lacking_in(by, link=None, **faults):
+    """Return the note on the declared `faults` that the simulation `by` lacks, or ""."""
+    network = Network("lan", default=link) if link else unordered()
+    world = World.of(Sensor("sensor"), Gauge("gauge"), network=network, faults=Faults(**faults))
+    notes = check(always(world)(lambda now: True), by=by).notes
+    return "".join(note for note in notes if "the simulation has no" in note)
+
+
+@pytest.mark.parametrize(
+    ("budget", "link", "fault"),
+    [
+        ("drops", LOSSY, Degrade(LOSSY)),
+        ("drops", LOSSY, Partition()),
+        ("duplicates", ECHOING, Degrade(ECHOING)),
+        ("duplicates", ECHOING, Echo("sensor", "gauge")),
+    ],
+)
+def test_a_simulation_says_if_its_links_lack_a_declared_fault(budget, link, fault):
+    declared = {budget: 1}
+    assert budget in lacking_in(simulated(until=2), **declared)
+    assert budget in lacking_in(simulated(until=2), RELIABLE, **declared)
+    assert not lacking_in(simulated(until=2), link, **declared)
+    assert not lacking_in(simulated(until=2, faults=[at(0, fault, lasting=1)]), **declared)
+    assert not lacking_in(swarm(runs=2), **declared)
+
+
+@pytest.mark.parametrize(
+    ("budget", "fault"), [("tears", TearWrites()), ("lies", LyingSync()), ("fills", FillDisk())]
+)
+def test_a_simulation_says_if_its_disks_lack_a_declared_fault(budget, fault):
+    world = World.of(Recorder("recorder"), faults=Faults(crashes=1, **{budget: 1}))
+
+    def says_so(*plans):
+        verdict = check(always(world)(lambda now: True), by=simulated(until=2, faults=plans))
+        return any(f"has no {budget}" in note for note in verdict.notes)
+
+    assert says_so()
+    assert not says_so(at(0, fault, lasting=1))
 
 
 def test_a_swarm_names_a_declared_fault_that_its_menu_lacks():
