@@ -1,6 +1,7 @@
 """A check keeps its verdict if code changes a global through a variable or a computed name."""
 
 from dataclasses import dataclass
+from pathlib import PurePosixPath
 
 import pytest
 
@@ -248,6 +249,22 @@ def test_a_call_that_raises_after_it_is_a_violation_and_leaves_the_global_alone(
     verdict = check(always(world_of(server_of(terms, by_dict), "fail"))(lambda world: True), by=by)
     assert "it has failed" in verdict.reason
     assert terms["first"].count == 0
+
+
+def test_a_path_that_caches_its_hash_has_not_changed():
+    paths = {"a": PurePosixPath("/data/log")}
+
+    class Server:
+        def __init__(self, name):
+            self.path = paths[name]
+            self.is_usual = False
+
+        def step(self):
+            self.is_usual = self.path in {paths["a"]}
+
+    verdict = check(always(world_of(Server, "step"))(lambda world: True))
+    assert verdict.exhaustive
+    assert not warnings_of(verdict)
 
 
 def test_a_pass_names_the_global_that_an_upgraded_class_has_copied():

@@ -48,6 +48,10 @@ class HeldGlobals(NamedTuple):
         """Return the name of the global of each original that is equal only to itself."""
         return [original.name for original in self.originals if not is_value(original.value)]
 
+    def has_changed(self) -> bool:
+        """Return whether the content of an original has changed since the snapshot."""
+        return bool(_content_of([original.value for original in self.originals]) != self.content)
+
     def unchanged(self) -> list[Any]:
         """Return the originals. Raises `DeterminismError` if one has changed since the snapshot."""
         values = [original.value for original in self.originals]

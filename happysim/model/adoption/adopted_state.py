@@ -239,6 +239,9 @@ class AdoptedState:
 
     def _take_copies(self, originals: SavedAttributes) -> None:
         """Move the changes that a call has made to the `originals` into copies, and say so."""
+        assert self.snapshot.held is not None
+        if not self.snapshot.held.has_changed():  # A path caches its hash, for example.
+            return
         now = Snapshot.of(
             self._object,
             is_own=True,
