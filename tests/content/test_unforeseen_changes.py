@@ -18,6 +18,7 @@ from happysim import (
     durable,
     simulated,
 )
+from happysim.sans_io import connect
 from tests.content.test_held_globals import warnings_of, world_of
 
 
@@ -249,6 +250,54 @@ def test_a_call_that_raises_after_it_is_a_violation_and_leaves_the_global_alone(
     verdict = check(always(world_of(server_of(terms, by_dict), "fail"))(lambda world: True), by=by)
     assert "it has failed" in verdict.reason
     assert terms["first"].count == 0
+
+
+def test_the_disk_and_the_messages_of_that_call_get_the_changed_object():
+    terms = {"a": Term(), "b": Term()}
+
+    class Server:
+        def __init__(self, name, saved, broadcast):
+            self.term = saved or terms[name]
+            self.broadcast = broadcast
+            self.recovered = self.term.count
+            self.heard = 0
+
+        def step(self):
+            if not self.term.count:
+                by_dict(self.term)
+                self.broadcast(self.term)
+
+        def receive(self, message):
+            self.heard = message.count
+
+    kind = connect(Server, receive="receive", timeouts=["step"], durable="term")
+    faults = Faults(crashes=1, restarts=1)
+    invariant = always(lambda: World.of(kind("a", ["b"]), kind("b", ["a"]), faults=faults))
+    assert check(invariant(lambda world: True)).exhaustive
+    for name, steps in [("heard", 2), ("recovered", 3)]:
+        is_zero = invariant(lambda world, name=name: not getattr(world["a"].impl, name, 0))
+        assert len(check(is_zero, by=bfs()).schedule) == steps
+
+
+def test_a_handler_gets_the_copy_if_that_call_returns_the_object():
+    terms = {"a": Term()}
+
+    class Server:
+        def __init__(self):
+            self.term = terms["a"]
+
+        def raised(self):
+            by_dict(self.term)
+            return self.term
+
+    class Owner(Node):
+        server: Server = adopt(Server)
+
+        @action
+        def step(self, host):
+            assert self.server.raised().count
+
+    assert check(always(lambda: World.of(Owner("a")))(lambda world: True)).exhaustive
 
 
 def test_a_path_that_caches_its_hash_has_not_changed():

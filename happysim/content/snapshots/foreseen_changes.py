@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import lru_cache
 from random import Random  # noqa: TID251 - nothing is drawn
 from types import BuiltinFunctionType, FunctionType, ModuleType
@@ -12,6 +12,7 @@ from typing import Any
 from happysim.content.snapshots.global_objects import GlobalObjects
 from happysim.content.snapshots.interning import is_immutable
 from happysim.content.snapshots.named_code import named_code
+from happysim.content.snapshots.saved_attributes import changed_by_calls
 from happysim.content.snapshots.tree import address_of
 from happysim.sandbox.cpython import ATOMS, attributes_of, base_in_c
 
@@ -21,14 +22,11 @@ _CONSUMED = (Iterator, Random)
 
 
 class ForeseenChanges:
-    """The changes that the code of `near` seems to make to the `parts` of one object.
+    """The changes that the code of `near` seems to make to the `parts` of one object."""
 
-    It is known to change the parts `changed`.
-    """
-
-    def __init__(self, near: GlobalObjects, parts: list[Any], changed: Iterable[Any] = ()) -> None:
+    def __init__(self, near: GlobalObjects, parts: list[Any]) -> None:
         self._near = near
-        self._changed = {*map(address_of, changed)}
+        self._changed = {*map(address_of, changed_by_calls())}
         self._fixed: set[int] = set()
         # The names of the attributes that hold each part, by its address.
         self._holders: dict[int, list[str]] = {}
@@ -65,7 +63,7 @@ class ForeseenChanges:
         return True
 
     def is_changed(self, value: Any) -> bool:
-        """Return whether some code seems to change `value` in place."""
+        """Return whether a running call has changed `value` in place, or some code seems to."""
         if address_of(value) in self._changed:
             return True
         kind: Any = type(value)

@@ -19,11 +19,12 @@ All this stays beside the snapshot's tree, because traces and data folders hold 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Any, NamedTuple
 
 from happysim.content.snapshots.foreseen_changes import ForeseenChanges
 from happysim.content.snapshots.global_objects import Global, Walk, Way, global_objects, parts_of
+from happysim.content.snapshots.saved_attributes import SavedAttributes
 from happysim.content.snapshots.tree import Constant, Tree, address_of
 from happysim.content.snapshots.tree_builder import TreeBuilder, built
 from happysim.errors import DeterminismError
@@ -48,9 +49,10 @@ class HeldGlobals(NamedTuple):
         """Return the name of the global of each original that is equal only to itself."""
         return [original.name for original in self.originals if not is_value(original.value)]
 
-    def has_changed(self) -> bool:
-        """Return whether the content of an original has changed since the snapshot."""
-        return bool(_content_of([original.value for original in self.originals]) != self.content)
+    def saved_attributes(self) -> SavedAttributes:
+        """Return the present attributes of the originals."""
+        values = [original.value for original in self.originals]
+        return SavedAttributes(values, lambda: _content_of(values) != self.content)
 
     def unchanged(self) -> list[Any]:
         """Return the originals. Raises `DeterminismError` if one has changed since the snapshot."""
@@ -76,8 +78,7 @@ class Division:
     `way` is the last in which code can look a global up later. If it is None, the object is a
     value such as a message, which shares only the parts that nothing changes. `uses_is` says
     whether code depends on the identity of values. The globals of the class or function
-    `owner` count too. Its messages share only the parts that code can look up. The parts
-    `changed` are known to have been changed.
+    `owner` count too. Its messages share only the parts that code can look up.
 
     Attributes:
         shared: The parts whose originals the copies hold.
@@ -88,14 +89,7 @@ class Division:
     copied: tuple[str, ...] = ()
 
     def __init__(
-        self,
-        walk: TreeBuilder,
-        own: Any,
-        way: Way | None,
-        uses_is: bool,
-        owner: Any,
-        *,
-        changed: Iterable[Any],
+        self, walk: TreeBuilder, own: Any, way: Way | None, uses_is: bool, owner: Any
     ) -> None:
         self._walk = walk
         self._uses_is = uses_is
@@ -111,7 +105,7 @@ class Division:
             if self._is_durable:  # A disk holds copies, and only identity would show that.
                 held = [found for found in held if self._has_identity(found.value)]
             if held:
-                self._changes = ForeseenChanges(self._globals, walk.numbered(), changed)
+                self._changes = ForeseenChanges(self._globals, walk.numbered())
                 self._divide(held, own, way)
             if current.untracked and way is not None:
                 self.copied = self.copied or self._untracked_cache(current, own)

@@ -1,8 +1,9 @@
-"""Notices and undoes assignments to the global objects that an adopted object shares."""
+"""Notices and undoes the assignments of a call to global objects that an adopted object shares."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import threading
+from collections.abc import Callable, Iterable
 from operator import is_
 from typing import Any
 
@@ -10,21 +11,41 @@ from happysim.sandbox.cpython import attributes_of, base_in_c, dict_of, slot_val
 
 
 class SavedAttributes:
-    """The present attributes of those `values` that are instances of classes written in Python."""
+    """The present attributes of those `values` that are instances of classes written in Python.
 
-    def __init__(self, values: Iterable[Any]) -> None:
+    `has_changed` says whether their content has changed. That of a path has not if it has only
+    cached its hash, for example.
+    """
+
+    def __init__(self, values: Iterable[Any], has_changed: Callable[[], bool]) -> None:
         instances = (value for value in values if base_in_c(type(value)) is object)
         self._saved = [(instance, attributes_of(instance)) for instance in instances]
+        self._has_changed = has_changed
 
     def changed(self) -> list[Any]:
         """Return the instances that have other attributes now."""
-        return [instance for instance, old in self._saved if _differs(instance, old)]
+        changed = [instance for instance, old in self._saved if _differs(instance, old)]
+        return changed if changed and self._has_changed() else []
 
     def restore(self) -> None:
         """Give each instance its saved attributes, without calling any code of its class."""
         for instance, old in self._saved:
             if _differs(instance, old):
                 _replace_attributes(instance, old)
+
+
+class _Calls(threading.local):
+    def __init__(self) -> None:
+        self.running: list[SavedAttributes] = []
+
+
+# The attributes from the start of each running call, for the snapshots that are taken during it.
+CALLS = _Calls()
+
+
+def changed_by_calls() -> list[Any]:
+    """Return the global objects to which the running calls have assigned so far."""
+    return [instance for saved in CALLS.running for instance in saved.changed()]
 
 
 def _differs(instance: Any, old: dict[str, Any]) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterator
 from functools import cached_property, lru_cache
 from typing import Any
 
@@ -78,7 +78,6 @@ class Snapshot:
         interns: bool = True,
         way: Way | None = None,
         owner: Any = None,
-        changed: Iterable[Any] = (),
     ) -> Snapshot:
         """Take a snapshot of `value`. With `is_own`, it is copied even if it has a global name.
 
@@ -93,7 +92,6 @@ class Snapshot:
         up a global (see `held_globals.py`). If any code depends on identity, a copy of such an
         object also shares tuples as `value` does. If `value` is a message or the durable part of
         an object, its `owner` is the class of that object, or the function that is creating it.
-        The global objects `changed` are copied in any case.
         """
         name = type(value).__name__
         own = value if is_own else None
@@ -119,9 +117,7 @@ class Snapshot:
             is_opaque = any(tag == OPAQUE for tag, _ in walk.uncopied)
             return cls(tree, uncopied, is_opaque, history, aliases=aliases)
 
-        division = Division(
-            walk, own if owner is None else None, way, uses_is, owner, changed=changed
-        )
+        division = Division(walk, own if owner is None else None, way, uses_is, owner)
         if aliases is not None:
             tree, aliases = with_aliases(value, tree, walk, division.tuples)
         shorter = tree

@@ -18,7 +18,7 @@ from types import FunctionType, GeneratorType
 from typing import Any, NamedTuple, Protocol
 
 from happysim.content.snapshots.global_objects import Way
-from happysim.content.snapshots.saved_attributes import SavedAttributes
+from happysim.content.snapshots.saved_attributes import CALLS, SavedAttributes
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import BOOL, INSTANCE
@@ -218,42 +218,53 @@ class AdoptedState:
         if host is not None:
             around._host = host
         note_copied_globals(self.snapshot)
-        originals = None
-        if self.snapshot.held is not None:
-            originals = SavedAttributes(shared.value for shared in self.snapshot.held.originals)
         try:
             call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
             call = partial(call, **keywords) if keywords else call
-            result = sandboxed(around, call, *target, *arguments)
+            if self.snapshot.held is None:
+                result = sandboxed(around, call, *target, *arguments)
+            else:
+                call = partial(sandboxed, around, call, *target, *arguments)
+                result = self._call_sharing(self.snapshot.held.saved_attributes(), call)
             has_raised = False
         finally:
             made = given, self.outside, tuple(around.drawn), has_raised, (*around.readings.items(),)
             self.calls.append(tuple.__new__(_Call, made))
             self.outside = around.outside
             self.has_read_clock |= around.has_read_clock
-            if originals is not None and originals.changed():
-                self._take_copies(originals)
             if around.rejected is not None:
                 raise around.rejected
         return result
 
-    def _take_copies(self, originals: SavedAttributes) -> None:
-        """Move the changes that a call has made to the `originals` into copies, and say so."""
-        assert self.snapshot.held is not None
-        if not self.snapshot.held.has_changed():  # A path caches its hash, for example.
-            return
-        now = Snapshot.of(
-            self._object,
-            is_own=True,
-            interns=self.snapshot.interns,
-            way=Way.MODULE,
-            changed=originals.changed(),
-        )
+    def _call_sharing(self, originals: SavedAttributes, call: Callable[[], Any]) -> Any:
+        """Return `call()`, and move its changes of the shared `originals` into copies."""
+        result = None
+        CALLS.running.append(originals)
+        try:
+            result = call()
+        finally:
+            try:
+                if originals.changed():
+                    result = self._take_copies(originals, result)
+            finally:
+                CALLS.running.pop()
+        return result
+
+    def _take_copies(self, originals: SavedAttributes, result: Any) -> Any:
+        """Replace the live object by a copy, restore the `originals`, and have the verdict say so.
+
+        Return `result`, or its copy if it is a part of the object.
+        """
+        parts: list[Any] = []
+        interns = self.snapshot.interns
+        now = Snapshot.of(self._object, is_own=True, parts=parts, interns=interns, way=Way.MODULE)
         if now.uncopied:  # The change stays, and the next use of an earlier state reports it.
-            return
+            return result
         originals.restore()
         self._object = now.copy()
         note_copied_globals(now)
+        pairs = zip(parts, self.parts(), strict=False)
+        return next((copy for part, copy in pairs if part is result), result)
 
     def current(self) -> Any:
         """Return the live copy, with the current values of the fields that it shares."""
