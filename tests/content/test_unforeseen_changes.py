@@ -288,16 +288,78 @@ def test_a_handler_gets_the_copy_if_that_call_returns_the_object():
 
         def raised(self):
             by_dict(self.term)
-            return self.term
+            return True, self.term
 
     class Owner(Node):
         server: Server = adopt(Server)
 
         @action
         def step(self, host):
-            assert self.server.raised().count
+            assert self.server.raised()[1].count
 
     assert check(always(lambda: World.of(Owner("a")))(lambda world: True)).exhaustive
+
+
+def owner_with(handler):
+    """Return a scenario with an object that has a term from a global, inside another constant."""
+    holders = {"a": Holder(Term())}
+
+    class Server:
+        def __init__(self):
+            self.holder = holders["a"]
+            self.votes = []
+
+        def raise_term(self):
+            by_dict(self.holder.event)
+
+        def requests(self):
+            self.raise_term()
+            yield self.holder.event.count
+            self.votes.append(self.holder.event.count)
+
+        def raise_and_drop(self):
+            self.raise_term()
+            self.holder = None
+
+    class Owner(Node):
+        server: Server = adopt(Server)
+        is_done: bool = False
+
+        @action(when=lambda self: not self.is_done)
+        def step(self, host):
+            self.is_done = True
+            handler(self.server)
+
+    return always(lambda: World.of(Owner("a")))
+
+
+def test_a_part_that_a_handler_took_before_that_call_stays_in_the_object():
+    def vote(server):
+        votes = server.votes
+        server.raise_term()
+        votes.append(server.holder.event.count)
+
+    assert check(owner_with(vote)(lambda world: world["a"].server.votes != [1])).broken
+
+
+def test_a_generator_of_the_object_goes_on_with_the_copy():
+    invariant = owner_with(lambda server: [*server.requests()])
+    assert check(invariant(lambda world: world["a"].server.votes != [1])).broken
+
+
+def test_the_verdict_also_warns_if_that_call_drops_the_object():
+    verdict = check(owner_with(lambda server: server.raise_and_drop())(lambda world: True))
+    assert "its own copy of an object in `holders`" in warnings_of(verdict)
+
+
+def test_it_is_an_error_if_the_handler_still_has_the_original():
+    def compare(server):
+        term = server.holder.event
+        server.raise_term()
+        assert term.count == 1
+
+    with pytest.raises(DeterminismError, match="`holders`"):
+        check(owner_with(compare)(lambda world: True))
 
 
 def test_a_path_that_caches_its_hash_has_not_changed():

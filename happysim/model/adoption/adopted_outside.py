@@ -58,6 +58,7 @@ PID_ASSUMED = assumption("all adopted objects had the same process id", detail=M
 PROXY_MODULES = frozenset(
     {
         "happysim.model.adoption.adopted",
+        "happysim.model.adoption.adopted_originals",
         "happysim.model.adoption.adopted_sharing",
         "happysim.model.adoption.adopted_state",
     }

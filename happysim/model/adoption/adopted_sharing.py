@@ -236,9 +236,13 @@ class Sharing:
 
 def note_copied_globals(snapshot: Snapshot) -> None:
     """Have the verdict name each global of which `snapshot` holds a part only as a copy."""
-    if snapshot.held is None or not snapshot.held.copied:
-        return
-    warnings = map(copied_global_warning, snapshot.held.copied)
+    if snapshot.held is not None and snapshot.held.copied:
+        note_copies_from(snapshot.held.copied)
+
+
+def note_copies_from(names: Iterable[str]) -> None:
+    """Have the verdict warn that an adopted object uses copies from the globals `names`."""
+    warnings = map(copied_global_warning, names)
     if (host := on_stack(Host)) is not None:
         host._site.assumed.update(warnings)
     elif (process := on_stack(SiteOwner)) is not None:

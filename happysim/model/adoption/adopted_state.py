@@ -18,14 +18,15 @@ from types import FunctionType, GeneratorType
 from typing import Any, NamedTuple, Protocol
 
 from happysim.content.snapshots.global_objects import Way
-from happysim.content.snapshots.saved_attributes import CALLS, SavedAttributes
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import BOOL, INSTANCE
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
+from happysim.model.adoption.adopted_originals import call_with_originals
 from happysim.model.adoption.adopted_outside import AdoptedSandbox, Outside
-from happysim.model.adoption.adopted_sharing import Sharing, note_copied_globals, parts_of
+from happysim.model.adoption.adopted_sharing import Sharing, note_copied_globals, on_stack, parts_of
 from happysim.model.adoption.connected_calls import fired
+from happysim.model.host import Host
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import sandboxed
@@ -142,7 +143,8 @@ class AdoptedState:
         self.calls: list[Any] = []
         if CHECKED.has_copies:  # Their finalizers must not run when the user's code drops a node.
             FINALIZERS.anchor(self)
-        # The results that must not be opaque, if the calls turn out to have made the object so.
+        # What the handler has got from the object. It must not be opaque, if the calls turn out to
+        # have made the object so, and must not hold a global that they change.
         self._results: list[Any] = []
 
     @property
@@ -225,7 +227,8 @@ class AdoptedState:
                 result = sandboxed(around, call, *target, *arguments)
             else:
                 call = partial(sandboxed, around, call, *target, *arguments)
-                result = self._call_sharing(self.snapshot.held.saved_attributes(), call)
+                live = self._object, *target
+                result = call_with_originals(call, self.snapshot, live, self._results)
             has_raised = False
         finally:
             made = given, self.outside, tuple(around.drawn), has_raised, (*around.readings.items(),)
@@ -235,36 +238,6 @@ class AdoptedState:
             if around.rejected is not None:
                 raise around.rejected
         return result
-
-    def _call_sharing(self, originals: SavedAttributes, call: Callable[[], Any]) -> Any:
-        """Return `call()`, and move its changes of the shared `originals` into copies."""
-        result = None
-        CALLS.running.append(originals)
-        try:
-            result = call()
-        finally:
-            try:
-                if originals.changed():
-                    result = self._take_copies(originals, result)
-            finally:
-                CALLS.running.pop()
-        return result
-
-    def _take_copies(self, originals: SavedAttributes, result: Any) -> Any:
-        """Replace the live object by a copy, restore the `originals`, and have the verdict say so.
-
-        Return `result`, or its copy if it is a part of the object.
-        """
-        parts: list[Any] = []
-        interns = self.snapshot.interns
-        now = Snapshot.of(self._object, is_own=True, parts=parts, interns=interns, way=Way.MODULE)
-        if now.uncopied:  # The change stays, and the next use of an earlier state reports it.
-            return result
-        originals.restore()
-        self._object = now.copy()
-        note_copied_globals(now)
-        pairs = zip(parts, self.parts(), strict=False)
-        return next((copy for part, copy in pairs if part is result), result)
 
     def current(self) -> Any:
         """Return the live copy, with the current values of the fields that it shares."""
@@ -301,7 +274,7 @@ class AdoptedState:
         if self.snapshot.is_opaque:
             if _is_opaque(value) and (now := self.now()).is_opaque:
                 raise _lost_changes(self.object, now, value)
-        elif self.calls:
+        elif self.calls or (self.snapshot.held is not None and on_stack(Host)):
             self._results.append(value)
         return value
 
