@@ -20,15 +20,14 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
 from happysim.step.script_process import ScriptProcess
-from happysim.worlds.tables.tables import Tables
 
 # The `detail` of these notes.
 FAULT_LIMIT = "fault limit"
-# The budgets that a simulation uses only if it is given a fault of one of these classes. A link's
-# own rates also give drops and duplicates.
+# The budgets that a simulation uses only if it is given a fault of one of these classes. The rates
+# of links also give drops and duplicates.
 _SIMULATED_AS = {
-    "drops": {"Degrade", "Partition", "Bridge", "Ring"},
-    "duplicates": {"Degrade", "Echo"},
+    "drops": {"Partition", "Bridge", "Ring"},
+    "duplicates": {"Echo"},
     "tears": {"TearWrites"},
     "lies": {"LyingSync"},
     "fills": {"FillDisk"},
@@ -64,7 +63,8 @@ class _Pass:
         self.is_simulated = report.is_simulated
         self.menu = getattr(policy, "drawn_faults", None) or ()
         self.draws_resets = getattr(policy, "has_usual_menu", False)
-        self.of_links = _faults_of_links(tables, policy) if report.is_simulated else set()
+        self.policy = policy
+        self.tables = tables
         timing = tables.declared.timing
         self.is_timed = self.is_search and timing is not None
         self.needs_progress = self.is_search and any(map(_is_about_progress, passed))
@@ -76,10 +76,14 @@ class _Pass:
         return [fault for fault in self.plans if type(fault).__name__ == name]
 
 
-def _faults_of_links(tables: Tables, policy: object) -> set[str]:
-    """Return the budgets whose faults the links have by themselves, in the simulation `policy`."""
-    pairs = permutations(tables.names, 2)
-    links = [link for pair in pairs if (link := tables.topology.link(*pair))]
+def _faults_of_links(run: _Pass) -> set[str]:
+    """Return the budgets whose faults may come from the rates of links, in a simulation."""
+    policy = run.policy
+    if getattr(policy, "arguments", None):  # Each run may have other links.
+        return {"drops", "duplicates"}
+    declared = (run.tables.topology.link(*pair) for pair in permutations(run.tables.names, 2))
+    degraded = (getattr(fault, "link", None) for fault in (*run.plans, *run.menu))
+    links = [link for link in (*declared, *degraded) if link]
     found = set()
     if getattr(policy, "loss_max", 0) or any(link.loss or link.corrupt for link in links):
         found.add("drops")
@@ -156,9 +160,14 @@ def _unplanned(run: _Pass) -> list[str]:
     names = {cls.__name__ for cls in classes}
     if run.draws_resets:
         names.add("Reset")
-    declared = [budget for budget in _SIMULATED_AS if getattr(run.faults, budget)]
-    planned = {budget for budget in declared if _SIMULATED_AS[budget] & names}
-    return [budget for budget in declared if budget not in planned | run.of_links]
+    planned = {budget for budget, faults in _SIMULATED_AS.items() if faults & names}
+    planned |= _faults_of_links(run)
+    if run.is_ordered:
+        planned.discard("duplicates")
+    declared = {budget for budget in _SIMULATED_AS if getattr(run.faults, budget)}
+    if run.network == "duplicating":
+        declared.add("duplicates")
+    return [budget for budget in _SIMULATED_AS if budget in declared - planned]
 
 
 def _excess_budgets(run: _Pass) -> list[str]:

@@ -24,7 +24,7 @@ from happysim import (
     swarm,
 )
 from happysim.faults import Degrade, Echo, FillDisk, LyingSync, Partition, Restore, TearWrites, at
-from happysim.networks import Link, Network, constant, ordered, tcp, unordered
+from happysim.networks import Link, Network, constant, duplicating, ordered, tcp, unordered
 from happysim.objects import Read
 
 PROMPT = Timing(latency=(0, 0.1), loses=False)
@@ -286,6 +286,22 @@ def test_a_simulation_says_if_its_links_lack_a_declared_fault(budget, link, faul
     assert not lacking_in(simulated(until=2), link, **declared)
     assert not lacking_in(simulated(until=2, faults=[at(0, fault, lasting=1)]), **declared)
     assert not lacking_in(swarm(runs=2), **declared)
+
+
+def test_only_a_fault_that_can_drop_or_duplicate_counts():
+    slowed = simulated(until=2, faults=[at(0, Degrade(RELIABLE), lasting=1)])
+    assert "drops or duplicates" in lacking_in(slowed, drops=1, duplicates=1)
+    for world, by in [(gauges(duplicates=1), swarm(runs=2)), (gauges(duplicating), slowed)]:
+        assert "has no duplicates" in " ".join(check(always(world)(lambda now: True), by=by).notes)
+
+
+def test_a_swarm_may_draw_its_losses_as_arguments():
+    def lossy(loss=0.0):
+        network = Network("lan", default=Link(constant(0.01), loss=loss))
+        return World.of(Sensor("sensor"), Gauge("gauge"), network=network, faults=Faults(drops=1))
+
+    by = swarm(runs=4, loss_max=0, menu=[], arguments={"loss": [0.0, 0.5]})
+    assert "has no drops" not in " ".join(check(always(lossy)(lambda now: True), by=by).notes)
 
 
 @pytest.mark.parametrize(
