@@ -300,6 +300,22 @@ def test_a_handler_gets_the_copy_if_that_call_returns_the_object():
     assert check(always(lambda: World.of(Owner("a")))(lambda world: True)).exhaustive
 
 
+def test_a_global_that_is_the_result_of_that_call_keeps_its_original():
+    original = Term()
+    terms = {"a": original}
+
+    class Server:
+        def __init__(self):
+            self.term = terms["a"]
+
+        def all_terms(self):
+            by_dict(self.term)
+            return terms
+
+    adopt(Server).all_terms()
+    assert terms["a"] is original
+
+
 def owner_with(handler):
     """Return a scenario with an object that has a term from a global, inside another constant."""
     holders = {"a": Holder(Term())}

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from happysim.content.snapshots.global_objects import global_objects
 from happysim.content.snapshots.saved_attributes import (
     CALLS,
     SavedAttributes,
@@ -55,8 +56,11 @@ def _take_copies(
 
     if holds_original(handed_out):
         return result
-    for holder in (*parts_of(live, interns=False), *copies.values(), result):
-        if address_of(holder) not in names:
+    parts = parts_of(live, interns=False)
+    near = global_objects(*dict.fromkeys(map(type, parts)))
+    of_globals = names.keys() | (near.current().objects if near else ())
+    for holder in (*parts, *copies.values(), result):
+        if address_of(holder) not in of_globals:
             substitute_in(holder, copies)
     if holds_original(live):  # in a set, a closure or a frame, for example
         return result
