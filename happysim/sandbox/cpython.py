@@ -21,6 +21,8 @@ from typing import Any
 
 from happysim.sandbox.annotations import is_annotation_code
 
+# Bound early, because the determinism check replaces the built-in, and these are addresses.
+_id = id
 # The newest version whose bytecode and memory layout have been reviewed and tested.
 NEWEST_PYTHON = (3, 15)
 
@@ -103,7 +105,7 @@ def empty_slots(value: Any) -> tuple[memoryview, ...]:
     """
     size = type.__getattribute__(type(value), "__basicsize__") - object.__basicsize__
     size -= size % ctypes.sizeof(ctypes.c_size_t)
-    memory = (ctypes.c_char * size).from_address(id(value) + object.__basicsize__)
+    memory = (ctypes.c_char * size).from_address(_id(value) + object.__basicsize__)
     words = memoryview(memory).cast("B").cast("P")
     return tuple(words[at : at + 1] for at, word in enumerate(words) if not word)
 
@@ -128,7 +130,7 @@ def attributes_of(value: Any) -> dict[str, Any]:
 def behind_proxy(proxy: Any) -> Any:
     """Return the object of a `weakref.proxy`, or None if it is dead."""
     # The object is the first field of every weak reference, and None once it is dead.
-    return ctypes.py_object.from_address(id(proxy) + object.__basicsize__).value
+    return ctypes.py_object.from_address(_id(proxy) + object.__basicsize__).value
 
 
 def nested_code(code: types.CodeType) -> Iterator[types.CodeType]:
@@ -307,7 +309,7 @@ def _without_init(kind: type) -> Iterator[None]:
 @contextmanager
 def mutable(kind: type) -> Iterator[None]:
     """Let `setattr` change the class `kind`, even if it is written in C."""
-    flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
+    flags = ctypes.c_ulong.from_address(_id(kind) + _FLAGS_OFFSET)
     immutable = kind.__flags__ & _IMMUTABLE_TYPE if flags.value == kind.__flags__ else 0
     flags.value &= ~immutable
     try:
@@ -319,7 +321,7 @@ def mutable(kind: type) -> Iterator[None]:
 def _allow_many_changes(kind: type) -> None:
     # Each change costs a version tag. Immutable classes share only 131,071 of these, and when they
     # run out, Python 3.12 confuses the classes.
-    flags = ctypes.c_ulong.from_address(id(kind) + _FLAGS_OFFSET)
+    flags = ctypes.c_ulong.from_address(_id(kind) + _FLAGS_OFFSET)
     if sys.version_info[:2] == (3, 12) and flags.value == kind.__flags__:
         flags.value &= ~_IMMUTABLE_TYPE
 
@@ -387,7 +389,7 @@ def set_special_method(kind: type, name: str, function: Any) -> None:
         return
     model, (word, number) = type("Model", (), {name: function}), _SLOTS[name]
     offset = word * ctypes.sizeof(ctypes.c_void_p)
-    slots = [ctypes.c_void_p.from_address(id(each) + offset) for each in (kind, model)]
+    slots = [ctypes.c_void_p.from_address(_id(each) + offset) for each in (kind, model)]
     if [each.value for each in slots] == [_slot_of(each, number) for each in (kind, model)]:
         gc.get_referents(kind.__dict__)[0][name] = function
         _forget_lookups(ctypes.py_object(kind))
@@ -399,7 +401,7 @@ def set_special_method(kind: type, name: str, function: Any) -> None:
 def _clear_vectorcall(kind: type) -> None:
     """Remove the fast path for calls of the class `kind`, because it skips `__init__`."""
     word, number = _SLOTS["vectorcall"]
-    slot = ctypes.c_void_p.from_address(id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
+    slot = ctypes.c_void_p.from_address(_id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
     if slot.value == _slot_of(kind, number):
         slot.value = None
 

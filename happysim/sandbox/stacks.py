@@ -28,6 +28,8 @@ from typing import Any, NamedTuple
 from happysim.sandbox.cpython import NEWEST_PYTHON, is_in_c
 from happysim.sandbox.ownership import Owner, owner_of_file
 
+# Bound early, because the determinism check replaces the built-in, and these are addresses.
+_id = id
 _VERSION = sys.version_info[:2]
 _IS_TAGGED = _VERSION >= (3, 14)
 # A `for` loop has a second slot. Over a sequence, it keeps an index there and makes no iterator.
@@ -172,7 +174,7 @@ def is_supported() -> bool:
 
     def probe(first: object, second: object) -> bool:
         words = _words(sys._getframe(), 0, 2)
-        return [each & ~1 for each in words] == [id(first), id(second)]
+        return [each & ~1 for each in words] == [_id(first), _id(second)]
 
     return ctypes.sizeof(ctypes.c_void_p) == _WORD and probe(object(), object())
 
@@ -235,7 +237,7 @@ def _callee(frame: FrameType, site: _Site) -> Any:
 
 def _is_stateless(callee: Any, frame: FrameType, inner: FrameType) -> bool:
     # A bound method lends its slot to its first argument for the call.
-    if inner.f_code.co_argcount and _words(inner, 0, 1)[0] & ~1 == id(callee):
+    if inner.f_code.co_argcount and _words(inner, 0, 1)[0] & ~1 == _id(callee):
         return True
     arguments: tuple[Any, ...] = ()
     while issubclass(type(callee), partial | types.MethodType):
@@ -342,7 +344,7 @@ def _depths(code: CodeType, steps: list[dis.Instruction]) -> Iterator[tuple[int,
 
 
 def _base(frame: FrameType) -> int:
-    return ctypes.c_size_t.from_address(id(frame) + _FRAME).value
+    return ctypes.c_size_t.from_address(_id(frame) + _FRAME).value
 
 
 def _top(frame: FrameType) -> int:
