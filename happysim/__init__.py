@@ -9,13 +9,13 @@ own help, as in `help(happysim.World.of)`.
 
 import sys
 
+from happysim._alias import AliasModules
 from happysim._lazy import MissingModules, PublicNames
-from happysim._moved import MovedModules
 from happysim.sandbox.other_tools import RealImports
 
 __version__ = "0.11.0"
 
 sys.modules[__name__].__class__ = PublicNames
-# First, or a file in a moved package would be loaded a second time under its old name.
-sys.meta_path[:0] = MovedModules(), RealImports()
+# First, or a file of the package would be loaded a second time under the alias.
+sys.meta_path[:0] = AliasModules(), RealImports()
 sys.meta_path.append(MissingModules())

@@ -17,7 +17,6 @@ from traceback import walk_stack
 from types import FunctionType, ModuleType
 from typing import Any
 
-from happysim._moved import keep_moved_names
 from happysim.content.garbage_collection import rare_collection
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.own_definitions import record_definitions
@@ -58,7 +57,6 @@ class Package(Topic):
         # The import system calls this to bind a submodule in its package.
         if isinstance(value, ModuleType) and value.__name__ == f"{self.__name__}.{name}":
             record_definitions(value)
-            keep_moved_names(value)
         if type(value) is ModuleType and hasattr(value, "__path__"):
             value.__class__ = Package
         elif type(value) is ModuleType and self.__name__ == "happysim" and "__all__" in vars(value):

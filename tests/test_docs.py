@@ -34,7 +34,6 @@ from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 from happysim import Faults, Host
-from happysim._moved import new_paths
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.redis.engine import Redis
@@ -370,14 +369,11 @@ def test_the_files_that_comments_and_pages_name_exist() -> None:
     parts = [path.relative_to(ROOT).parts for path in [*files, *ROOT.glob("*.md")]]
     there = {"/".join(each[at:]) for each in parts for at in range(len(each))}
     sources = [path for path in files if path.parts[len(ROOT.parts)] == "happysim"]
-    # A comment in Rust may name a module by an old path that still imports.
-    moved = {f"{name.replace('.', '/')}.py" for name in new_paths()}
     gone = [
         f"{path.relative_to(ROOT)} names {name}"
         for path in [*PAGES, *sources]
         if path.suffix in (".py", ".rs", ".md")
         for name in named_files(path) - there
-        if path.suffix != ".rs" or name not in moved
     ]
     assert not gone, "\n".join([*sorted(gone), "name the file that took its place"])
 

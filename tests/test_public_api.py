@@ -15,7 +15,6 @@ import pytest
 
 import happysim
 from happysim import faults, networks, objects
-from happysim._moved import new_paths
 from happysim.front.policy_options import load_policies
 from happysim.spec.policy import POLICIES
 
@@ -152,30 +151,6 @@ def test_results_and_exceptions_can_be_named() -> None:
     assert type(happysim.isolation([])) is happysim.Isolation
 
 
-def test_every_old_module_path_gives_the_module_at_its_new_place() -> None:
-    for old, new in new_paths().items():
-        assert importlib.import_module(old) is importlib.import_module(new)
-        assert importlib.import_module(new).__spec__.name == new
-    from happysim.content.errors import ScenarioError  # noqa: PLC0415
-
-    assert ScenarioError is happysim.ScenarioError
-    assert happysim.trace.format.TraceError is happysim.TraceError
-
-
-def test_names_that_have_left_a_module_can_be_imported_from_it() -> None:
-    from happysim.search.exhaustive import Exhaustive  # noqa: PLC0415
-    from happysim.search.liveness.lassos import run_of  # noqa: PLC0415
-
-    assert Exhaustive.__module__ == "happysim.search.exhaustive.search"
-    assert run_of.__module__ == "happysim.search.verdict_run"
-
-
-def test_the_fault_budgets_can_be_imported_from_their_earlier_module() -> None:
-    from happysim.model.choice import Faults, unlimited  # noqa: PLC0415
-
-    assert (Faults, unlimited) == (happysim.Faults, happysim.unlimited)
-
-
 def paths_in_text(path: Path) -> list[str]:
     """Return the dotted paths of the package that a source file has in strings."""
     source = path.read_text(encoding="utf-8")
@@ -198,10 +173,3 @@ def test_every_module_or_class_that_is_named_in_a_string_is_there() -> None:
         found = pkgutil.resolve_name(name)
         home = f"{found.__module__}." if isinstance(found, type) else ""
         assert home + found.__name__ == name
-
-
-def test_a_simulation_keeps_the_earlier_names_of_its_attributes() -> None:
-    world = happysim.World.of(happysim.Node("a"))
-    simulation = happysim.Simulation(world)
-    assert simulation.first_world is world
-    assert simulation.agenda is simulation.event_queue

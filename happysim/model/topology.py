@@ -61,7 +61,8 @@ class Network:
         self.delivery = delivery
         self._members: list[Node | Script] = []
         self._links: dict[tuple[str, str], Link] = {}
-        self._is_kept, self._is_unnamed = False, name == "cluster" and default is _LOCAL
+        self._is_read_only = False
+        self._is_unnamed = name == "cluster" and default is _LOCAL
 
     # -- members ---------------------------------------------------------------------------------
 
@@ -140,7 +141,7 @@ class Network:
         known = list(given)
         return [each for each in self._members if not any(each is other for other in known)]
 
-    def kept_for(self, names: Iterable[str]) -> Network:
+    def read_only_copy(self, names: Iterable[str]) -> Network:
         """For the engine: return a read-only copy for a world with the nodes `names`.
 
         Raises `ScenarioError` if a link names a node that is not in the world.
@@ -153,13 +154,13 @@ class Network:
                         f"{self}: the link from {ends[0]} to {ends[1]} names {name!r}, which is "
                         f"not in this world; it has {', '.join(known)}"
                     )
-        kept = Network(self.name, default=self.default, delivery=self.delivery)
-        kept._members, kept._links = list(self._members), self.links
-        kept._is_kept = True
-        return kept
+        copy = Network(self.name, default=self.default, delivery=self.delivery)
+        copy._members, copy._links = list(self._members), self.links
+        copy._is_read_only = True
+        return copy
 
     def _check_open(self) -> None:
-        if self._is_kept:
+        if self._is_read_only:
             raise ScenarioError(
                 f"{self} belongs to a world and is read-only; create another Network and pass it "
                 "to World.of"

@@ -16,7 +16,6 @@ from happysim.model.link import Link
 from happysim.model.node import Node
 from happysim.sim.runtime.cluster import Cluster
 from happysim.sim.runtime.disk import LiveDisk
-from happysim.sim.runtime.event_queue import EventQueue
 from happysim.sim.runtime.node import Interrupt, LiveNode, StepDetails
 from happysim.sim.runtime.recorder import Recorder
 from happysim.sim.runtime.route import Route
@@ -39,16 +38,6 @@ class Controls:
         self.struck: set[Kind] = set()
         # Checks the properties once a fault step that no node takes has had its effect.
         self.after_fault: Callable[[], None] = lambda: None
-
-    @property
-    def first_world(self) -> World:
-        """Internal: another name for `initial_world`, which existing faults may use."""
-        return self.initial_world
-
-    @property
-    def agenda(self) -> EventQueue:
-        """Internal: another name for `event_queue`, which existing faults may use."""
-        return self.event_queue
 
     def check_declared(self, budget: str, what: str) -> None:
         """Raise `ScenarioError` if a recorded run needs a fault budget that its world lacks."""
@@ -230,10 +219,6 @@ class Controls:
                 "this run does not simulate disks; make it with Simulation(..., disks=Disk())"
             )
         return disk
-
-    def tell_disk(self, name: str, told: str) -> None:
-        """Record a disk fault of node `name` in the schedule. `told` describes it."""
-        self.note(Kind.DISK, told, name)
 
     def pause(self, name: str) -> None:
         """Pause the node `name`: messages wait, and its timers fire late."""

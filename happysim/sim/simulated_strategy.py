@@ -49,7 +49,6 @@ class Simulated:
 
     # See `Capabilities`.
     is_simulated: ClassVar[bool] = True
-    is_timed: ClassVar[bool] = True  # The earlier name of `is_simulated`.
     can_pause: ClassVar[bool] = True
 
     @property

@@ -152,9 +152,7 @@ class StepChecker:
                     aborted_by, sandbox.aborted_by = sandbox.aborted_by, None
                     violation = prop.meaning_of_error(aborted_by or error, monitor, (world, name))
                 else:
-                    violation = (
-                        None if said is True else prop.meaning(said, world, monitor, (world, name))
-                    )
+                    violation = None if said is True else prop.meaning(said, monitor, (world, name))
                 if violation is not None:
                     self._record_violation(prop, violation)
         finally:

@@ -115,7 +115,7 @@ class Capabilities:
         sample_beyond_bound: If it is set, the policy makes its own runs beyond `within`. It is a
             method that returns a policy for only those runs, which the jobs of a long check use.
         is_simulated: Its runs are simulations, in virtual time. The attributes below count only if
-            they are. A policy may also declare this as `is_timed`.
+            they are.
         faults: The faults that it injects in each run, each made by `at` or `randomly`.
         drawn_faults: The faults from which it draws others for each run; None if it draws none.
         has_fixed_runs: Its runs may have user-defined faults that a trace does not record, so a
@@ -168,7 +168,7 @@ def capabilities(policy: object) -> Capabilities:
                 raise
             return None
 
-    is_simulated = bool(declared("is_simulated") or declared("is_timed"))
+    is_simulated = bool(declared("is_simulated"))
     names = _NAMES if is_simulated else _SEARCH_NAMES
     found = {name: value for name in names if (value := declared(name)) is not None}
     found["is_simulated"] = is_simulated

@@ -29,7 +29,6 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
-from importlib import import_module
 from types import FunctionType
 from typing import Any, Final, NoReturn
 
@@ -169,36 +168,29 @@ class Property(Traits):
             answer = self.sandbox.run(function, *arguments)
         except BaseException as error:
             return self.meaning_of_error(error, function, arguments)
-        return self.meaning(answer, arguments[0], function, arguments)
+        return self.meaning(answer, function, arguments)
 
     def meaning(
-        self,
-        said: Any,
-        world: NodesByName | None = None,
-        function: Any = None,
-        arguments: Sequence[Any] = (),
+        self, answer: Any, function: Callable[..., Any], arguments: Sequence[Any]
     ) -> str | None:
-        """For the engine: interpret `said`, which the function has returned for `world`.
-
-        Given that `function` and its `arguments`, a violation says which check has failed.
-        """
-        if said is None and self._checks_by_asserting(world):
-            said = True  # None of its assertions has failed.
+        """For the engine: interpret `answer`, which `function` has returned for `arguments`."""
+        if answer is None and self._checks_by_asserting(arguments[0]):
+            answer = True  # None of its assertions has failed.
 
         if self.sort is _REACHABLE:
-            if not isinstance(said, bool):
-                raise invalid_answer_error(self, said)
-            return FOUND if said else GO_ON
+            if not isinstance(answer, bool):
+                raise invalid_answer_error(self, answer)
+            return FOUND if answer else GO_ON
 
-        if said is True:
+        if answer is True:
             return GO_ON
-        is_message = isinstance(said, str) and said != ""
-        if said is not False and not is_message:
-            raise invalid_answer_error(self, said)
-        return self._violation(said if is_message else FOUND, None, function, arguments)
+        is_message = isinstance(answer, str) and answer != ""
+        if answer is not False and not is_message:
+            raise invalid_answer_error(self, answer)
+        return self._violation(answer if is_message else FOUND, None, function, arguments)
 
     def meaning_of_error(
-        self, error: BaseException, function: Callable[..., Any], arguments: Sequence[Any] = ()
+        self, error: BaseException, function: Callable[..., Any], arguments: Sequence[Any]
     ) -> str | None:
         """For the engine: interpret `error`, which `function` has raised for `arguments`."""
         if isinstance(error, ImpossibleHistory) and self._is_violated_by_failure_of(function):
@@ -228,7 +220,7 @@ class Property(Traits):
         """Return `message` with the check that has failed, or None if the search skips that."""
         # A goal is unmet in most states, so a second call would slow its search down.
         is_goal = self.sort.is_of_goal or self.is_condition
-        if arguments and not is_goal and (function is self.function or self.sort is Sort.MONITOR):
+        if not is_goal and (function is self.function or self.sort is Sort.MONITOR):
             message = with_check(message, observe(self, function, arguments, message, error))
         return unless_skipped(self, message)
 
@@ -236,12 +228,11 @@ class Property(Traits):
         """For the engine: raise `PropertyError` for an `error` in one of its functions."""
         raise_as_property_error(self, error)
 
-    def _checks_by_asserting(self, world: NodesByName | None) -> bool:
+    def _checks_by_asserting(self, world: NodesByName) -> bool:
         """Return whether the function has asserts, and has not just forgotten its `return`."""
         if not self._is_known_to_assert:  # The analysis is slow, so a yes is cached.
             # The asserts may be in a helper, such as a method of a node.
-            classes_by_node = {} if world is None else world.node_classes
-            node_classes = [kind for kinds in classes_by_node.values() for kind in kinds]
+            node_classes = [kind for kinds in world.node_classes.values() for kind in kinds]
             self._is_known_to_assert = checks_by_asserting(self.function, node_classes)
         return self._is_known_to_assert
 
@@ -386,10 +377,3 @@ def no_handler_raises(scenario: Scenario) -> Property:
 
 def _no_raise(world: World) -> bool:
     return True
-
-
-def __getattr__(name: str) -> Any:
-    """Export `linearizable` lazily, so that its checker is imported only if it is used."""
-    if name != "linearizable":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    return import_module("happysim.spec.linearizable").linearizable

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, fields, replace
@@ -436,16 +435,3 @@ def scenario_of(what: object, arguments: Mapping[str, Any] | None = None) -> Sce
         f"a scenario is a function that returns a World, not a {type(what).__name__}; pass the "
         "function itself, as in @always(cluster) for `def cluster(): return World.of(...)`"
     )
-
-
-def load(name: str, arguments: Mapping[str, Any]) -> Scenario:
-    """Return the scenario called `name` in a trace. Imports its module, and runs nothing else."""
-    module_name, _, function_name = name.partition(":")
-    try:
-        module = importlib.import_module(module_name)
-    except ImportError as error:
-        raise ScenarioError(f"no module {module_name} for the scenario {name}: {error}") from None
-    function = getattr(module, function_name, None)
-    if not callable(function):
-        raise ScenarioError(f"{module_name} has no scenario {function_name} any more")
-    return Scenario(function, tuple(sorted(arguments.items())))

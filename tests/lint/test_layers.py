@@ -24,8 +24,8 @@ WORLDS = ("worlds", "step", "model", *BASE)
 ARROWS = {
     "kernel": {"kernel"},
     "errors": set(),
-    "_moved": set(),
-    "_lazy": {"content", "sandbox", "_moved"},
+    "_alias": set(),
+    "_lazy": {"content", "sandbox"},
     "_wrong_imports": {"content"},
     "sandbox": {"sandbox", "errors", "kernel"},
     "content": {*BASE, "kernel"},

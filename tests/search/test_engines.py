@@ -186,7 +186,7 @@ def test_a_counterexample_has_the_note_too():
 
 def test_the_bounds_of_a_users_strategy_get_no_note():
     class Mine:
-        is_timed = True
+        is_simulated = True
 
         def explore(self, scenario, properties, bounds, progress=None):
             return bfs().explore(scenario, properties, bounds, progress)

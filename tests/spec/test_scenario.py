@@ -9,7 +9,7 @@ import pytest
 
 from happysim import Faults, Host, Node, ScenarioError, World, action, durable, explore, on, ordered
 from happysim.spec.bounded import bounded
-from happysim.spec.scenario import Scenario, load, scenario_of
+from happysim.spec.scenario import Scenario, scenario_of
 from tests.support.nodes import Counter, Ping, chain
 
 
@@ -104,21 +104,7 @@ def test_a_scenario_is_named_by_its_function_and_arguments() -> None:
 
     assert str(scenario) == "chain(limit=4)"
     assert scenario.name == "tests.support.nodes:chain"
-    assert len(scenario.worlds) == 1
-    assert load(scenario.name, {"limit": 4}).worlds[""] == chain(4)
-
-
-@pytest.mark.parametrize(
-    ("name", "part"),
-    [
-        ("no.such.module:f", "no module no.such.module"),
-        ("tests.support.nodes:nothing", "no scenario nothing"),
-        ("tests.support.nodes:", "no scenario"),
-    ],
-)
-def test_an_unknown_scenario_name_says_which_part_is_missing(name: str, part: str) -> None:
-    with pytest.raises(ScenarioError, match=part):
-        load(name, {})
+    assert scenario.worlds == {"": chain(4)}
 
 
 def test_a_world_is_a_scenario_too_and_takes_no_arguments() -> None:

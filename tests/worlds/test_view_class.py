@@ -239,10 +239,6 @@ def test_a_view_is_a_node_view_and_read_only(world):
     assert repr(world["s"]) == "a switch"
 
 
-def test_a_view_can_be_made_by_its_slot():
-    assert NodeView(room(), 0) == room()["a"]
-
-
 def test_the_class_of_a_view_is_not_announced_as_a_subclass(world):
     assert world["a"].name == "a"
     assert [each.__name__ for each in SUBCLASSES].count("Lamp") == 1

@@ -9,5 +9,5 @@ if TYPE_CHECKING:
 else:
     import happysim
 
-    # `happysim/_moved.py` resolves the modules below this name.
+    # `happysim/_alias.py` resolves the modules below this name.
     sys.modules[__name__] = happysim

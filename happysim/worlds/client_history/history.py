@@ -241,11 +241,11 @@ class History(_WithOrigin):
         call = Call(client, calls[-1].operation, calls[-1].after, True, result)
         return self._with_last(client, calls, len(calls) - 1, call)
 
-    def recorded(self, what: str, client: str, frozen: Frozen, known: object) -> History:
+    def recorded(self, what: str, client: str, frozen: Frozen) -> History:
         """For the engine: return this history after `client` did `what`, with the value `frozen`.
 
         `what` is "invoke", "complete" or "abandon", and the errors are those of the method of that
-        name. `known` is unused; older programs pass it.
+        name.
         """
         if what == "abandon":
             return self.abandon(client)
@@ -265,7 +265,7 @@ class History(_WithOrigin):
         if what == "abandon":
             return None
         for shared in records[:-1]:
-            history = history.recorded(*shared.record, None)
+            history = history.recorded(*shared.record)
         return history, client if what == "complete" else ""
 
     def grown(self, lanes: tuple[Lane, ...], records: tuple[SharedRecord, ...]) -> History:

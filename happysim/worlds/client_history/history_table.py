@@ -103,7 +103,7 @@ class HistoryTable:
         return (*key[:at], lane, *key[at + has_lane :])
 
     def _applied(self, key: _Key, record: Record) -> History:
-        return History(self._lanes_of(key)).recorded(*record, None)
+        return History(self._lanes_of(key)).recorded(*record)
 
     def _lanes_of(self, key: _Key) -> tuple[Lane, ...]:
         return tuple(map(self._lanes.__getitem__, key))

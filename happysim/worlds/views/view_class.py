@@ -57,13 +57,6 @@ class NodeView(_View):
 
     __slots__ = ()
 
-    def __new__(cls, world: Any, slot: int) -> NodeView:
-        view: NodeView = world[world.tables.names[slot]]
-        return view
-
-    def __init__(self, world: Any, slot: int) -> None:
-        """Keep the node class's `__init__` from running on the view that `__new__` has found."""
-
     def __init_subclass__(cls) -> None:
         """Keep the node class's own hook from running: a view class is not another node class."""
 

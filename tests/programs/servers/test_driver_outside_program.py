@@ -13,7 +13,7 @@ import pytest
 
 from happysim import HappysimError, World, check, postgres_server, program, quiescent, redis_server
 from happysim.programs.server import ENGINES
-from happysim.spec import scenario_sandbox
+from happysim.spec.determinism import scenario_sandbox
 from properties.support.sizes import sized
 from tests.support.postgres import needs_postgres
 from tests.support.redis import needs_redis, redis
