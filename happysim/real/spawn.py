@@ -7,13 +7,14 @@ import ssl
 from collections.abc import Iterable, Mapping
 from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 from urllib.parse import quote
 
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.model.host import seconds_pair
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
+from happysim.real.access import check_connecting, check_listening, check_loopback
 from happysim.real.connections import Wiring
 from happysim.real.encoding import Encoding
 from happysim.real.errors import SpawnError
@@ -31,7 +32,8 @@ def spawn(  # noqa: PLR0913
     folder: str | os.PathLike[str] | None = None,
     addresses: Mapping[str, Address] | None = None,
     only: str | Iterable[str] | None = None,
-    tls: tuple[ssl.SSLContext, ssl.SSLContext] | None = None,
+    tls: tuple[ssl.SSLContext, ssl.SSLContext] | Literal[False] | None = None,
+    anyone_may_connect: bool = False,
     classes: Iterable[type] = (),
     action_seconds: float = 1.0,
     history: bool = False,
@@ -70,9 +72,12 @@ def spawn(  # noqa: PLR0913
             a free port of 127.0.0.1. With `only`, every node needs an entry.
         only: The name or names of the nodes to run in this process; by default all. With `[]` the
             process is only a client.
-        tls: Two `ssl.SSLContext` objects, for listening and for connecting. Set `verify_mode` of
-            the first to `ssl.CERT_REQUIRED`. Without TLS, anyone who can reach a node's port can
-            send it any message under any name.
+        tls: Two `ssl.SSLContext` objects, for listening and for connecting. Each must verify the
+            other side's certificate. By default there is no TLS, and each host in `addresses` must
+            be `localhost` or a loopback address. False allows any host without TLS: anyone who can
+            reach a node's port can then send it any message under any name.
+        anyone_may_connect: Accept contexts in `tls` that do not verify the other side. A stranger
+            can then send messages, or pose as a node.
         classes: The classes, besides built-in ones, whose instances may occur in foreign messages
             and in durable adopted objects.
         action_seconds: The longest delay between an action's guard becoming true and its run.
@@ -103,8 +108,12 @@ def spawn(  # noqa: PLR0913
                 f"spawn: if nodes run in several processes, {name} needs a known port; write "
                 f'addresses={{"{name}": "host:port", ...}}'
             )
-    if tls is not None and not _are_two_contexts(tls):
-        raise SpawnError("spawn: write tls=(SSLContext for listening, SSLContext for connecting)")
+    if not isinstance(anyone_may_connect, bool):
+        raise SpawnError(f"spawn: anyone_may_connect={anyone_may_connect!r}; write True or False")
+    if tls is None:
+        check_loopback(where)
+    elif tls is not False:
+        _check_contexts(tls, listens=bool(here), must_verify=not anyone_may_connect)
     messages = [kind for one in processes.values() for kind in one.kind.happysim_handlers.receives]
     adopted = [kind for one in processes.values() for kind in _durable_classes(one)]
     raises = [errors for one in processes.values() for errors in one.kind.happysim_raises.values()]
@@ -159,9 +168,15 @@ def _checked(renamed: Any) -> Mapping[str, str | None]:
     return renamed
 
 
-def _are_two_contexts(tls: Any) -> bool:
+def _check_contexts(tls: Any, *, listens: bool, must_verify: bool) -> None:
     kinds = [isinstance(each, ssl.SSLContext) for each in tls] if type(tls) is tuple else []
-    return kinds == [True, True]
+    if kinds != [True, True] or tls[1].protocol == ssl.PROTOCOL_TLS_SERVER:
+        raise SpawnError("spawn: write tls=(SSLContext for listening, SSLContext for connecting)")
+    listening, connecting = tls
+    if must_verify and listens:
+        check_listening(listening)
+    if must_verify:
+        check_connecting(connecting)
 
 
 def _durable_classes(process: NodeProcess) -> tuple[type, ...]:
