@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import warnings
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cached_property
 from pathlib import Path
@@ -29,9 +28,10 @@ from happysim.histories.fields.client_terms import (
     rewrite_not_found,
     use_synonyms,
 )
+from happysim.histories.fields.columns import FIELDS
 from happysim.histories.fields.numbers import Numbers
 from happysim.histories.fields.records import records_of
-from happysim.histories.fields.status_codes import ignored_outcome, possible_outcomes
+from happysim.histories.fields.status_codes import possible_outcomes, unread_outcome
 from happysim.histories.formats.detect import table_of
 from happysim.histories.formats.encoding import text_of
 from happysim.histories.formats.source import history_file, load
@@ -115,9 +115,14 @@ class FileHistory:
         return History.timed(_with_distinct_times(self.calls, -1 if backwards else 1))
 
 
-def read_history(path: str | Path, operations: Operations | None = None) -> FileHistory:
+def read_history(
+    path: str | Path, operations: Operations | None = None, columns: Mapping[str, str] | None = None
+) -> FileHistory:
     """Read the calls in a file. Raises `FileError`, which names the file, line and cause."""
-    reading = Reading(operations=operations, plain_names=True)
+    reading = Reading(dict(columns or {}), operations=operations, plain_names=True)
+    for field in reading.columns:
+        if field not in FIELDS:
+            raise FileError(f"columns= has the key {field!r}; choose from {', '.join(FIELDS)}")
     with in_file(path), without_collecting():
         return _history(read_table(history_file(Path(path)), reading, Limits()), reading)
 
@@ -133,8 +138,8 @@ def _history(table: Table, reading: Reading) -> FileHistory:
         raise FileError(
             "these are transactions; check them with isolation(read_transactions(path))"
         )
-    for each in possible_outcomes(found.records).items():
-        warnings.warn(ignored_outcome(*each), stacklevel=4)
+    for heading, field in possible_outcomes(found.records).items():
+        raise FileError(unread_outcome(heading, field))
     return FileHistory.of(found.recording, reading.operations)
 
 

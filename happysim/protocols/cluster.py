@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import enum
 import re
-import warnings
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, TypeVar
 
 from happysim.content.freeze import element_text
 from happysim.content.wrong_calls import explained
-from happysim.errors import ProtocolError
+from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.node import Node
 
 _Option = TypeVar("_Option", bound=enum.StrEnum)
@@ -53,26 +52,28 @@ def cluster_of(
     ]
 
 
-def warn_of_two_clusters(node: Any, peers: Iterable[Node]) -> None:
-    """Warn if `node` and `peers` default to one cluster, but their names suggest several.
+def check_one_cluster(node: Any, peers: Iterable[Node]) -> None:
+    """Raise `ScenarioError` if the names of `node` and its default `peers` suggest two clusters.
 
-    Servers that are created without `peers=` all form one cluster. It warns if the names form two
-    numbered series of three or more, or if there are 6, 10, 14, ... servers whose names are not one
-    series such as `n1` to `n6` or `a` to `f`. This applies to Raft, the Paxos family and leader
-    election. It is not an error, because the servers could be one cluster in two regions.
+    Servers that are created without `peers=` all form one cluster. That is rejected if the names
+    form two numbered series of three or more, or if there are 6, 10, 14, ... servers whose names
+    are not one series such as `n1` to `n6` or `a` to `f`. This applies to Raft, the Paxos family
+    and leader election.
     """
+    # A server that joins later founds no cluster, whatever its name.
+    if node.peers is not None or getattr(node, "joins", False):
+        return
     names = sorted(each.name for each in (node, *peers))
-    if node.peers is None and node.name == min(names) and (who := _like_several_clusters(names)):
-        warnings.warn(
-            f"{who} have no peers=, so they form one cluster. Use "
+    if node.name == min(names) and (who := _like_several_clusters(names)):
+        raise ScenarioError(
+            f"{who} have no peers=, so they would form one cluster. Use "
             f"cluster_of({type(node).__name__}, names) for each cluster, or once for all if you "
-            "meant one cluster",
-            stacklevel=1,
+            "meant one cluster"
         )
 
 
 def _like_several_clusters(names: list[str]) -> str:
-    """Describe `names` for a warning if they look like several clusters, or else return "".
+    """Describe `names` for an error if they look like several clusters, or else return "".
 
     They do if they form several series (a1 to a3 and b1 to b3), or if their count is twice an odd
     number and they are not one series. Clusters of six or ten are rare, because they tolerate no

@@ -22,7 +22,7 @@ from happysim.errors import FreezeError, ProtocolError, ScenarioError
 from happysim.model.commands import Rejected, SessionExpired, attempt, outcome_observer
 from happysim.model.host import check_immutable
 from happysim.model.script import Operation
-from happysim.protocols.cluster import warn_of_two_clusters
+from happysim.protocols.cluster import check_one_cluster
 from happysim.protocols.requests import NodeOperation, OldSerial
 from happysim.protocols.session_expiry import is_expired, store_session
 
@@ -101,7 +101,7 @@ def check_same_cluster(node: Any, peers: Sequence[Any]) -> None:
                 f"{node.name} and {peer.name} {why}; for two clusters give each server its own "
                 "peers=, the names of the others, as cluster_of(kind, names) does"
             )
-    warn_of_two_clusters(node, peers)
+    check_one_cluster(node, peers)
 
 
 def _frozen_machine(node: Any) -> Frozen:

@@ -34,11 +34,11 @@ from happysim.model.script import Operation
 from happysim.model.topology import Network
 from happysim.protocols.ballot import NO_BALLOT, Ballot
 from happysim.protocols.cluster import (
+    check_one_cluster,
     check_peers,
     check_range,
     nearest_quorum,
     timeout_problem,
-    warn_of_two_clusters,
 )
 from happysim.protocols.requests import operation_of_script
 from happysim.protocols.roll_call import CallsTheRoll, RollCall, check_roll_call
@@ -181,8 +181,8 @@ class PaxosNode(Node, CallsTheRoll):
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Warn if nodes that default to one cluster have names that suggest several clusters."""
-        warn_of_two_clusters(self, peers)
+        """Raise if nodes that default to one cluster have names that suggest several clusters."""
+        check_one_cluster(self, peers)
 
     def happysim_too_slow(self, peers: tuple[str, ...], round_trip: Callable[[str], float]) -> str:
         """Return an error message if no majority can respond within the longest backoff, or ""."""

@@ -26,6 +26,7 @@ from happysim import (
     PutIf,
     RaftNode,
     RollCall,
+    ScenarioError,
     Script,
     Simulation,
     World,
@@ -65,12 +66,15 @@ def test_a_write_stays_in_its_cluster(kind: Any, field: str) -> None:
 
 
 @pytest.mark.parametrize("kind", AGREEING)
-def test_names_that_look_like_two_clusters_give_a_warning(kind: Any) -> None:
-    with pytest.warns(
-        UserWarning, match=rf"'east3'\] and \['west1.*cluster_of\({kind.__name__},"
-    ) as told:
+def test_names_that_look_like_two_clusters_are_rejected(kind: Any) -> None:
+    told = rf"'east3'\] and \['west1.*cluster_of\({kind.__name__},"
+    with pytest.raises(ScenarioError, match=told):
         World.of(*map(kind, EAST + WEST))
-    assert len(told) == 1
+
+
+def test_servers_that_join_later_may_have_any_names() -> None:
+    joining = [RaftNode(name, joins=True) for name in EAST]
+    assert len(World.of(*joining, *cluster_of(RaftNode, WEST)).nodes(RaftNode)) == 6
 
 
 @pytest.mark.parametrize("kind", AGREEING)
@@ -92,8 +96,8 @@ def test_one_cluster_may_span_regions(kind: Any, recwarn: pytest.WarningsRecorde
         ("n1.eu n2.eu n3.eu n1.us n2.us n3.us n4.us", r"'n3.eu'\] and \['n1.us'"),
     ],
 )
-def test_other_naming_schemes_of_two_clusters_give_a_warning(names: str, told: str) -> None:
-    with pytest.warns(UserWarning, match=told):
+def test_other_naming_schemes_of_two_clusters_are_rejected(names: str, told: str) -> None:
+    with pytest.raises(ScenarioError, match=told):
         World.of(*map(PaxosNode, names.split()))
 
 

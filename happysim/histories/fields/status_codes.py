@@ -176,3 +176,15 @@ def ignored_outcome(heading: str, field: str | None) -> str:
         f"the column {heading!r} is ignored, but may say how calls ended; to use it, name it "
         f"{field or 'code'!r} or pass --column {field or 'code'}=NAME; --column code= ignores it"
     )
+
+
+def unread_outcome(heading: str, field: str | None) -> str:
+    """Return the error of `History.read` in the case of `ignored_outcome`."""
+    if field == LOG_LEVEL:
+        problem = "is a log level, but has warnings or errors"
+        remedy = "if those calls did not succeed, say so in a column 'status'"
+    else:
+        problem = "may say how calls ended"
+        columns = {field or "code": heading}
+        remedy = f"to use it, pass columns={columns!r}"
+    return f"the column {heading!r} {problem}; {remedy}; columns={{'code': ''}} ignores it"

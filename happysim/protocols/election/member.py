@@ -29,10 +29,10 @@ from happysim.model.host import Host
 from happysim.model.node import Node, durable, on, optional
 from happysim.model.topology import Network
 from happysim.protocols.cluster import (
+    check_one_cluster,
     check_peers,
     check_timeouts,
     timeout_problem,
-    warn_of_two_clusters,
 )
 from happysim.protocols.election.bully import BullyStrategy
 from happysim.protocols.election.messages import Campaign, Heartbeat, Victory
@@ -167,9 +167,9 @@ class LeaderElection(Node, CallsTheRoll):
         return self.others(host)
 
     def happysim_check_together(self, peers: Sequence[Node]) -> None:
-        """Warn if members that default to one group have names that suggest several groups."""
+        """Raise if members that default to one group have names that suggest several groups."""
         if self.members is None:
-            warn_of_two_clusters(self, peers)
+            check_one_cluster(self, peers)
 
     def status(self) -> ServerStatus:
         """Return the leader and the live members, as far as this member knows."""

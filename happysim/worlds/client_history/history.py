@@ -170,20 +170,27 @@ class History(_WithOrigin):
 
     @classmethod
     def read(
-        cls, path: str | Path, operations: Mapping[str, Callable[..., Any]] | None = None
+        cls,
+        path: str | Path,
+        operations: Mapping[str, Callable[..., Any]] | None = None,
+        *,
+        columns: Mapping[str, str] | None = None,
     ) -> History:
         """Read a history from a file, such as a Jepsen EDN file or log, JSON or CSV.
 
         Args:
             path: The file. Its format is detected automatically.
             operations: Your own operation classes, keyed by their names in the file.
+            columns: The heading to use for a field, such as `{"code": "db_status"}`, as with
+                `--column`. An empty heading means that the file lacks the field.
 
         Raises:
-            HistoryError: If the file is malformed or ambiguous. The message gives the line.
+            HistoryError: If the file is malformed or ambiguous, or if a column that would be
+                ignored may say how calls ended.
         """
         from happysim.histories.files import read_history  # noqa: PLC0415 - it knows operations
 
-        return read_history(path, operations).history
+        return read_history(path, operations, columns).history
 
     if not TYPE_CHECKING:
 

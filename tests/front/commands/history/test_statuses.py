@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from happysim import History
+from happysim import History, HistoryError, Register, linearize
 from happysim.front.cli import main
 
 WRITES = "client,op,value,start,end,result,{}\n"
@@ -72,8 +72,21 @@ def test_an_ignored_outcome_is_pointed_out(run: Any, tmp_path: Path) -> None:
     text = WRITES.format("db_status", "A", "B", 2, "C")
     assert "'db_status' is ignored" in run(text)[1]
     assert "is ignored" not in run(text, "--column", "code=")[1]
-    with pytest.warns(UserWarning, match="db_status"):
+    with pytest.raises(HistoryError, match=r"pass columns=\{'code': 'db_status'\}"):
         History.read(tmp_path / "h")
+
+
+def test_python_reads_a_column_of_outcomes_only_as_it_is_told(tmp_path: Path) -> None:
+    path = tmp_path / "calls.csv"
+    path.write_text(
+        "client,op,value,start,end,fate\na,put,1,1,2,ok\na,put,2,3,4,fail\na,get,2,5,6,ok\n"
+    )
+    with pytest.raises(HistoryError, match="'fate' may say how calls ended"):
+        History.read(path)
+    assert linearize(History.read(path, columns={"code": "fate"}), Register()).broken
+    assert linearize(History.read(path, columns={"code": ""}), Register()).holds
+    with pytest.raises(HistoryError, match="columns= has the key 'fate'; choose from"):
+        History.read(path, columns={"fate": "code"})
 
 
 @pytest.mark.parametrize(
