@@ -7,6 +7,7 @@ import ast
 import importlib
 import inspect
 import os
+import re
 import shutil
 import textwrap
 from collections.abc import Iterable, Iterator
@@ -20,6 +21,7 @@ import suite_pages
 
 import happysim
 from happysim.front.cli import parser
+from happysim.logs import LogMapping
 from happysim.search.engines import ENGINES, Engine
 
 if TYPE_CHECKING:
@@ -67,13 +69,17 @@ MODULES = [
     "smt.quorums",
     *(f"protocols.{name}" for name in PROTOCOLS.split()),
 ]
+# Users receive these, and never construct them.
+RECEIVED = (happysim.World, happysim.Host, happysim.Report, LogMapping)
+# The fields of a record of at most this size, such as a message, need no description.
+SMALL_RECORD = 4
 
 
 def setup(app: Sphinx) -> None:
     """Register the extension."""
     app.connect("builder-inited", lambda app: write_pages(Path(app.srcdir) / "reference"))
     app.connect("autodoc-skip-member", is_internal)
-    app.connect("autodoc-process-signature", without_private_constructor)
+    app.connect("autodoc-process-signature", without_engine_parameters)
 
 
 def is_internal(app: Sphinx, kind: str, name: str, member: object, *rest: object) -> bool | None:
@@ -87,12 +93,55 @@ def is_for_engine(name: str, member: object) -> bool:
     return name.startswith("happysim_") or docstring.startswith("For the engine")
 
 
-def without_private_constructor(
+def without_engine_parameters(
     app: Sphinx, kind: str, name: str, member: object, *rest: object
 ) -> tuple[str, str] | None:
-    """Hide the parameters of a class that users receive but never construct."""
-    is_private = any(member is each for each in (happysim.World, happysim.Host, happysim.Report))
-    return ("", "") if is_private else None
+    """Hide the parameters of a class that only the engine passes. None changes nothing."""
+    from sphinx.util.inspect import stringify_signature  # noqa: PLC0415 - tests lack Sphinx
+
+    if not inspect.isclass(member) or (shown := shown_signature(member)) is None:
+        return None
+    if not shown.parameters:
+        return "", ""
+    return stringify_signature(shown, unqualified_typehints=True), ""
+
+
+def shown_signature(kind: type) -> inspect.Signature | None:
+    """Return the signature of the class `kind` in the reference, or None if nothing is hidden.
+
+    What the reference lists must keep working. So it lists an optional parameter only if a
+    docstring describes it, or if `kind` is a small record.
+    """
+    if kind in RECEIVED:
+        return inspect.Signature()
+    try:
+        parameters = inspect.signature(kind).parameters.values()
+    except ValueError:  # It has the constructor of a built-in class.
+        return None
+    described = described_names(kind)
+    is_small = len(parameters) <= SMALL_RECORD
+    shown = []
+    has_gap = False
+    for parameter in parameters:
+        is_optional = parameter.default is not parameter.empty
+        is_for_users = is_small or not is_optional or parameter.name in described
+        if parameter.name.startswith("_") or not is_for_users:
+            has_gap = True
+        elif has_gap and parameter.kind is parameter.POSITIONAL_OR_KEYWORD:
+            # Its place in the shorter list is not its real one.
+            shown.append(parameter.replace(kind=parameter.KEYWORD_ONLY))
+        else:
+            shown.append(parameter)
+    return inspect.Signature(shown) if has_gap else None
+
+
+def described_names(kind: type) -> set[str]:
+    """Return the names that the docstrings of `kind` and its bases list, or have in backquotes."""
+    ours = [base for base in kind.__mro__ if base.__module__.startswith("happysim.")]
+    texts = [base.__doc__ or "" for base in ours]
+    texts += [vars(base)["__init__"].__doc__ or "" for base in ours if "__init__" in vars(base)]
+    text = "\n".join(texts)
+    return {*re.findall(r"(?m)^\s*(\w+):", text), *re.findall(r"`\.?(\w+)", text)}
 
 
 def write_pages(folder: Path) -> None:

@@ -116,7 +116,7 @@ class Note(str):
 
     @property
     def may_accuse(self) -> bool:
-        """True if correct code may violate a property because of this, so a failure names it."""
+        """For the engine: whether this may make correct code fail, so that a failure names it."""
         return self.kind is NoteKind.APPROXIMATION or self.detail in (MAY_ACCUSE, OWN_FOLDER)
 
     def concerns(self, name: str) -> bool:

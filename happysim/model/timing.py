@@ -136,7 +136,7 @@ class Timing:
     def nearest_clock(
         self, node: str, ahead: Fraction, drift: Fraction
     ) -> tuple[Fraction, Fraction]:
-        """Return the allowed offset and drift of `node` that are closest to `ahead` and `drift`."""
+        """For the engine: return the allowed clock of `node` closest to `ahead` and `drift`."""
         (least, most), limit = self.offsets, self.drift_of(node)
         ahead = max(least, ahead if most is None else min(ahead, most))
         return ahead, max(1 / (1 + limit) - 1, min(drift, 1 / (1 - limit) - 1))
@@ -147,7 +147,7 @@ class Timing:
         return {BEGIN: (0, None), **self.timers}
 
     def overrides(self, timer: str) -> bool:
-        """Return whether `all_timers` gives the range of `timer`."""
+        """For the engine: return whether `all_timers` gives the range of `timer`."""
         return name_among(timer, self.timers) in self.all_timers
 
     def timer(self, name: str, seconds: tuple[Any, Any]) -> tuple[Fraction, Fraction | None]:

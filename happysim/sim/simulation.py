@@ -285,7 +285,7 @@ class Simulation(RunChecks):
     # -- inspection ------------------------------------------------------------------------------
 
     def on_their_way(self) -> Iterator[tuple[Route, Any]]:
-        """Yield each message in flight with its route, in order of arrival."""
+        """For the engine: yield each message in flight with its route, in order of arrival."""
         return self.cluster.on_their_way()
 
     @property
@@ -311,7 +311,7 @@ class Simulation(RunChecks):
 
     @property
     def judged(self) -> dict[Property, int]:
-        """How often each property was evaluated."""
+        """For the engine: how often each property was evaluated."""
         return {} if self._checker is None else self._checker.evaluation_counts
 
     @property

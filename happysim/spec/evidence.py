@@ -95,7 +95,7 @@ class Evidence:
 
     @property
     def uncaught(self) -> list[Uncaught]:
-        """The exceptions of `raised`, the most frequent first, that deserve a warning."""
+        """For the engine: those of `raised` that deserve a warning, the most frequent first."""
         return sorted(filter(self._is_uncaught, self.raised), key=lambda each: -self.raised[each])
 
     def _is_uncaught(self, each: Uncaught) -> bool:
@@ -108,7 +108,10 @@ class Evidence:
         return not is_rare and replace(each, fate=Fate.AWAITED) not in self.raised
 
     def warnings(self) -> list[Note]:
-        """Return a note with the traceback of each `uncaught` exception. Its `detail` is `self`."""
+        """For the engine: return a note with the traceback of each `uncaught` exception.
+
+        Its `detail` is `self`.
+        """
         notes = []
         for each in self.uncaught:
             brief = f"{each} in {self.raised[each]:,} of {count_of(self.runs, 'run')}"
@@ -116,7 +119,7 @@ class Evidence:
         return notes
 
     def hints(self, scenario: Scenario) -> list[Note]:
-        """Return the hints of what has happened in `scenario`, and notes on other exceptions."""
+        """For the engine: return hints of what happened in `scenario`, and of other exceptions."""
         happened = (each for each in sometimes_of(scenario) or () if self.counts.get(each.name))
         notes = [hint(each.hint) for each in happened if each.hint]
         warned = {(each.name, each.place) for each in self.uncaught}

@@ -95,7 +95,7 @@ class JobTotals:
 
     @property
     def outlook(self) -> str:
-        """`has_new_states` in words."""
+        """For the engine: `has_new_states` in words."""
         if self.has_new_states:
             return "new states were still turning up"
         return f"no new state turned up after job {self.last_new:,}"

@@ -113,7 +113,7 @@ class Bounds:
 
     @property
     def has_time_limit(self) -> bool:
-        """True if `seconds` is the user's limit, and not only a `Turn`."""
+        """For the engine: whether `seconds` is the user's limit, and not only a `Turn`."""
         return self.seconds is not None and not isinstance(self.seconds, Turn)
 
     def seeing_messages(self, tables: Tables) -> Bounds:
@@ -202,7 +202,7 @@ class Scenario:
         return self.after_raise is not AfterRaise.END or self.call_seconds is not None
 
     def loosened(self) -> Scenario:
-        """Return the same scenario with unlimited fault budgets, as in a simulation."""
+        """For the engine: return a copy with unlimited fault budgets, as in a simulation."""
         return replace(self, loose=True)
 
     def loosened_with_programs(self) -> Scenario:
@@ -231,7 +231,7 @@ class Scenario:
         }
 
     def afresh(self) -> Scenario:
-        """Return a copy of the scenario without cached states and steps."""
+        """For the engine: return a copy of the scenario without cached states and steps."""
         return replace(self)
 
     def with_new_tables(self) -> Scenario:
@@ -268,7 +268,7 @@ class Scenario:
         return BOUNDS.of(self.function) or Bounds()
 
     def check_arguments(self, more_may_come: bool = False) -> None:
-        """Raise `ScenarioError` if the function cannot be called with the arguments.
+        """For the engine: raise `ScenarioError` if the function cannot take the arguments.
 
         With `more_may_come`, missing arguments are allowed.
         """
@@ -292,7 +292,7 @@ class Scenario:
 
     @cached_property
     def is_drawn(self) -> bool:
-        """True if the function used unseeded randomness to create the initial states."""
+        """For the engine: whether the initial states were created with unseeded randomness."""
         return False
 
     @cached_property

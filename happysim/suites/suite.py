@@ -42,7 +42,8 @@ class Case:
         make: Returns the initial state, or several by name. It may have parameters, if they have
             defaults or a swarm draws them.
         checks: By the name of each invariant, a function that states it over a scenario.
-        by: The search strategy. It and the bounds below are as for `bounded`.
+        by: The search strategy. It, `within`, `assuming`, `max_depth` and `max_worlds` are as for
+            `bounded`.
         left_out: By the name of each invariant that the suite lacks, the arguments that it needs.
         preflight: Called before a check, but not before a replay, to raise for a bad setup. If it
             is given, an exception of a handler in the first two steps also ends the check at once.

@@ -128,13 +128,13 @@ class Reset:
         return self.aimed(simulation, random, "")
 
     def aimed(self, simulation: FaultTarget, random: Random, name: str) -> Fault | None:
-        """Return the reset of one connection that it covers; if possible, of the node `name`."""
+        """For the engine: return the reset of a covered connection; if possible, of `name`."""
         covered = [step.nodes for step in simulation.possible_resets() if self.covers(step.nodes)]
         near = [ends for ends in covered if name in ends]
         return Reset(*random.choice(near or covered)) if covered else None
 
     def covers(self, ends: Sequence[str]) -> bool:
-        """Return whether it may hit the connection between the two `ends`."""
+        """For the engine: return whether it may hit the connection between the two `ends`."""
         return set(self._ends) <= set(ends) <= set(self.among or ends)
 
     def begin(self, simulation: FaultTarget) -> End:
@@ -229,7 +229,7 @@ class Partition(Cut):
         return Partition(sorted(names[:at]), sorted(names[at:]), one_way=self.one_way)
 
     def aimed(self, simulation: FaultTarget, random: Random, name: str) -> Fault | None:
-        """Return a partition that isolates node `name`; if one-way, in a random direction."""
+        """For the engine: return a partition that isolates `name`; any direction is drawn."""
         others = [each.name for each in simulation.nodes if each.name != name]
         if self.sides or not others:
             return self if self.sides else None
@@ -238,7 +238,7 @@ class Partition(Cut):
         return Partition(first, second, one_way=self.one_way)
 
     def outlast(self, simulation: FaultTarget, core: Sequence[str]) -> None:
-        """Cut the partition's links again, except among the healed nodes `core` and the clients."""
+        """For the engine: cut its links again, except among the healed `core` and the clients."""
         nodes = {each.name for each in simulation.nodes}
         healthy = {*core, *(name for name in simulation.processes if name not in nodes)}
         others = [pair for pair in self.pairs() if not healthy.issuperset(pair)]
