@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import argparse
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
+from types import FunctionType, ModuleType
+from typing import Any
 
 from rich.console import Console
 
@@ -16,6 +19,7 @@ from happysim.front.options import UsageError, positive
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.web.explorer_model import ExplorerModel, Subject, properties_over
 from happysim.sandbox.installation import install_command
+from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.check import group_by_scenario
 from happysim.spec.property import Property
 from happysim.spec.scenario import scenario_of
@@ -30,15 +34,16 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
     """Define the command `explore`."""
     command.description = (
         "Start a local web server on which you choose each step of a scenario, inspect the "
-        "state of every node, search for a violation and save the path as a trace. The page "
+        "state of every node, search for a violation and save it as a trace. The page "
         "keeps the path in its URL. The server listens on 127.0.0.1 only and requires the "
         "token in the address that it prints. Needs the `explore` extra (starlette and "
         "uvicorn). For an exhaustive search, use `happysim check`."
     )
     command.add_argument(
         "target",
-        metavar="FILE::NAME",
-        help="a property, a scenario (with all its properties), or the path of a saved trace",
+        metavar="FILE[::NAME]",
+        help="a property, a scenario (with all its properties), a file with one scenario, "
+        "or the path of a saved trace",
     )
     command.add_argument(
         "--port", type=_port, default=0, help="the port to listen on (default: a free port)"
@@ -75,6 +80,7 @@ def _explore(options: argparse.Namespace, console: Console) -> int:
 
 def _serve(options: argparse.Namespace, console: Console, bound: Trace | None) -> int:
     subject = _of_trace(bound, Path.cwd()) if bound else subject_of(options.target, Path.cwd())
+    record_sources()  # The server compares the files with these texts.
     try:
         from happysim.front.web.explorer_server import serve  # noqa: PLC0415 - optional
     except ModuleNotFoundError as error:
@@ -106,17 +112,33 @@ def subject_of(target: str, root: Path) -> Subject:
     """Resolve `target` (`FILE::NAME`) to a scenario and the properties to check in it.
 
     A property selects its own scenario, and is the only one checked. A trace selects the scenario
-    of its property, and the run that its replay produces. Raises `HappysimError` for anything else.
+    of its property, and the run that its replay produces. A file with one scenario needs no name.
+    Raises `HappysimError` for anything else.
     """
     parsed = parse_target(target)
     if parsed.name is None and is_trace(parsed.path):
         return _of_trace(read(parsed.path), root)
-    if parsed.name is None:
-        raise UsageError(f"{target}: name a property or a scenario in this file: {target}::NAME")
     module = import_file(parsed.path, root)
     stated = cases_in(module)
-    named = {**vars(module), **{prop.name: prop for prop in stated}}.get(parsed.name)
-    if isinstance(named, Property):
+    scenarios = _scenarios_in(module, stated)
+    names = [function.__name__ for function in scenarios] + [prop.name for prop in stated]
+    known = ", ".join(dict.fromkeys(names)) or "none"
+    named: object
+    if parsed.name is not None:
+        by_name: dict[str, object] = {function.__name__: function for function in scenarios}
+        by_name |= vars(module) | {prop.name: prop for prop in stated}
+        named = by_name.get(parsed.name)
+    elif len(scenarios) == 1:
+        named = scenarios[0]
+    elif scenarios:
+        raise UsageError(
+            f"{target}: name a scenario or a property as {target}::NAME; it has {known}"
+        )
+    else:
+        raise UsageError(
+            f"{target}: the file has no scenario; write a function that returns a World"
+        )
+    if isinstance(named, Property) and parsed.name is not None:
         if cases := [prop.name for prop in stated if prop.case_of is named]:
             raise UsageError(f"{target}: name one of its cases: {', '.join(cases)}")
         named.name = parsed.name
@@ -134,6 +156,17 @@ def subject_of(target: str, root: Path) -> Subject:
         except HappysimError as error:
             raise UsageError(f"{target}: {error}") from None
         return Subject(scenario)
-    scenarios = dict.fromkeys(prop.scenario.function.__name__ for prop in stated)
-    known = ", ".join([*scenarios, *(prop.name for prop in stated)]) or "none"
     raise UsageError(f"{target}: the file has no such property or scenario; it has {known}")
+
+
+def _scenarios_in(module: ModuleType, stated: list[Property]) -> list[Callable[..., Any]]:
+    """Return the scenarios of `stated`, or else the functions that use `World`."""
+    if stated:
+        return list(dict.fromkeys(prop.scenario.function for prop in stated))
+    return [
+        value
+        for value in vars(module).values()
+        if isinstance(value, FunctionType)
+        and value.__module__ == module.__name__
+        and "World" in value.__code__.co_names
+    ]

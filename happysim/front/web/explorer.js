@@ -84,6 +84,8 @@ async function load(place, property) {
   say("");
   document.body.classList.remove("empty");
   byId("title").textContent = document.title = shown.run.title;
+  byId("outdated").hidden = !shown.outdated;
+  byId("outdated").textContent = shown.outdated;
   byId("back").disabled = here.at === 0;
   byId("on").disabled = here.at === here.path.length;
   showStarts();
@@ -92,10 +94,18 @@ async function load(place, property) {
   showRun();
 }
 
-// The report and the cycle are those of the selected property, or else of the first that has one.
+const selectedProperty = () => shown.properties[byId("property").selectedIndex];
+
+// Returns the properties that the path violates, and the selected one if it is reached. That one is first.
+function findings() {
+  const selected = selectedProperty();
+  const others = shown.properties.filter((each) => each !== selected && !each.is_wanted);
+  return [selected, ...others].filter((each) => each?.report);
+}
+
+// The report and the cycle are those of the first finding.
 function showRun() {
-  const { run, at, properties } = shown, selected = properties[byId("property").selectedIndex];
-  const finding = [selected, ...properties].find((each) => each?.report) ?? {};
+  const { run, at } = shown, finding = findings()[0] ?? {};
   openRun(run, finding, (number) => go({ at: number }), true);
   selectStep(at);
   showState(run, at, finding.report);
@@ -104,25 +114,29 @@ function showRun() {
 function showStarts() {
   const list = byId("start");
   list.hidden = shown.starts.length < 2;
-  list.replaceChildren(...shown.starts.map((name) => new Option(name)));
+  list.replaceChildren(...shown.starts.map((name) => new Option(name, name)));
   list.value = shown.start;
 }
 
 function showProperties(chosen) {
   const list = byId("property");
-  list.replaceChildren(...shown.properties.map((each) => new Option(each.name)));
+  list.replaceChildren(...shown.properties.map((each) => new Option(each.name, each.name)));
   if (shown.properties.some((each) => each.name === chosen)) list.value = chosen;
   list.hidden = byId("find").hidden = byId("keep").hidden = !shown.properties.length;
-  const prop = shown.properties.find((each) => each.name === list.value);
+  const prop = selectedProperty();
   byId("verdict").hidden = !prop;
   if (!prop) return;
   byId("find").firstChild.data = prop.is_wanted ? "Find a witness" : "Find a violation";
-  const done = prop.is_wanted ? "reached" : "violated";
-  const reason = prop.reason && `: ${prop.reason}`;
-  byId("verdict").className = prop.at === null ? "dim" : prop.is_wanted ? "well" : "wrong";
-  byId("verdict").textContent = prop.lasso ? `liveness violated${reason}`
-    : prop.at !== null ? `${done} at step ${prop.at}${reason}`
-    : `not ${done} on this path${prop.promise && `: ${prop.promise}`}`;
+  const named = findings().length ? findings() : [prop];
+  fill(byId("verdict"), named.map(verdictLine));
+}
+
+function verdictLine({ name, is_wanted, at, reason, promise, lasso }) {
+  const line = (style, text, detail) => make("div", { class: style }, `${name}: ${text}${detail && `: ${detail}`}`);
+  const done = is_wanted ? "reached" : "violated";
+  if (at === null) return line("dim", `not ${done} on this path`, promise);
+  if (lasso) return line("wrong", "liveness violated", reason);
+  return line(is_wanted ? "well" : "wrong", `${done} at step ${at}`, reason);
 }
 
 function showChoices() {
@@ -161,17 +175,15 @@ async function take(choice) {
 
 const find = () => once(async () => {
   say("Searching…");
-  const found = await ask("find", aboutProperty());
+  const found = await ask("find", aboutProperty(here.path.slice(0, here.at)));
   if (found.path) await show({ start: found.start, path: found.path, at: found.path.length });
   say(found.said ?? "");
 });
 
-const keep = () => once(async () => say((await ask("keep", aboutProperty())).said));
+// The header speaks of the whole path, so that is saved, whichever step is selected.
+const keep = () => once(async () => say((await ask("keep", aboutProperty(here.path))).said));
 
-// The path up to the selected state, and the selected property.
-function aboutProperty() {
-  return { start: here.start, path: here.path.slice(0, here.at), property: byId("property").value };
-}
+const aboutProperty = (path) => ({ start: here.start, path, property: byId("property").value });
 
 function move(by) {
   const buttons = [...document.querySelectorAll(".choice")].filter((each) => each.checkVisibility());

@@ -20,8 +20,7 @@ from typing import Any, NamedTuple
 from happysim.content.plain_text import count_of, plain
 from happysim.errors import HappysimError, NoClock, ScheduleError
 from happysim.front.reporting.aftermath import with_aftermath
-from happysim.front.reporting.errors_as_text import short_path
-from happysim.front.reporting.trace_commands import Origin
+from happysim.front.web.explorer_traces import save_finding
 from happysim.front.web.run_page import lasso_data, page_data, reported
 from happysim.front.web.simulated_steps import steps_after
 from happysim.model.choice import Choice, Kind
@@ -48,10 +47,7 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.verdict import Broken, Holds
 from happysim.trace.changes import raised
 from happysim.trace.file.format import Trace
-from happysim.trace.file.record import home_of, record
-from happysim.trace.file.storage import save
 from happysim.trace.render.captions import Detail, Look, captions
-from happysim.trace.timed.guided import course_of
 from happysim.worlds.schedule_steps import schedule_step
 from happysim.worlds.step_lookup import find, is_skipped
 from happysim.worlds.tables.rows import Move, is_ignored
@@ -209,27 +205,33 @@ class ExplorerModel:
         return {"start": start, "path": [*map(_text, follower.steps.schedule_of(found.moment))]}
 
     def keep(self, start: str, path: Sequence[str], name: str) -> str:
-        """Save `path` as a trace of the property `name`. Return the command that replays it."""
+        """Save a trace for each property that `path` violates, and for `name` if it is reached.
+
+        Each trace ends with the step that decides its property. Returns the text for the user.
+        Raises `ExploreError` if there is no such property, because a trace would test nothing.
+        """
+        selected = self._property(name)
         run = self._follow(start, path)
-        prop = self._property(name)
-        verdict, course = self._verdict(prop, start, run), None
-        if isinstance(verdict, Broken):
-            run = replace(run, wrong=verdict.reason) if verdict.cycle is None else run_of(verdict)
-            course = verdict.course
-        trace = record(
-            run,
-            prop=home_of(prop),
-            scenario=prop.scenario.name,
-            arguments=prop.scenario.arguments,
-            start=start,
-            loose=prop.scenario.loose,
-            course=course
-            or (course_of(run.schedule) if run.kind.has_times and run.schedule else None),
-        )
-        if self._hosted is not None:
-            trace = replace(trace, test=self._hosted.test, options=self._hosted.options)
-        saved = save(trace, self.folder)
-        return f"saved: {short_path(saved)}\n{Origin().replay_line(saved)}"
+        lines = []
+        for prop in self.properties.values():
+            is_goal = prop.sort is Sort.REACHABLE
+            if is_goal and prop is not selected:
+                continue
+            if (verdict := self._verdict(prop, start, run)) is None:
+                continue
+            steps = len(verdict.schedule or ())
+            extent = f"{prop.name}, up to step {steps}, where it is "
+            extent += "reached" if is_goal else "violated"
+            if later := len(run.schedule) - steps:
+                extent += f", without the {count_of(later, 'step')} after that"
+            lines += [extent, save_finding(verdict, self.folder, self._hosted)]
+        if not lines:
+            unreached = f" and does not reach {name}" if selected.sort is Sort.REACHABLE else ""
+            raise ExploreError(
+                f"not saved: this path violates no property{unreached}, so its trace would test "
+                "nothing; take more steps, or search from here"
+            )
+        return plain("\n".join(lines))
 
     def _property(self, name: str) -> Property:
         if name in self.properties:

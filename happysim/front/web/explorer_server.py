@@ -12,6 +12,7 @@ does.
 from __future__ import annotations
 
 import hmac
+import json
 import secrets  # noqa: TID251 - no run sees it
 import signal
 import socket
@@ -20,19 +21,22 @@ import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import uvicorn
 from starlette.applications import Starlette
-from starlette.requests import Request
-from starlette.responses import JSONResponse, PlainTextResponse, Response
+from starlette.requests import ClientDisconnect, Request
+from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
 
+from happysim.content.input_files import MIB, NESTING_MAX, is_too_deep
 from happysim.errors import HappysimError
 from happysim.front.options import UsageError
-from happysim.front.reporting.errors_as_text import error_as_text
-from happysim.front.web.explorer_model import ExplorerModel
+from happysim.front.reporting.errors_as_text import error_as_text, short_path
+from happysim.front.web.explorer_model import ExploreError, ExplorerModel
 from happysim.front.web.run_page import WEB
+from happysim.sandbox.loaded_sources import loaded_sources
 
 HOST = "127.0.0.1"
 _FILES = {
@@ -55,8 +59,12 @@ _HEADERS = {
     "Cross-Origin-Resource-Policy": "same-origin",
     "Cache-Control": "no-store",
 }
-# The maximum size of a request in bytes, which is enough for any path.
-_BODY_MAX = 1 << 20
+# A step takes about 80 bytes, so a request has room for a path of 200,000 steps.
+_BODY_MAX_BYTES = 16 * MIB
+
+
+class _TooLarge(ExploreError):
+    """A request is past the limit on its size or its nesting."""
 
 
 def serve(explored: ExplorerModel, port: int, announce: Callable[[str], object]) -> None:
@@ -109,9 +117,7 @@ class Guard:
                 "that `happysim explore` printed. To keep the path, append the rest of this URL, "
                 "from the first & on"
             )
-        length = headers.get("content-length", "")
-        is_short = length.isdecimal() and int(length) <= _BODY_MAX
-        return "" if is_short else "the path is too long"
+        return ""
 
 
 def application(explored: ExplorerModel, token: str) -> Starlette:
@@ -128,30 +134,74 @@ def application(explored: ExplorerModel, token: str) -> Starlette:
         if why := guard.rejection(request.headers):
             return _forbidden(why)
         try:
-            body = await request.json()
-            return JSONResponse(_ANSWERS[request.url.path](explored, body), headers=_HEADERS)
+            body = _parsed(await _body_of(request))
+            return _json(200, _ANSWERS[request.url.path](explored, body))
+        except _TooLarge as error:
+            return _json(413, {"error": str(error)})
         except HappysimError as error:
             said = error_as_text(error)
-        except (KeyError, TypeError, ValueError) as error:
+        except (ClientDisconnect, KeyError, OverflowError, TypeError, ValueError) as error:
             said = f"malformed request: {type(error).__name__}: {error}"
-        return JSONResponse({"error": said}, status_code=400, headers=_HEADERS)
+        return _json(400, {"error": said})
 
     files = [Route(path, file) for path in _FILES]
     return Starlette(routes=[*files, *(Route(path, answer, methods=["POST"]) for path in _ANSWERS)])
 
 
+async def _body_of(request: Request) -> bytes:
+    """Read the body of `request`. Raises `_TooLarge` as soon as it is known to pass the limit."""
+    too_large = f"the request is larger than {_BODY_MAX_BYTES // MIB} MiB; explore a shorter path"
+    if int(request.headers.get("content-length", "0")) > _BODY_MAX_BYTES:
+        raise _TooLarge(too_large)
+    body = bytearray()
+    async for chunk in request.stream():  # A chunked request does not announce its length.
+        body += chunk
+        if len(body) > _BODY_MAX_BYTES:
+            raise _TooLarge(too_large)
+    return bytes(body)
+
+
+def _parsed(body: bytes) -> Any:
+    """Return the JSON value in `body`. Raises `_TooLarge` if it is nested too deeply."""
+    too_deep = f"the request is nested more than {NESTING_MAX} levels deep; send it from the page"
+    try:
+        value = json.loads(body)
+    except RecursionError:
+        raise _TooLarge(too_deep) from None
+    if is_too_deep(value):
+        raise _TooLarge(too_deep)
+    return value
+
+
 def _look(explored: ExplorerModel, body: Any) -> Any:
     path = None if body["path"] is None else _path(body)
-    return explored.look(str(body["start"]), path, int(body["at"]))
+    shown = explored.look(str(body["start"]), path, int(body["at"]))
+    return {**shown, "outdated": _restart_advice()}
 
 
 def _find(explored: ExplorerModel, body: Any) -> Any:
+    if advice := _restart_advice():
+        raise ExploreError(f"not searched: {advice}")
     with _ended_by_ctrl_c():
         return explored.find(str(body["start"]), _path(body), str(body["property"]))
 
 
 def _keep(explored: ExplorerModel, body: Any) -> Any:
+    if advice := _restart_advice():
+        raise ExploreError(f"not saved: {advice}")
     return {"said": explored.keep(str(body["start"]), _path(body), str(body["property"]))}
+
+
+def _restart_advice() -> str:
+    """Return a line that asks for a restart if the user's code has been edited, or else ""."""
+    for source in loaded_sources().values():
+        path = Path(source.path)
+        if not path.is_file() or path.read_bytes() != source.text:
+            return (
+                f"{short_path(path)} has changed, but this page still runs the old code; "
+                "restart `happysim explore`"
+            )
+    return ""
 
 
 _ANSWERS = {"/look": _look, "/find": _find, "/keep": _keep}
@@ -162,6 +212,11 @@ def _path(body: Any) -> list[str]:
     if not isinstance(path, list) or not all(isinstance(each, str) for each in path):
         raise TypeError("`path` must be a list of strings, one for each step")
     return path
+
+
+def _json(status: int, value: Any) -> Response:
+    # As ASCII, because a text may have lone surrogates, which UTF-8 cannot encode.
+    return Response(json.dumps(value), status, _HEADERS, media_type="application/json")
 
 
 def _forbidden(why: str) -> Response:

@@ -51,10 +51,13 @@ function lassoText(count, { cycle, hot, stall }) {
   return `Cycle: ${steps} forever.`;
 }
 
+// Returns the number of the first step in the row that has the focus, or -1.
+const focusedStep = () => Number(document.activeElement?.dataset.step ?? -1);
+
 // Returns the row for the folded steps from `first` to `last`. A click opens them.
 function foldRow(first, last, summary) {
   const count = last - first + 1, text = `… ${count} step${count > 1 ? "s" : ""}${summary && `: ${summary}`}`;
-  const row = make("button", { class: "row fold", type: "button", title: text }, text);
+  const row = make("button", { class: "row fold", type: "button", title: text, "data-step": first }, text);
   row.addEventListener("click", () => {
     for (let number = first; number <= last; number++) opened.add(number);
     drawRun();
@@ -77,7 +80,8 @@ function listSteps() {
     // A brief caption has only a time if its step merely carries a packet.
     const text = step.event.endsWith(" ") ? step.event + step.choice : step.event;
     const event = make("span", { class: number ? "event" : "dim" }, text);
-    const row = make("div", { class: "row" }, make("span", { class: "number" }, number), event);
+    const row = make("div", { class: "row", role: "button", tabindex: 0, "data-step": number });
+    row.append(make("span", { class: "number" }, number), event);
     if (step.chose) row.append(make("span", { class: "chose" }, `  ${step.chose}`));
     if (step.notes) row.append(make("span", { class: "dim notes" }, `  ${step.notes}`));
     for (const text of [...step.details ?? [], ...report?.below[number] ?? []])
@@ -88,6 +92,11 @@ function listSteps() {
     else if (step.fault) row.classList.add("fault");
     if (number > run.steps.length - (lasso?.cycle ?? 0)) row.classList.add("repeats");
     row.addEventListener("click", () => choose(number));
+    row.addEventListener("keydown", (event) => {
+      if (event.key !== "Enter" && event.key !== " ") return;
+      event.preventDefault();
+      choose(number);
+    });
     return row;
   });
   fill(byId("steps"), new Set(rows));
@@ -97,7 +106,9 @@ function listSteps() {
 // Sets up one lane for each node, and returns the distance between two lanes.
 function placeLanes(columns) {
   const pane = byId("picture");
-  const needed = Math.ceil(Math.max(...columns.map((name) => name.length)) * LETTER * 1.1) + 6;
+  const ruler = new OffscreenCanvas(0, 0).getContext("2d");
+  ruler.font = `600 13px ${getComputedStyle(pane).fontFamily}`;
+  const needed = Math.ceil(Math.max(...columns.map((name) => ruler.measureText(name).width))) + 8;
   const room = (pane.clientWidth * 0.45 - GUTTER) / columns.length;
   const pitch = Math.floor(Math.max(NARROWEST, Math.min(Math.max(needed, 52), room)));
   fill(byId("names"), columns.map((name) => make("span", {}, name)));
@@ -126,11 +137,12 @@ function openRun(run, { lasso, report }, choose, fades = false) {
   byId("folding").lastChild.textContent = `Show all ${run.steps.length} steps`;
 }
 
-// Selects step `chosen`, opens it if it is folded, and scrolls to it.
+// Selects step `chosen`, opens it if it is folded, and scrolls to it. The focus of a row moves along.
 function selectStep(chosen) {
   opened.add(chosen);
   if (!view.rows || view.rows[chosen].matches(".fold")) drawRun();
   markStep(chosen);
+  if (focusedStep() >= 0) view.rows[chosen].focus({ preventScroll: true });
   const { run, rows } = view, covered = byId("names").offsetHeight;
   byId("jump").value = run.steps[chosen - 1]?.fault ? chosen : "";
   if (chosen === run.steps.length) byId("picture").scrollTop = byId("picture").scrollHeight;
@@ -152,10 +164,12 @@ function markStep(chosen) {
     line.classList.toggle("chosen", number === chosen || sent === chosen);
 }
 
-// Draws the steps that are not folded.
+// Draws the steps that are not folded. The focus stays on its step.
 function drawRun() {
   const { run, lasso } = view, picture = byId("run"), messages = [], last = run.steps.length;
+  const focused = focusedStep();
   const pitch = placeLanes(run.columns), rows = listSteps();
+  rows[focused]?.focus({ preventScroll: true });
   const tops = rows.map((row) => row.offsetTop), height = byId("steps").offsetHeight;
   const x = (column) => GUTTER + pitch * (column + 0.5);
   const y = (step) => tops[step] + ROW / 2;

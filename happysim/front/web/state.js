@@ -61,6 +61,7 @@ function tablesOf(group, fields, cellOf, width) {
   for (const node of fields.length ? group.nodes : []) {
     const cells = fields.map((field) => cellOf(node, field));
     const needed = pixels([node, ...cells.flatMap((cell) => [...cell.children].map((each) => each.textContent))]);
+    cells[0].style.minWidth = `${Math.min(needed, WIDEST * LETTER + PADDING)}px`;
     if (needed > left) parts.push([]), left = room;
     parts.at(-1).push({ node, cells });
     left -= needed;
@@ -91,7 +92,7 @@ function networkTable(run, world, before) {
   return make("table", { class: "network" }, make("tbody", {}, ...body));
 }
 
-// Shows the state after step `number`, first the fields that the `report`'s property reads or that changed.
+// Shows the state after step `number`, first what it changed, and then what the `report`'s property reads.
 function showState(run, number, report) {
   const step = run.steps[number - 1], parent = byId("world");
   // A handler that raises leaves no state behind.
@@ -103,21 +104,31 @@ function showState(run, number, report) {
   const [now, was] = [world, before].map((each) => valuesOf(run, each));
   const editsOf = (node, field) =>
     (step?.edits ?? []).filter((each) => each[0] === node && each[1] === field).map((each) => each[2]);
-  const cellOf = (node, field) => valueCell(now(node, field), was(node, field), editsOf(node, field));
-  const read = [...report?.fields ?? [], ...run.read], leading = [], others = [];
+  const changeOf = (node, field) => valueCell(now(node, field), was(node, field), editsOf(node, field));
+  const valueOf = (node, field) => valueCell(now(node, field), now(node, field), []);
+  const isChanged = (node, field) => now(node, field) !== was(node, field);
+  const read = [...report?.fields ?? [], ...run.read], width = parent.clientWidth;
+  const changes = [], leading = [], others = [];
   for (const group of groupsOf(run)) {
-    const changed = (field) => group.nodes.some((node) => now(node, field) !== was(node, field));
-    const rank = (field) => read.includes(field) ? 0 : changed(field) ? 1 : group.fields.get(field) ? 2 : 3;
-    const fields = [...group.fields.keys()].sort((one, other) => rank(one) - rank(other))
-      .filter((field) => changed(field) || group.nodes.some((node) => now(node, field) !== undefined));
-    leading.push(...tablesOf(group, fields.filter((each) => rank(each) < 2), cellOf, parent.clientWidth));
-    others.push(...tablesOf(group, fields.filter((each) => rank(each) >= 2), cellOf, parent.clientWidth));
+    const all = [...group.fields.keys()];
+    // Each node has a table of its own, so that no other node's value takes room from a change.
+    for (const node of group.nodes) {
+      const changed = all.filter((field) => isChanged(node, field));
+      changes.push(...tablesOf({ ...group, nodes: [node] }, changed, changeOf, width));
+    }
+    const isLeft = (field) => group.nodes.some((node) => now(node, field) !== undefined && !isChanged(node, field));
+    const varying = all.filter((field) => isLeft(field) && group.fields.get(field));
+    const constant = all.filter((field) => isLeft(field) && !group.fields.get(field));
+    const fields = [...varying, ...constant];
+    leading.push(...tablesOf(group, fields.filter((field) => read.includes(field)), valueOf, width));
+    others.push(...tablesOf(group, fields.filter((field) => !read.includes(field)), valueOf, width));
   }
   const section = (title, tables) => tables.length ? [make("h3", {}, title), ...tables] : [];
   fill(parent, [
-    ...section(read.length ? "Read by the property, or changed" : "Changed", leading),
+    ...section("Changed", changes),
+    ...section("Read by the property", leading),
     ...section("Network and faults", [networkTable(run, world, before)]),
-    ...section(leading.length ? "Other fields" : "Fields", others),
+    ...section(changes.length + leading.length ? "Other fields" : "Fields", others),
   ]);
 }
 

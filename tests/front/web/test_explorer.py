@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +18,7 @@ from happysim import (
     World,
     action,
     always,
+    bounded,
     duplicating,
     eventually,
     message,
@@ -31,7 +33,10 @@ from happysim.front.web.explorer_model import ExploreError, ExplorerModel, Subje
 from happysim.spec.scenario import scenario_of
 from happysim.specifications import refines
 from happysim.trace.file.storage import read
+from happysim.trace.replay import replay
 from tests.support.project import Project
+
+ROOT = Path(__file__).parents[3]
 
 
 @message
@@ -199,10 +204,77 @@ def test_a_violation_is_searched_from_the_shown_state(explored: ExplorerModel) -
     assert said.startswith("is_six, from this state: Unknown (a handler raised")
 
 
-def test_a_path_is_saved_as_a_trace(explored: ExplorerModel, tmp_path: Path) -> None:
-    assert "replay: happysim replay" in explored.keep("", [FOUR], "is_never_three")
-    (path,) = tmp_path.glob("*/*.trace")
-    assert read(path).schedule == (FOUR,)
+def saved_in(folder: Path) -> dict[str, tuple[str, ...]]:
+    """Return the steps of each trace in `folder`, by its property. Each must replay as recorded."""
+    traces = [read(path) for path in folder.glob("*/*.trace")]
+    for trace in traces:
+        replayed = replay(trace, ROOT)
+        assert (replayed.broken, replayed.as_recorded) == (True, True)
+    return {trace.prop.partition(":")[2]: trace.schedule for trace in traces}
+
+
+def test_each_violation_is_saved_up_to_its_step(explored: ExplorerModel, tmp_path: Path) -> None:
+    said = explored.keep("", [ONE, TWO, FOUR], "is_six")
+    assert said.count("replay: happysim replay") == 2
+    expected = {"is_never_three": (ONE, TWO), "no_handler_raises": (ONE, TWO, FOUR)}
+    assert saved_in(tmp_path) == expected
+
+
+def test_a_witness_is_saved_if_its_goal_is_selected(
+    explored: ExplorerModel, tmp_path: Path
+) -> None:
+    with pytest.raises(ExploreError, match="not saved: this path violates no property, so"):
+        explored.keep("", [TWO, FOUR], "is_never_three")
+    with pytest.raises(ExploreError, match="violates no property and does not reach is_six"):
+        explored.keep("", [TWO], "is_six")
+    assert saved_in(tmp_path) == {}
+    explored.keep("", [TWO, FOUR], "is_six")
+    assert saved_in(tmp_path) == {"is_six": (TWO, FOUR)}
+
+
+def test_a_lasso_is_saved_with_its_cycle(tmp_path: Path) -> None:
+    explored = ExplorerModel(Subject(gets_to_three.scenario, [gets_to_three]), tmp_path, seconds=5)
+    explored.keep("", ["act b go"] * 3, "gets_to_three")
+    assert saved_in(tmp_path) == {"gets_to_three": ("act b go",) * 3}
+
+
+@bounded(assuming=lambda world: world["sum"].total != 1)
+def adding_two_first() -> World:
+    return adding()
+
+
+@always(adding_two_first)
+def is_never_three_if_assumed(world: World) -> bool:
+    return bool(world["sum"].total != 3)
+
+
+def test_a_violation_that_the_scenario_rules_out_is_not_saved(tmp_path: Path) -> None:
+    prop = is_never_three_if_assumed
+    explored = ExplorerModel(Subject(prop.scenario, [prop]), tmp_path, seconds=5)
+    assert "not saved: step 1 is ruled out by `assuming`" in explored.keep(
+        "", [ONE, TWO], prop.name
+    )
+    assert saved_in(tmp_path) == {}
+    explored.keep("", [TWO, ONE], prop.name)
+    assert [*saved_in(tmp_path).values()] == [(TWO, ONE)]
+
+
+@always(adding)
+def divides(world: World) -> bool:
+    return 1 / (world["sum"].total - 1) != 0
+
+
+def test_an_error_in_a_property_is_saved_as_its_violation(tmp_path: Path) -> None:
+    explored = ExplorerModel(Subject(divides.scenario, [divides]), tmp_path, seconds=5)
+    explored.keep("", [ONE, TWO], "divides")
+    assert saved_in(tmp_path) == {"divides": (ONE,)}
+
+
+def test_a_property_that_no_replay_could_find_is_not_saved(tmp_path: Path) -> None:
+    prop = always(lambda: adding())(lambda world: world["sum"].total != 1)  # noqa: PLW0108
+    explored = ExplorerModel(Subject(prop.scenario, [prop]), tmp_path, seconds=5)
+    assert "not saved: a replay could not find" in explored.keep("", [ONE], prop.name)
+    assert saved_in(tmp_path) == {}
 
 
 def test_only_choices_of_the_scenario_can_be_taken(explored: ExplorerModel) -> None:
@@ -231,8 +303,26 @@ def test_a_target_is_a_property_or_a_scenario_with_all_its_properties(
     ]
     with pytest.raises(UsageError, match="it has two_clients, tokens_reach_the_store_in_order, "):
         names(f"{file}::Store")
-    with pytest.raises(UsageError, match="name a property or a scenario in this file"):
-        names(file)
+    assert names(file) == names(f"{file}::two_clients")
+
+
+def test_a_file_without_properties_opens_on_its_scenario(project: Project) -> None:
+    project.count("plain.py")
+    with project.imported("plain.py") as module:
+        assert subject_of("plain.py", project.root).scenario.function is module.counting
+
+
+def test_a_file_with_several_scenarios_lists_them_and_one_with_none_says_so(
+    project: Project,
+) -> None:
+    project.count("two.py", "def pair():\n    return World.of(Counter('a'), Counter('b'))\n")
+    said = project.run("explore", "two.py")
+    assert (said.code, "two.py::NAME; it has counting, pair" in " ".join(said.err.split())) == (
+        2,
+        True,
+    )
+    project.write("none.py", "")
+    assert "the file has no scenario" in project.run("explore", "none.py").err
 
 
 def test_a_trace_is_shown_from_its_end(lock: Project) -> None:
@@ -266,14 +356,21 @@ OURS = {
 def ask(
     explored: ExplorerModel, path: str, body: Any = None, **changed: str | None
 ) -> tuple[int, str]:
-    """Return the server's response to a request with the page's headers, except those `changed`."""
+    """Return the server's response to a request with the page's headers, except those `changed`.
+
+    `body` is a JSON value, its bytes, or an iterator over the chunks of a body of unknown length.
+    """
     pytest.importorskip("starlette", reason="the explorer needs starlette")
     pytest.importorskip("uvicorn", reason="the explorer needs uvicorn")
     from happysim.front.web.explorer_server import application  # noqa: PLC0415 - optional
 
-    sent = b"" if body is None else json.dumps(body).encode()
+    if isinstance(body, Iterator):
+        chunks, length = body, None
+    else:
+        sent = body if isinstance(body, bytes) else json.dumps(body).encode()
+        chunks, length = iter([sent]), str(len(sent))
     named = {key.replace("_", "-"): value for key, value in changed.items()}
-    headers = {**OURS, "content-length": str(len(sent)), **named}
+    headers = {**OURS, "content-length": length, **named}
     scope = {
         "type": "http",
         "method": "GET" if body is None else "POST",
@@ -284,7 +381,8 @@ def ask(
     answers: list[dict[str, Any]] = []
 
     async def receive() -> dict[str, Any]:
-        return {"type": "http.request", "body": sent}
+        chunk = next(chunks, b"")
+        return {"type": "http.request", "body": chunk, "more_body": bool(chunk)}
 
     async def send(answer: Any) -> None:
         answers.append(answer)
@@ -310,7 +408,6 @@ def test_our_own_page_is_answered(explored: ExplorerModel) -> None:
         ({"origin": None}, "own page"),
         ({"x_happysim_token": "wrong"}, "open the address"),
         ({"x_happysim_token": None}, "open the address"),
-        ({"content_length": "9999999"}, "too long"),
     ],
 )
 def test_a_request_from_another_page_is_rejected(
@@ -325,10 +422,33 @@ def test_a_foreign_host_name_does_not_even_get_the_page(explored: ExplorerModel)
     assert ask(explored, "/", host="example.org:8000")[0] == 403
 
 
-@pytest.mark.parametrize("body", [[], {"start": "", "path": "x", "at": 0}, {"path": []}])
+@pytest.mark.parametrize(
+    "body", [[], {**LOOK, "path": "x"}, {"path": []}, {**LOOK, "at": float("inf")}, b"{", b"\xff"]
+)
 def test_a_malformed_request_gets_an_error(explored: ExplorerModel, body: Any) -> None:
     status, said = ask(explored, "/look", body)
     assert (status, "malformed request" in said) == (400, True)
+
+
+def test_a_step_that_is_not_text_gets_an_error(explored: ExplorerModel) -> None:
+    assert ask(explored, "/look", {**LOOK, "path": ["act \ud800 go"]})[0] == 400
+
+
+def test_a_request_may_have_16_mib_and_the_rest_of_a_larger_one_is_not_read(
+    explored: ExplorerModel,
+) -> None:
+    assert ask(explored, "/look", json.dumps(LOOK).encode().ljust(16 << 20))[0] == 200
+    for length, unread in (None, 160 - 17), (str(160 << 20), 160):
+        chunks = iter([b" " * (1 << 20)] * 160)
+        status, said = ask(explored, "/look", chunks, content_length=length)
+        assert (status, "larger than 16 MiB" in said, len([*chunks])) == (413, True, unread)
+
+
+@pytest.mark.parametrize(("levels", "status"), [(100, 200), (101, 413), (1_000_000, 413)])
+def test_a_request_may_have_100_levels(explored: ExplorerModel, levels: int, status: int) -> None:
+    inner = "[" * (levels - 1) + "]" * (levels - 1)
+    answer = ask(explored, "/look", f'{{"start": "", "path": [], "at": 0, "x": {inner}}}'.encode())
+    assert (answer[0], "more than 100 levels deep" in answer[1]) == (status, status == 413)
 
 
 def test_a_refinement_is_searched_from_a_state_that_is_not_initial(tmp_path: Path) -> None:
