@@ -9,6 +9,7 @@ own help, as in `help(happysim.World.of)`.
 
 import sys
 
+from happysim import _command_start  # noqa: F401 - first, because the other imports take time
 from happysim._alias import AliasModules
 from happysim._lazy import MissingModules, PublicNames
 from happysim.sandbox.other_tools import RealImports

@@ -31,6 +31,7 @@ def test_the_pytest_plugin_imports_almost_nothing() -> None:
     assert {name for name in loaded if name.startswith("happysim")} == {
         "happysim",
         "happysim._alias",
+        "happysim._command_start",
         "happysim._lazy",
         "happysim.content",
         "happysim.content.garbage_collection",

@@ -11,16 +11,17 @@ import faulthandler
 import gc
 import glob
 import io
-import os
 import sys
 from collections.abc import Collection, Sequence
 from typing import Any, NoReturn
 
+from happysim._command_start import interruptible
 from happysim._lazy import imported
 from happysim.front.discovery.import_path import SettingsError, add_pythonpath
 from happysim.front.options import BAD_INPUT, EXIT_CODES
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import Document, reserved_stdout
+from happysim.front.reporting.output_errors import WatchedOutput, replace_closed_stderr
 from happysim.front.reporting.plain_console import PlainConsole
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.wrong_commands import with_help_as_option, wrong_arguments, wrong_command
@@ -55,10 +56,40 @@ _COMMANDS = {
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command in `arguments`, by default that of this process. Return the exit code."""
-    code = _main(arguments)
+    replace_closed_stderr()
+    stderr = WatchedOutput(sys.stderr)
+    if sys.stdout is None:
+        return _cannot_write("it is closed")
+    stdout = WatchedOutput(sys.stdout)
+    try:
+        code = _after_flushing(_main(arguments), stdout, stderr)
+    except SystemExit:  # argparse has printed the help, the version or an error.
+        if _after_flushing(0, stdout, stderr):
+            return BAD_INPUT
+        raise
+    finally:
+        if arguments is not None:
+            stdout.release()
+            stderr.release()
     if code and arguments is None:
         exits.guard_until_exit()
     return code
+
+
+def _after_flushing(code: int, stdout: WatchedOutput, stderr: WatchedOutput) -> int:
+    """Return the exit code of a command that has returned `code`. It is not 0 if output is lost."""
+    stdout.flush()
+    if stdout.error is not None:
+        code = _cannot_write(stdout.error.strerror)
+    stderr.flush()
+    if stderr.error is not None:
+        return code or BAD_INPUT
+    return code
+
+
+def _cannot_write(reason: str | None) -> int:
+    print(f"happysim: cannot write to stdout: {reason}", file=sys.stderr)
+    return BAD_INPUT
 
 
 def _expanded(word: str) -> list[str]:
@@ -98,15 +129,12 @@ def _main(arguments: Sequence[str] | None) -> int:
     if not (is_json or getattr(options, "exports", False)):
         return _run(options, document)
     # A command whose output another program reads writes it to `options.stdout`.
-    try:
-        with reserved_stdout(restore=arguments is not None) as options.stdout:
-            code = _run(options, document)
-            if is_json:
-                print(document.text(code, _VERSION), file=options.stdout)
-    except OSError as error:
-        print(f"happysim: cannot write to stdout: {error.strerror}", file=sys.stderr)
-        return BAD_INPUT
-    return code
+    with reserved_stdout(restore=arguments is not None) as options.stdout:
+        output = WatchedOutput(options.stdout)
+        code = _run(options, document)
+        if is_json:
+            print(document.text(code, _VERSION), file=options.stdout)
+    return code if output.error is None else _cannot_write(output.error.strerror)
 
 
 class _BadUsage(SystemExit):
@@ -145,12 +173,12 @@ def _run(options: argparse.Namespace, document: Document) -> int:
     if isinstance(sys.stdout, io.TextIOWrapper):
         # Escape characters that the terminal cannot encode, instead of raising an error.
         sys.stdout.reconfigure(errors="backslashreplace")
-    console = _Console(highlight=False)
+    console = PlainConsole(highlight=False)
     if not console.is_terminal:
-        console = _Console(highlight=False, width=_WIDTH_OF_FILES)
+        console = PlainConsole(highlight=False, width=_WIDTH_OF_FILES)
     log_clocks()  # A module may read a clock before it imports the emulation of programs.
     try:
-        with sigterm_as_ctrl_c(), exits.guarding():
+        with interruptible(), sigterm_as_ctrl_c(), exits.guarding():
             _add_pythonpath(options)
             code: int = options.run(options, console)
     except KeyboardInterrupt:
@@ -159,9 +187,6 @@ def _run(options: argparse.Namespace, document: Document) -> int:
         why = "quit in the debugger"
     except MemoryError:
         why = "out of memory"
-    except BrokenPipeError:
-        console.on_broken_pipe()
-        return BAD_INPUT
     except BaseException as error:  # The code under test must not set the exit code.
         print(f"happysim: {error_as_text(error)}", file=sys.stderr)
         document.error(error)
@@ -181,15 +206,6 @@ def _add_pythonpath(options: argparse.Namespace) -> None:
     except SettingsError as error:
         # The command may not need the setting.
         print(f"happysim: warning: {error}", file=sys.stderr)
-
-
-class _Console(PlainConsole):
-    """A console that stops printing if its reader closes the pipe (`| head`)."""
-
-    def on_broken_pipe(self) -> None:
-        """Discard further output. The command keeps its exit code."""
-        self.quiet = True
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def parser(names: Collection[str] = _COMMANDS, for_help: bool = True) -> argparse.ArgumentParser:

@@ -24,6 +24,7 @@ WORLDS = ("worlds", "step", "model", *BASE)
 ARROWS = {
     "kernel": {"kernel"},
     "errors": set(),
+    "_command_start": set(),
     "_alias": set(),
     "_lazy": {"content", "sandbox"},
     "_wrong_imports": {"content"},
@@ -87,6 +88,7 @@ ARROWS = {
         *WORLDS,
         "kernel",
         "_lazy",
+        "_command_start",
     },
 }
 # Inside these layers, each module or sub-package imports only those in earlier rows. A module that

@@ -10,7 +10,7 @@ import argparse
 import os
 import sys
 from collections.abc import Iterable, Iterator, Mapping
-from contextlib import contextmanager, redirect_stdout, suppress
+from contextlib import contextmanager, redirect_stdout
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal, TextIO
@@ -223,8 +223,7 @@ def reserved_stdout(restore: bool) -> Iterator[TextIO]:
     original.flush()
     saved = os.dup(_STDOUT)
     os.dup2(_STDERR, _STDOUT)
-    # A reader may leave early (`| head`), which does not change the exit code.
-    with suppress(BrokenPipeError), os.fdopen(saved, "w", encoding="utf-8", newline="\n") as stream:
+    with os.fdopen(saved, "w", encoding="utf-8", newline="\n") as stream:
         try:
             with redirect_stdout(sys.stderr):
                 yield stream
