@@ -76,8 +76,9 @@ def check_log(
         memory_mib: The limit on memory.
 
     Raises:
-        LogError: If a log cannot be read or mapped, no line is an event, most events of a file are
-            damaged, or the check ends at a name that no step of the model can have.
+        LogError: If a log cannot be read or mapped, is past a limit (`happysim guide
+            input-limits`), no line is an event, most events of a file are damaged, or the check
+            ends at a name that no step of the model can have.
     """
     if isinstance(model, Property):
         model = log_mapping(model.scenario, properties=[model])
@@ -110,6 +111,7 @@ def check_log(
         return _failed(found, free, known, scenario)
 
     verdict = decide_in_order(files, mapping, decide)
+    _withhold_pass_if_damaged(verdict, files)
     unread = ", ".join(log.name for log in files if log.is_text and not log.mapped)
     if verdict.holds and unread:
         verdict = LogVerdict("unknown", f"{unread} has no JSON; leave it out, or {_TEXT}", scenario)
@@ -145,6 +147,16 @@ def _require_events(files: list[Log], mapping: LogMapping) -> None:
         if unmapped and mapping.function is not own_format:
             why = f"no line is an event, as the mapping returned none; check it, or {one_line}"
         raise LogError(f"{', '.join(log.name for log in files) or 'no file'}: {why}")
+
+
+def _withhold_pass_if_damaged(verdict: LogVerdict, files: list[Log]) -> None:
+    for log in files:
+        if verdict.holds and log.damaged_lines:
+            verdict.kind = "unknown"
+            verdict.reason = (
+                f"line {min(log.damaged_lines)} of {log.name} is damaged, and may hide a "
+                "violation; repair or remove it"
+            )
 
 
 def _note_skipped_lines(verdict: LogVerdict, files: list[Log]) -> None:

@@ -20,8 +20,13 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
+from itertools import pairwise
 from typing import Any, NamedTuple
 
+from happysim.content.input_files import MIB
+from happysim.histories.recording import TooLarge
+
+LINE_MAX = 16 * MIB  # characters
 _TIME = r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)"
 _FRACTION = re.compile(r"\.(\d+)")
 # Without a container's name, only the nanoseconds distinguish a runtime's time from a logger's.
@@ -52,7 +57,6 @@ _RECORD_KEYS = frozenset({"log", "stream", "time", "attrs"})
 # `docker logs --timestamps` repeats the time before each piece of a long line.
 _PIECE_BYTES = 16 * 1024
 _REPEATED_TIME = re.compile(f"{_TIME} ".encode())
-_STRAY_BYTE = re.compile("[\udc80-\udcff]")
 
 
 class Writer(NamedTuple):
@@ -91,11 +95,14 @@ def written_lines(
     """Return the lines that the processes wrote, given the `texts` of the lines of a file.
 
     If `unwraps` is false, the records of the json-file driver stay as they are. `grepped` is the
-    result of `grepped_files`.
+    result of `grepped_files`. Raises `TooLarge` if the pieces of a line exceed `LINE_MAX`.
     """
     lines: list[Line] = []
     # The index in `lines` of each writer's unfinished line.
     unfinished: dict[Writer, int] = {}
+    # By its index: the pieces of each line that a runtime has split, and their total length.
+    pieces: dict[int, list[str]] = {}
+    lengths: dict[int, int] = {}
     heading = ""
     for number, marked in enumerate(texts, 1):
         # Files that were concatenated may each begin with a byte order mark.
@@ -112,10 +119,21 @@ def written_lines(
             index = len(lines)
             lines.append(line)
         else:
-            lines[index] = _continued(lines[index], content)
+            first = lines[index]
+            pieces.setdefault(index, [first.text]).append(content)
+            lengths[index] = lengths.get(index, len(first.text)) + len(content)
+            check_length(first.number, lengths[index])
         if is_partial:
             unfinished[line.writer] = index
+    for index, parts in pieces.items():
+        lines[index] = _joined(lines[index], parts)
     return lines
+
+
+def check_length(number: int, length: int) -> None:
+    """Raise `TooLarge` if the line with this `number` and `length` is past the limit."""
+    if length > LINE_MAX:
+        raise TooLarge.at(number, f"it has more than {LINE_MAX:,} characters, which is the limit")
 
 
 def grepped_files(texts: Iterable[str]) -> list[str]:
@@ -257,17 +275,13 @@ def _nanoseconds(time: str) -> int | None:
     return int(seconds) * 10**9 + int(digits.ljust(9, "0"))
 
 
-def _continued(line: Line, content: str) -> Line:
-    """Return `line` with `content` appended. Runtimes split lines also inside a character."""
-    text, seam = line.text + content, line.text[-1:] + content[:1]
-    if _STRAY_BYTE.search(seam):
+def _joined(line: Line, pieces: list[str]) -> Line:
+    """Return `line` with the text of its `pieces`. Runtimes split lines also inside a character."""
+    text = "".join(pieces)
+    with suppress(UnicodeEncodeError):  # A JSON record may have any surrogate, and not only bytes.
         text = text.encode(errors="surrogateescape").decode(errors="surrogateescape")
-    elif not any(map(str.isascii, seam)):
-        # A file whose only other characters are ASCII was taken for one in a code page.
-        for code_page in ("cp1252", "latin-1"):
-            with suppress(UnicodeError):
-                return line._replace(text=text.encode(code_page).decode())
-    return line._replace(text=text, is_garbled=line.is_garbled or seam == "\ufffd\ufffd")
+    is_garbled = any(one[-1:] + other[:1] == "\ufffd\ufffd" for one, other in pairwise(pieces))
+    return line._replace(text=text, is_garbled=is_garbled)
 
 
 def _without_repeated_times(content: str) -> str:

@@ -10,10 +10,11 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
 from typing import Any, NamedTuple
 
 from happysim.conformance.containers import Line, Writer
+from happysim.content.input_files import NESTING_MAX, is_too_deep, too_deep_text
+from happysim.histories.recording import TooLarge
 
 _DECODER = json.JSONDecoder()
 _START = re.compile(r'\{\s*"|\{\}$')
@@ -24,6 +25,12 @@ _KEY = re.compile(r"""["']([\w.@-]+)\\?["']\s*:""")
 # Python names a thread `Thread-1 (target)`, and some functions `<lambda>` or `<module>`.
 _WORD = re.compile(r"Thread-\d+ \(\S+\)|<(lambda|module)>|[\w./+-]+")
 _FRAME = re.compile(r'File ".*", line \d')
+# The end of an object's last value.
+_END = re.compile(r'[\w"\]]\}+$')
+# Control characters that no terminal output has. A crash leaves zero bytes in place of lines.
+_BINARY = re.compile(r"[\x00-\x06\x10-\x1a]")
+# What a byte that is not valid UTF-8 was decoded to.
+_STRAY_BYTE = re.compile("[\udc80-\udcff]")
 # A shape is common if it occurs at least this fraction as often as the most frequent one.
 _COMMON = 0.25
 
@@ -45,6 +52,13 @@ class Part(NamedTuple):
     def shape(self) -> str:
         """The words and the punctuation before the first brace: `w:w:` for `INFO:root:`."""
         return "".join(_WORD.sub("w", _BRACE.split(self.text, maxsplit=1)[0]).split())
+
+    @property
+    def has_damaged_bytes(self) -> bool:
+        """Whether its object has invalid UTF-8, or other text in its line is binary data."""
+        if self.value is not None and _STRAY_BYTE.search(self.line, len(self.text)):
+            return True
+        return bool(_BINARY.search(self.text))
 
 
 class Layout:
@@ -76,16 +90,25 @@ class Layout:
         if part.is_in_traceback:  # Its source may have any key, but a torn one ends in an event.
             return part.line.endswith("}") and not self._shared_keys.isdisjoint(part.value or ())
         keys, lacks_start = _KEY.findall(part.text), part.text.count("}") > part.text.count("{")
-        return not self._keys.isdisjoint(part.value or keys) or (bool(keys) and lacks_start)
+        if lacks_start and (keys or _END.search(part.text)):
+            return True
+        return not self._keys.isdisjoint(part.value or keys)
+
+    def is_start_of_prefix(self, part: Part) -> bool:
+        """Return whether `part` is text that the usual prefix may begin with."""
+        return part.value is None and self._shape.startswith(part.shape)
 
 
 def parts_of(lines: Iterable[Line]) -> Iterator[Part]:
-    """Yield the objects in `lines`, and the text that is more than a prefix or a suffix."""
+    """Yield the objects in `lines`, and the text that is more than a prefix or a suffix.
+
+    Raises `TooLarge` if an object is nested too deeply.
+    """
     in_traceback: dict[Writer, bool] = {}
     for written in lines:
         line = written.text.rstrip()
         is_in_traceback = in_traceback.get(written.writer, False)
-        for value, text in _split(line):
+        for value, text in _split(line, written.number):
             yield Part(written.number, value, line, text, is_in_traceback, written)
         # A frame is followed by indented source, and the last one by the exception.
         is_indented = "    " in line.rpartition("| ")[2]
@@ -93,18 +116,28 @@ def parts_of(lines: Iterable[Line]) -> Iterator[Part]:
         in_traceback[written.writer] = is_frame or (is_in_traceback and is_indented)
 
 
-def _split(line: str) -> Iterator[tuple[Any, str]]:
+def _split(line: str, number: int) -> Iterator[tuple[Any, str]]:
     done = 0
-    for start in (each.start() for each in _START.finditer(line)):
-        with suppress(ValueError, RecursionError):
-            if start >= done:
-                value, end = _DECODER.raw_decode(line, start)
-                if _TORN.search(prefix := line[done:start]):
-                    # An object that does not end the line is nested in the torn one.
-                    if end < len(line):
-                        continue
-                    yield None, prefix
-                yield value, prefix
-                done = end
-    if line[done:] and (not done or _TORN.search(line, done)):
-        yield None, line[done:]
+    for match in _START.finditer(line):
+        start = match.start()
+        if start < done:
+            continue
+        try:
+            value, end = _DECODER.raw_decode(line, start)
+        except ValueError:
+            continue
+        except RecursionError:
+            raise TooLarge.at(number, too_deep_text()) from None
+        brackets = line.count("[", start, end) + line.count("{", start, end)
+        if brackets > NESTING_MAX and is_too_deep(value):
+            raise TooLarge.at(number, too_deep_text())
+        if _TORN.search(line, done, start):
+            # An object that does not end the line is nested in the torn one.
+            if end < len(line):
+                continue
+            yield None, line[done:start]
+        yield value, line[done:start]
+        done = end
+    rest = line[done:]
+    if rest and (not done or _TORN.search(rest) or _BINARY.search(rest)):
+        yield None, rest

@@ -8,11 +8,19 @@ from dataclasses import KW_ONLY, dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal, get_args
 
-from happysim.conformance.containers import Writer, grepped_files, reads_records, written_lines
+from happysim.conformance.containers import (
+    Writer,
+    check_length,
+    grepped_files,
+    reads_records,
+    written_lines,
+)
 from happysim.conformance.lines import Layout, Part, parts_of
+from happysim.content.input_files import is_too_deep, too_deep_text
 from happysim.errors import HappysimError
-from happysim.histories.formats.encoding import lines_of, text_of
+from happysim.histories.formats.encoding import lines_of, text_of, without_colors
 from happysim.histories.formats.source import load
+from happysim.histories.recording import FileError
 from happysim.model.choice import Choice
 from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.linearizability.limits import LimitReached, Limits
@@ -147,6 +155,8 @@ class Entry:
         for each in event.arguments, event.before, event.state, event.during, *(event.sent or ()):
             if not isinstance(each, Mapping):
                 raise LogError(f"expected an object with named values, not {each!r:.60}")
+            if is_too_deep(each):  # The mapping may have parsed it from a string.
+                raise LogError(too_deep_text())
         self.file, self.line, self.place = file, part.number, f"{file}, line {part.number}"
         self.written = part.line or part.value
         self.writer, self.time = part.written.writer, part.written.time
@@ -173,6 +183,7 @@ class Log:
         warnings: For each line that may have been misread, by its number, what is wrong with it.
         doubts: Those of the numbers at which the mapping does not allow for a lost line, each with
             the writer of the line.
+        damaged_lines: Those of the numbers whose line is damaged. It may have been a violation.
         damaged: The number of skipped lines that look like events.
         is_text: True if there are lines, but none has a JSON object.
     """
@@ -181,6 +192,7 @@ class Log:
         self.source, self.name = source, str(source) if _is_file(source) else name
         self.entries, self.unmapped, self.doubts = list[Entry](), list[int](), dict[int, Writer]()
         self.warnings, self.is_text = dict[int, str](), False
+        self.damaged_lines = set[int]()
         self.mapped = self.damaged = self._line = self._cut = 0
 
     def read(self, mapping: LogMapping, known: Sequence[str], limits: Limits) -> None:
@@ -205,6 +217,9 @@ class Log:
                     self.unmapped.append(part.number)
         except LimitReached:
             raise
+        except FileError as error:
+            separator = ": " if error.line is None else ", "
+            raise LogError(f"{self.name}{separator}{error}") from None
         except exception_or_panic() as error:
             why = error if isinstance(error, HappysimError) else f"the mapping raised {error!r}"
             place = f", line {self._line}" if self._line else ""
@@ -254,7 +269,10 @@ class Log:
     def _parts(self, mapping: LogMapping, limits: Limits) -> list[Part]:
         source: Any = self.source
         if _is_file(source):
-            text = text_of(load(Path(source), limits))[0]
+            # A runtime may split a line inside a character, so stray bytes are kept.
+            text = without_colors(text_of(load(Path(source), limits), "surrogateescape"))
+            for number, line in enumerate(limits.each(lines_of(text)), 1):
+                check_length(number, len(line))
             self._cut = text.count("\n") + 1
             texts = limits.each(lines_of(text))
             unwraps = not reads_records(mapping.function, texts, mapping.text_key or "")
@@ -265,6 +283,8 @@ class Log:
         for self._line, value, *_ in parts:
             if not isinstance(value, dict):
                 raise LogError(f"expected a dict, not {value!r:.60}; for text, give its file")
+            if is_too_deep(value):
+                raise LogError(too_deep_text())
         return parts
 
     def _entries(
@@ -283,15 +303,23 @@ class Log:
                 if not (is_guess or (part.value and layout.is_alone(part))):
                     raise
                 is_read = not is_guess
-        if entries and is_guess:
-            self._warn(part, "has an unusual prefix, but was read as an event")
+        if part.has_damaged_bytes:
+            self._warn_of_damage(part, "has bytes that are not UTF-8 text")
         elif entries and part.written.is_garbled:
-            self._warn(part, "has lost a character where Docker split it")
-        elif not entries and not is_read and layout.resembles_event(part):
-            self.damaged += part.number not in self.warnings
-            why = "is cut off" if part.number == self._cut else "looks like a damaged event"
-            self._warn(part, f"{why}, and was not checked")
+            self._warn_of_damage(part, "has lost a character where Docker split it")
+        elif entries and is_guess:
+            self._warn(part, "has an unusual prefix, but was read as an event")
+        elif not entries and not is_read:
+            is_cut = part.number == self._cut
+            if layout.resembles_event(part) or (is_cut and layout.is_start_of_prefix(part)):
+                self.damaged += part.number not in self.warnings
+                why = "is cut off" if is_cut else "looks like a damaged event"
+                self._warn_of_damage(part, f"{why}, and was not checked")
         return entries
+
+    def _warn_of_damage(self, part: Part, problem: str) -> None:
+        self.damaged_lines.add(part.number)
+        self._warn(part, problem)
 
     def _warn(self, part: Part, problem: str) -> None:
         if part.number not in self.warnings:

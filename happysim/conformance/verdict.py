@@ -25,7 +25,7 @@ class LogVerdict:
 
     Attributes:
         kind: `holds` if a run of the model explains the log and violates no property, `broken` if
-            there is no such run, and `unknown` if a limit kept that from being decided. The
+            there is no such run, and `unknown` if a limit or a damaged line leaves that open. The
             attributes with these three names test it.
         reason: One sentence that says why.
         events: The number of lines that were mapped to events.

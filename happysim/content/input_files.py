@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import re
 from collections.abc import Iterator
+from importlib import import_module
 from io import BufferedIOBase
 from pathlib import Path
 from typing import Any
@@ -13,8 +14,6 @@ MIB = 1 << 20
 FILE_MAX = 1024 * MIB  # bytes of a history, a log or a trace, after decompression
 SETTINGS_MAX = 4 * MIB  # bytes of a file with settings
 NESTING_MAX = 100  # levels; comparing and printing values is recursive
-# What `decoded` makes of a byte that is not valid UTF-8, with `errors="surrogateescape"`.
-STRAY_BYTE = re.compile("[\udc80-\udcff]")
 
 _CONTAINERS = (dict, list, tuple)
 _TOML_KEY = r"""[ \t]*+(?:[\w-]++|"(?:[^"\\\n]|\\.)*+"|'[^'\n]*+')[ \t]*+"""
@@ -74,6 +73,8 @@ def decoded(data: bytes, errors: str = "strict") -> str:
         encoding = "utf-32"
     elif data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         encoding = "utf-16"
+    elif data[:2].count(0) == 1:
+        raise BadInput("it is binary, or UTF-16 without a byte order mark; save the file as UTF-8")
     else:
         encoding = "utf-8-sig"
     try:
@@ -88,13 +89,13 @@ def decoded(data: bytes, errors: str = "strict") -> str:
 
 def parse_toml(text: str) -> dict[str, Any]:
     """Parse the TOML `text`. Raises `PastLimit`, or another `ValueError` if it is not valid."""
-    import tomllib  # noqa: PLC0415 - slow to import, and seldom needed
+    tomllib = import_module("tomllib")  # It is slow to import, and seldom needed.
 
     # The parser takes quadratic time and memory for a key such as `a.b.c`.
     if re.search(rf"(?:\.{_TOML_KEY}){{{NESTING_MAX}}}", text):
         raise PastLimit(too_deep_text())
     try:
-        document = tomllib.loads(text)
+        document: dict[str, Any] = tomllib.loads(text)
     except RecursionError:
         raise PastLimit(too_deep_text()) from None
     if is_too_deep(document):

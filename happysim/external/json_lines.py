@@ -12,6 +12,7 @@ from itertools import groupby, zip_longest
 from operator import itemgetter
 from typing import Any, NamedTuple
 
+from happysim.content.input_files import NESTING_MAX, is_too_deep
 from happysim.model.commands import InvalidRequest
 
 # The error codes that Maelstrom's protocol defines as definite: the operation had no effect.
@@ -20,7 +21,6 @@ VERSION = 1
 # Timer names become part of a step's text, which has to be parsed again.
 _TIMER_NAME = re.compile(r"[\w.:/-]+", re.ASCII)
 _SHOWN = 300
-_DEPTH_MAX = 100
 # Bounds the memory of `ParsedLines` to a few MiB.
 _CACHED_LINES_MAX = 2048
 # A longer line, such as a whole log, seldom recurs.
@@ -85,17 +85,23 @@ def parse(line: bytes) -> Object:
     """Return the object in a line of a child's output. Raises `Misbehaved` if it is invalid."""
     try:
         value = _DECODER.decode(line.decode())
-    except (ValueError, RecursionError):
+    except ValueError:
         value = None
+    except RecursionError:
+        raise _too_deep(line) from None
     if not isinstance(value, dict):
         raise Misbehaved(
             f"printed a line that is not a JSON object: {shown(line)!r}. Write logs to stderr"
         )
-    if line.count(b"[") + line.count(b"{") > _DEPTH_MAX and _is_deeper(value, _DEPTH_MAX):
-        raise Misbehaved(f"printed JSON that is nested over {_DEPTH_MAX} deep: {shown(line)}")
+    if line.count(b"[") + line.count(b"{") > NESTING_MAX and is_too_deep(value):
+        raise _too_deep(line)
     if problem := _problem_of(value):
         raise Misbehaved(f"printed {shown(line)}, but {problem}")
     return value
+
+
+def _too_deep(line: bytes) -> Misbehaved:
+    return Misbehaved(f"printed JSON that is nested over {NESTING_MAX} deep: {shown(line)}")
 
 
 class ParsedLines(dict[bytes, Object]):
@@ -156,13 +162,6 @@ def _finite(text: str) -> float:
     if not math.isfinite(number := float(text)):
         raise ValueError(text)
     return number
-
-
-def _is_deeper(value: Any, depth: int) -> bool:
-    if not isinstance(value, dict | list):
-        return False
-    parts = value.values() if isinstance(value, dict) else value
-    return not depth or any(_is_deeper(each, depth - 1) for each in parts)
 
 
 _KEY = itemgetter(0)

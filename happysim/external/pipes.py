@@ -14,12 +14,13 @@ from io import FileIO
 from pathlib import Path
 from typing import NamedTuple
 
+from happysim.content.input_files import MIB
 from happysim.external.json_lines import Misbehaved
 from happysim.sandbox.debugger import PROMPT
 
 # Limits for the reply to one input.
-_MIB = 1 << 20
-_STDOUT_MAX, _STDERR_MAX = 16 * _MIB, 64 * _MIB
+_STDOUT_MAX = 16 * MIB
+_STDERR_MAX = 64 * MIB
 _STDERR_KEPT = 4000
 _CHUNK = 1 << 16
 _EXIT_SECONDS = 1.0
@@ -164,9 +165,9 @@ class Pipes:
             else:
                 self._poll.unregister(self._in)
         if self._stdout_size > _STDOUT_MAX:
-            raise Misbehaved(f"flooded stdout: over {_STDOUT_MAX // _MIB} MiB in one reply")
+            raise Misbehaved(f"flooded stdout: over {_STDOUT_MAX // MIB} MiB in one reply")
         if self._stderr_size > _STDERR_MAX:
-            raise Misbehaved(f"flooded stderr: over {_STDERR_MAX // _MIB} MiB in one reply")
+            raise Misbehaved(f"flooded stderr: over {_STDERR_MAX // MIB} MiB in one reply")
         if now >= self._deadline and not PROMPT.is_open:
             raise Misbehaved(
                 f"did not finish its reply within {self._timeout:g} s. It must end each reply "

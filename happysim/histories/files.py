@@ -33,7 +33,7 @@ from happysim.histories.fields.numbers import Numbers
 from happysim.histories.fields.records import records_of
 from happysim.histories.fields.status_codes import possible_outcomes, unread_outcome
 from happysim.histories.formats.detect import table_of
-from happysim.histories.formats.encoding import text_of
+from happysim.histories.formats.encoding import history_text
 from happysim.histories.formats.source import history_file, load
 from happysim.histories.formats.workbook import MARKS, text_of_workbook
 from happysim.histories.recording import (
@@ -183,11 +183,10 @@ def read_table(path: Path, reading: Reading, limits: Limits) -> Table:
     """Load and parse a file. Raises `FileError` or `LimitReached`."""
     data = load(path, limits)
     named, is_workbook = [*reading.columns.values()], data.startswith(MARKS)
-    text, has_stray_bytes = (text_of_workbook(data, named), False) if is_workbook else text_of(data)
+    text = text_of_workbook(data, named) if is_workbook else history_text(data)
     del data
     with without_collecting():
         table = table_of(text, named, limits)
-    table.has_stray_bytes = has_stray_bytes
     if is_workbook:
         table.format = "a workbook"
     return table

@@ -97,7 +97,6 @@ class Table:
     header_line: int = 1
     units: dict[str, str] = field(default_factory=dict)
     padded_line: int = 0
-    has_stray_bytes: bool = False
 
 
 @dataclass

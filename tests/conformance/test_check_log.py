@@ -367,15 +367,13 @@ CLEAN = b"".join(json.dumps(each).encode() + b"\n" for each in (give("a", 1), ad
         CLEAN.replace(b"\n", b"\r\n\r\n"),
         gzip.compress(CLEAN, mtime=0),
         CLEAN.decode().encode("utf-16"),
-        CLEAN + CLEAN[:9],
     ],
-    ids=["BOM", "CRLF", "gzip", "UTF-16", "cut off"],
+    ids=["BOM", "CRLF", "gzip", "UTF-16"],
 )
 def test_variants_of_a_file_give_the_clean_result(data, tmp_path) -> None:
     (tmp_path / "log").write_bytes(data)
     verdict = assert_log(peers, tmp_path / "log")
     assert verdict.events == 2
-    assert ("line 3 is cut off" in str(verdict)) == data.endswith(CLEAN[:9])
 
 
 @pytest.mark.parametrize(

@@ -288,11 +288,11 @@ def test_a_split_inside_a_character_accuses_nobody(banner, check):
     assert check(diary_log, banner + split_by_docker(event)).unknown
 
 
-def test_a_split_line_without_its_end_gets_a_warning(check):
+def test_a_split_line_without_its_end_keeps_a_log_from_passing(check):
     whole = split_by_cri(long_event("x", "x", 100))
     torn = split_by_cri(long_event("x", "y", PIECE)).splitlines(keepends=True)[0]
     verdict = check(diary_log, whole + torn)
-    assert (verdict.kind, len(verdict.warnings)) == ("holds", 1)
+    assert (verdict.kind, len(verdict.warnings)) == ("unknown", 1)
 
 
 def test_a_mapping_may_unwrap_docker_s_records_itself(check):

@@ -125,7 +125,9 @@ def test_a_line_that_a_kill_tore_anywhere_is_a_lost_line(prefix, banner, check):
     line = prefix + json.dumps({"event": "sold", "by": {"id": 1}, "total": 2})
     for length in range(1, len(line), sized(11, 1)):
         start = f'{prefix}{sold(1)}{line[:length]}{banner}{prefix}{{"event": "back"}}\n{prefix}'
-        assert (check(start + sold(3)).kind, check(start + sold(4)).kind) == ("holds", "broken")
+        fitting = check(start + sold(3))
+        assert fitting.kind == ("unknown" if "{" in line[:length] else "holds")
+        assert check(start + sold(4)).broken
 
 
 @pytest.mark.parametrize(
@@ -144,8 +146,45 @@ def test_a_mismatch_after_a_damaged_event_is_unknown(damaged, check):
     assert "looks like a damaged event" in str(after).partition("warning: ")[2]
     assert check(sold(1) + sold(3) + damaged).broken
     assert check(sold(1) + sold(3), damaged + '{"event": "idle"}\n').unknown
-    passed = check(sold(1) + damaged + sold(2))
-    assert (passed.kind, len(passed.warnings)) == ("holds", 1)
+    fitting = check(sold(1) + damaged + sold(2))
+    assert (fitting.kind, len(fitting.warnings)) == ("unknown", 1)
+
+
+@pytest.mark.parametrize("prefix", ["", "INFO:shop:", "till-1 | "])
+def test_a_last_line_that_is_cut_anywhere_keeps_a_log_from_passing(prefix, check):
+    start = f"{prefix}{sold(1)}{prefix}{sold(2)}"
+    violation = prefix + sold(9).strip()
+    assert check(start).holds
+    assert check(start + violation).broken
+    for length in range(1, len(violation)):
+        verdict = check(start + violation[:length])
+        assert verdict.unknown
+        assert "line 3 is cut off" in verdict.warnings[0]
+
+
+@pytest.mark.parametrize(
+    "damaged",
+    [
+        bytes(40),
+        bytes(40) + b'{"event": "idle"}',
+        b'{"event": "idle"}' + bytes(40),
+        b'{"event": "so\0d", "total": 9}',
+        b'{"event": "so\xecd", "total": 9}',
+        b"9}",
+    ],
+)
+def test_a_line_with_lost_or_changed_bytes_keeps_a_log_from_passing(damaged, tmp_path):
+    path = tmp_path / "till.log"
+    path.write_bytes((sold(1) + sold(2)).encode() + damaged + b"\n")
+    verdict = check_log(shop_log, path)
+    assert verdict.unknown
+    assert verdict.reason.startswith(f"line 3 of {path} is damaged")
+
+
+def test_a_banner_in_a_code_page_is_only_unmapped(tmp_path):
+    path = tmp_path / "till.log"
+    path.write_bytes(f"Café opens\n{sold(1)}".encode("cp1252"))
+    assert check_log(shop_log, path).holds
 
 
 def test_an_event_behind_an_unusual_prefix_is_checked_but_accuses_nobody(check):

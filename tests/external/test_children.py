@@ -57,6 +57,7 @@ def test_a_child_that_hangs_times_out() -> None:
         (b"\xff", "not a JSON object"),
         (b'{"disk": NaN}', "not a JSON object"),
         (b'{"disk": ' + b"[" * 200 + b"]" * 200 + b"}", "nested over 100 deep"),
+        (b'{"disk": ' + b"[" * 100_000, "nested over 100 deep"),
         (b"{}", "needs one of the fields"),
         (b'{"done": false}', '"done" must be true'),
         (b'{"done": true, "timer": {}}', "has no field 'timer'"),

@@ -313,7 +313,7 @@ WRONG = {
     "runs of steps": ("check p.py --by swarm --steps 3",
                       r"--steps needs --by delays, pct or uniform; --by swarm takes --seed"),
     "no trace": ("replay nope.trace", r"nope\.trace: cannot be read as a trace: No such file"),
-    "no text": ("show binary.trace", r"binary\.trace: cannot be read as a trace: it is not a text"),
+    "no text": ("show binary.trace", r"binary\.trace: cannot be read as a trace: .* UTF-8"),
     "cut short": ("show cut.trace", r"line 6: the file is truncated: its last line must be"),
     "two pictures": ("show a.trace --table --plot p.png", r"--plot: not allowed with argument --t"),
     "no such timer": ("realise two.trace --timer rign=1:2",

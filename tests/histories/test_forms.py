@@ -18,14 +18,14 @@ pytestmark = pytest.mark.skipif(RECORDED is None, reason="no folder shared besid
 def saved(text: str) -> list[bytes]:
     ends = [text.replace("\n", end) for end in ("\r\n", "\r", "\n\n", " \n", "\r\r\n")]
     edges = [text.rstrip("\n"), f"\n\n{text}", f"{text}\n\n"]
-    encoded = [text.encode(each) for each in ("utf-8-sig", "utf-16", "utf-16-be", "utf-32")]
+    encoded = [text.encode(each) for each in ("utf-8-sig", "utf-16", "utf-32")]
     return [*map(str.encode, ends + edges), *encoded, gzip.compress(text.encode())]
 
 
 @pytest.mark.parametrize(
     "name", [slow_case("kv.txt"), slow_case("log.log"), "ops.csv", slow_case("ops.jsonl")]
 )
-def test_a_form_is_read_the_same_in_thirteen_other_ways(name: str, tmp_path: Path) -> None:
+def test_a_form_is_read_the_same_in_twelve_other_ways(name: str, tmp_path: Path) -> None:
     assert RECORDED is not None
     sample = RECORDED.parents[1] / "cases/histories/forms" / name
     for data in saved(sample.read_text()):

@@ -15,6 +15,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from happysim.content.input_files import SETTINGS_MAX, PastLimit, parse_toml, read_bytes
 from happysim.errors import HappysimError
 from happysim.front.reporting.errors_as_text import short_path
 
@@ -29,11 +30,15 @@ class SettingsError(HappysimError):
     """A file with pytest's settings is damaged."""
 
 
+class SettingsPastLimit(HappysimError):
+    """A file with pytest's settings is too large, or nested too deeply."""
+
+
 def add_pythonpath(targets: Sequence[str]) -> None:
     """Let this process import from the `pythonpath` of the `targets`, or of the current folder.
 
     A trace among them is ignored, because the settings that come with it are untrusted too.
-    Raises `SettingsError`.
+    Raises `SettingsError` or `SettingsPastLimit`.
     """
     paths = [Path(each.partition("::")[0]).resolve() for each in targets]
     named = [each for each in paths if each.suffix != ".trace" and os.path.exists(each)]  # noqa: PTH110 - it never raises
@@ -51,7 +56,7 @@ def add_pythonpath(targets: Sequence[str]) -> None:
 def pythonpath_at(*starts: Path) -> list[Path]:
     """Return the folders that pytest would add for the first of `starts` that has its settings.
 
-    Each start is a file or a folder. Raises `SettingsError`.
+    Each start is a file or a folder. Raises `SettingsError` or `SettingsPastLimit`.
     """
     folders = dict.fromkeys(folder for start in starts for folder in (start, *start.parents))
     paths = (folder / name for folder in folders for name in SETTINGS_FILES)
@@ -65,6 +70,8 @@ def pythonpath_at(*starts: Path) -> list[Path]:
             if settings is not None or path.name in _OWN_FILES:
                 value = (settings or {}).get(_SETTING, [])
                 return [(path.parent / each).resolve() for each in _words_of(value)]
+        except PastLimit as error:
+            raise SettingsPastLimit(f"{short_path(path)}: {error}") from None
         except ValueError as error:
             reason = str(error).partition("\n")[0]
             raise SettingsError(
@@ -75,14 +82,18 @@ def pythonpath_at(*starts: Path) -> list[Path]:
 
 def _text_of(path: Path) -> str | None:
     try:
-        return path.read_text("utf-8-sig", "replace") if path.is_file() else None
+        if not path.is_file():
+            return None
+        return read_bytes(path, SETTINGS_MAX).decode("utf-8-sig", "replace")
+    except PastLimit as error:
+        raise SettingsPastLimit(f"{short_path(path)}: {error}") from None
     except OSError:
         return None
 
 
 def _toml_settings(path: Path, text: str) -> Mapping[str, Any] | None:
     """Return pytest's settings in the TOML file `path`, if any. Raises `ValueError`."""
-    document = import_module("tomllib").loads(text)
+    document = parse_toml(text)
     if path.name in _OWN_FILES:
         return _table(document, "pytest")
     table = _table(_table(document, "tool"), "pytest")

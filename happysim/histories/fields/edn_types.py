@@ -15,16 +15,16 @@ from operator import itemgetter
 from typing import Any
 
 from happysim.content.freeze import freeze_as_atom
+from happysim.content.input_files import too_deep_text
 from happysim.histories.recording import TooLarge
 
-NESTING_MAX = 100  # comparing and printing values is recursive
 _NUMERAL = re.compile(r"-?(?:0|[1-9][0-9]{0,40})(?:\.[0-9]{1,40})?")
 _NUMBERS = frozenset({int, float, bool, type(None)})
 
 
 def too_deep(line: int) -> Exception:
     """Return the error for a value on `line` that is nested more than `NESTING_MAX` levels deep."""
-    return TooLarge.at(line, f"a value is nested more than {NESTING_MAX} levels deep")
+    return TooLarge.at(line, too_deep_text())
 
 
 class Word(str):

@@ -7,7 +7,8 @@ import re
 import warnings
 from typing import Any
 
-from happysim.histories.fields.edn_types import NESTING_MAX, MapValue, SetValue
+from happysim.content.input_files import NESTING_MAX
+from happysim.histories.fields.edn_types import MapValue, SetValue
 
 _STRING = re.compile(r"""'(?:[^'\\]|\\.)*+'|"(?:[^"\\]|\\.)*+\"""")
 _START = re.compile(r"[\[({]|(?:frozen)?set\(")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 
 from happysim.histories.fields.columns import FIELDS, field_of, fields_of, plain_name
@@ -17,7 +16,6 @@ _JEPSEN = {
 }  # fmt: skip
 # Fields that other tools add to Jepsen's. They are used only for data that `value` lacks.
 _BESIDE_JEPSEN = ("key", "expected", "update", "result", "time")
-_STRAY_BYTE = re.compile(r"\\udc[89a-f]")
 _CANDIDATES_MAX = 4
 
 
@@ -49,8 +47,6 @@ def records_of(table: Table, named: Mapping[str, str], limits: Limits) -> Record
         _reconsider_kind(records)
     if not jepsen:
         find_statuses(records)
-    if table.has_stray_bytes:
-        _check_encoding(records)
     return records
 
 
@@ -87,16 +83,6 @@ def _reconsider_kind(records: Records) -> None:
         records.rename("kind", "ok")
     elif words and "op" not in records.columns and words.isdisjoint(STATUSES):
         records.rename("kind", "op")
-
-
-def _check_encoding(records: Records) -> None:
-    """Raise `FileError` if a client, operation, key or value has bytes that are invalid UTF-8."""
-    for name in ("client", "op", "key", "value", "expected", "update", "result"):
-        for line, cell in zip(records.lines, records.column(name), strict=True):
-            if _STRAY_BYTE.search(ascii(cell)):
-                raise FileError.at(
-                    line, "a character is not valid UTF-8, unlike others; save the file as UTF-8"
-                )
 
 
 def ignored_headings(records: Records) -> list[str]:

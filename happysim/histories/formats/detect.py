@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from contextlib import suppress
 
 from happysim.histories.formats.delimited import read_table
 from happysim.histories.formats.edn import Edn
 from happysim.histories.formats.entry_reader import EntryReader
 from happysim.histories.formats.jepsen_log import read_log
 from happysim.histories.formats.json_values import json_table
-from happysim.histories.formats.spreadsheet_repair import rejoined
 from happysim.histories.recording import FileError, Table, TooLarge
 from happysim.spec.linearizability.limits import Limits
 
@@ -20,7 +18,13 @@ _FIRST_KEY = re.compile(
     rf"""(?:{_ASIDE}|[\[(]|\#_)*+\{{(?:\s++|;[^\n]*+)*+(?:(?P<json>"[^"\n]*+"\s*+:)|[:"])"""
 )
 _JEPSEN_LOGGER = re.compile(r"\sjepsen\.(?:core|cli)(?::| -) ")
-_REJOINED_MAX = 1 << 22  # characters; a damaged file is parsed up to six more times
+# A spreadsheet splits a line at its commas, quotes some cells, and doubles the quotes inside them.
+_SPLIT_INTO_CELLS = re.compile(
+    r"""(?:^|[,;\t])" ?[\[{]*(?::[\w-]+ |""\w+"":)"""  # a quoted cell that starts with a key
+    r"""|^\[?\{:[\w-]+ [^,;\n]+; ?:[\w-]+ """,  # semicolons, which start a comment in EDN
+    re.MULTILINE,
+)
+_BEGINNING = 1 << 12  # characters in which to look for that
 
 
 def table_of(text: str, named: Collection[str], limits: Limits) -> Table:
@@ -44,14 +48,12 @@ def table_of(text: str, named: Collection[str], limits: Limits) -> Table:
         )
     except TooLarge:
         raise
-    except FileError:
-        if len(text) <= _REJOINED_MAX:
-            for maps, log in rejoined(text):
-                with suppress(FileError):
-                    found = _maps(maps, named, limits) or read_log(log, limits)
-                    if found is not None:
-                        found.format += " that a spreadsheet split into cells"
-                        return found
+    except FileError as error:
+        if _SPLIT_INTO_CELLS.search(text, 0, _BEGINNING):
+            raise FileError(
+                "this looks like EDN or JSON that a spreadsheet has saved as CSV; pass the "
+                f"original file ({error})"
+            ) from None
         raise
 
 

@@ -18,8 +18,8 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Any
 
+from happysim.content.input_files import NESTING_MAX
 from happysim.histories.fields.edn_types import (
-    NESTING_MAX,
     Character,
     Keyword,
     MapValue,

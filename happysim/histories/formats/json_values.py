@@ -12,8 +12,9 @@ from collections.abc import Collection
 from decimal import Decimal
 from typing import Any
 
+from happysim.content.input_files import NESTING_MAX
 from happysim.histories.fields.columns import field_of
-from happysim.histories.fields.edn_types import NESTING_MAX, MapValue, too_deep
+from happysim.histories.fields.edn_types import MapValue, too_deep
 from happysim.histories.formats.entry_reader import EntryReader, Syntax, line_at
 from happysim.histories.recording import FileError, Table
 from happysim.spec.linearizability.limits import Limits

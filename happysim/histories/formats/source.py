@@ -6,17 +6,14 @@ import gzip
 import io
 import zipfile
 import zlib
-from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import BinaryIO
 
+from happysim.content.input_files import FILE_MAX, PastLimit, check_size, chunks_of
 from happysim.histories.recording import FileError, TooLarge
 from happysim.spec.linearizability.limits import Limits
 
-SIZE_MAX = 1 << 30  # bytes, after decompression
 _GZIP = b"\x1f\x8b"
-_CHUNK = 1 << 20
 _COPIES = 3  # the bytes, the text, and the text with its line ends converted
 # In order of preference: the first ones keep the most information.
 _NAMES = (
@@ -47,22 +44,27 @@ def load(path: Path, limits: Limits) -> bytes:
     """Return the bytes of a file, decompressed. Raises `FileError` or `LimitReached`."""
     try:
         return _load(path, limits)
+    except PastLimit as error:
+        raise TooLarge(f"{error}; split it, or record a shorter run") from None
     except (OSError, EOFError, zlib.error) as error:
         raise FileError(f"cannot be read: {getattr(error, 'strerror', None) or error}") from None
 
 
 def _load(path: Path, limits: Limits) -> bytes:
-    size = path.stat().st_size
-    _admit(size, limits)
+    _admit(path.stat().st_size, limits)
     with path.open("rb") as file:
         # A pipe has no size, so it is measured as it is read.
-        data = b"".join(_chunks(file, limits, max(size, _CHUNK)))
+        data = _read(file, limits)
     if data.startswith(_GZIP):
         # Measure first, so that a file beyond the limit takes no memory.
+        size = 0
         with gzip.open(io.BytesIO(data)) as unpacked:
-            _admit(sum(map(len, _chunks(unpacked, limits))), limits)
+            for chunk in chunks_of(unpacked, FILE_MAX):
+                size += len(chunk)
+                limits.check(size)
+        _admit(size, limits)
         with gzip.open(io.BytesIO(data)) as unpacked:
-            data = unpacked.read()
+            data = _read(unpacked, limits)
     if data.startswith(b"PK"):
         # The reader of workbooks reports an archive that is damaged.
         with suppress(zipfile.BadZipFile), zipfile.ZipFile(io.BytesIO(data)) as archive:
@@ -70,20 +72,14 @@ def _load(path: Path, limits: Limits) -> bytes:
     return data
 
 
-def _chunks(
-    file: BinaryIO | gzip.GzipFile, limits: Limits, length: int = _CHUNK
-) -> Iterator[bytes]:
-    size = 0
-    while chunk := file.read(_CHUNK if size else length):
-        size += len(chunk)
-        _admit(size, limits, copies=1)
-        yield chunk
+def _read(file: io.BufferedIOBase, limits: Limits) -> bytes:
+    data = io.BytesIO()
+    for chunk in chunks_of(file, FILE_MAX):
+        limits.check()
+        data.write(chunk)
+    return data.getvalue()
 
 
-def _admit(size: int, limits: Limits, copies: int = _COPIES) -> None:
-    if size > SIZE_MAX:
-        raise TooLarge(
-            f"the file has more than {SIZE_MAX >> 20:,} MiB uncompressed, which is the limit; "
-            "split it by key, or record a shorter run"
-        )
-    limits.check(size * copies)
+def _admit(size: int, limits: Limits) -> None:
+    check_size(size, FILE_MAX)
+    limits.check(size * _COPIES)

@@ -18,16 +18,16 @@ _RESULT = re.compile(
 _DEEP = 50
 _CALL = re.compile(r"(?P<message>.*?)(?P<call> as call \d+(?: of \S+~\d+)?)?")
 # Python's parser takes up to a kilobyte for each character that is not in a string.
-_SYNTAX_MAX = 100_000
+SYNTAX_MAX = 100_000
 _STRING = re.compile(QUOTED)
 
 
 def is_too_large(text: str) -> bool:
     """Return whether parsing the value `text` would take too much memory."""
-    if len(text) <= _SYNTAX_MAX:
+    if len(text) <= SYNTAX_MAX:
         return False
     in_strings = sum(len(string[0]) - 2 for string in _STRING.finditer(text))
-    return len(text) - in_strings > _SYNTAX_MAX
+    return len(text) - in_strings > SYNTAX_MAX
 
 
 def message_as_described(text: str) -> str:

@@ -8,14 +8,15 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
+from happysim.content.input_files import too_deep_text
 from happysim.content.wrong_names import misspelled
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import QUOTED, Choice, Kind
 from happysim.model.program_form import ON_LINKS
 from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.search_size import SearchSize, Unit
 from happysim.spec.verdict import Course
-from happysim.trace.file.canonical_values import is_too_large
+from happysim.trace.file.canonical_values import SYNTAX_MAX, is_too_large
 from happysim.trace.file.format import (
     BY_SITE,
     HEADER,
@@ -86,6 +87,11 @@ _NAMES = ("property", "scenario", "test")
 _HOT_MAX = 1_000_000
 # A class as an argument, `module:Class`. No literal looks like this.
 _CLASS = re.compile(r"[^\W\d]\w*(\.[^\W\d]\w*)*+:[^\W\d]\w*")
+# Levels of brackets. Python's recursion limit ends a search before it can save a deeper value.
+_NESTING_MAX = 1000
+# Python's parser reads arguments, and takes no more.
+_ARGUMENT_NESTING_MAX = 200
+_BRACKET = re.compile(rf"{QUOTED}|(?P<open>[(\[{{])|(?P<close>[)\]}}])")
 
 
 def _nanoseconds(seconds: str) -> int:
@@ -131,6 +137,7 @@ class _Parser:
             if line:
                 if not line.startswith(_FREE):
                     self.check_characters(line)
+                    self.check_nesting(line, _NESTING_MAX)
                 return line
         self.at += 1
         raise self.fail(f"the file is truncated: expected {wanted}")
@@ -147,6 +154,19 @@ class _Parser:
             meant = suggested_spelling(line.partition(" @ ")[0])
             advice = f"write `{meant}`" if meant else "remove it, or replace it with a space"
             raise self.fail(f"this line contains an invalid character ({odd}); {advice}")
+
+    def check_nesting(self, text: str, levels: int) -> None:
+        """Raise `TraceError` if the brackets in `text` are nested more than `levels` deep."""
+        if sum(map(text.count, "([{")) <= levels:
+            return
+        depth = 0
+        for token in _BRACKET.finditer(text):
+            if token["open"]:
+                depth += 1
+            elif token["close"]:
+                depth -= 1
+            if depth > levels:
+                raise self.fail(too_deep_text(levels))
 
     def read(self) -> Trace:
         self.check_conflicts()
@@ -365,8 +385,14 @@ class _Parser:
 
     def argument(self, text: str) -> tuple[str, Any]:
         key, separator, value = text.partition(" = ")
+        self.check_nesting(value, _ARGUMENT_NESTING_MAX)
+        if is_too_large(value):
+            raise self.fail(
+                f"an argument has more than {SYNTAX_MAX:,} characters apart from its strings, "
+                "which is the limit"
+            )
         try:
-            if not separator or not key.isidentifier() or is_too_large(value):
+            if not separator or not key.isidentifier():
                 raise ValueError
             if _CLASS.fullmatch(value):
                 return key, ClassName(*value.split(":"))

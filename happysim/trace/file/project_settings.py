@@ -7,12 +7,19 @@ another one. With `renames = "path"`, the table `[renames]` is in that file inst
 from __future__ import annotations
 
 import sys
-import tomllib
 from dataclasses import dataclass
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from happysim.content.input_files import (
+    SETTINGS_MAX,
+    BadInput,
+    PastLimit,
+    decoded,
+    parse_toml,
+    read_bytes,
+)
 from happysim.trace.file.renames import Renames, SettingsError
 
 FILE = "happysim.toml"
@@ -66,18 +73,20 @@ def project_of(module: str) -> Project:
 
 def _text(path: Path) -> str:
     try:
-        return path.read_text(encoding="utf-8-sig")
+        return decoded(read_bytes(path, SETTINGS_MAX))
     except (FileNotFoundError, NotADirectoryError):
         return ""
-    except (OSError, UnicodeDecodeError) as error:
+    except (OSError, BadInput) as error:
         raise SettingsError(f"{path}: cannot be read: {error}") from None
 
 
 @lru_cache(maxsize=8)
 def _toml(path: Path, text: str) -> dict[str, Any]:
     try:
-        return tomllib.loads(text)
-    except tomllib.TOMLDecodeError as error:
+        return parse_toml(text)
+    except PastLimit as error:
+        raise SettingsError(f"{path}: {error}") from None
+    except ValueError as error:
         raise SettingsError(f"{path}: is not valid TOML: {error}") from None
 
 

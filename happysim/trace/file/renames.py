@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
+from happysim.content.input_files import NESTING_MAX
 from happysim.errors import HappysimError
 
 _MODULE = r"[\w-]+(?:\.[\w-]+)*"
@@ -53,7 +54,7 @@ class Renames:
     def current(self, name: str) -> str:
         """Return `name` after every rename that applies, in turn.
 
-        Raises `SettingsError` if an entry would apply twice.
+        Raises `SettingsError` if an entry would apply twice, or if there are too many.
         """
         used: list[str] = []
         while (old := self._entry_for(name)) is not None:
@@ -62,6 +63,11 @@ class Renames:
                 raise SettingsError(
                     f"{self._where}: these entries form a cycle: {cycle}; remove the entry of the "
                     "name that is in use now"
+                )
+            if len(used) == NESTING_MAX:
+                raise SettingsError(
+                    f"{self._where}: {used[0]:.80} is renamed more than {NESTING_MAX} times, which "
+                    "is the limit; give it its present name"
                 )
             used.append(old)
             name = self._entries[old] + name[len(old) :]

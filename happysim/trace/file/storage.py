@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import glob
 import os
 import re
@@ -12,6 +11,7 @@ from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
 
+from happysim.content.input_files import FILE_MAX, BadInput, check_size, decoded, read_bytes
 from happysim.trace.file.format import (
     HEADER,
     MAGIC,
@@ -72,17 +72,16 @@ def newest_first(paths: Iterable[Path]) -> list[Path]:
 def read(path: Path) -> Trace:
     """Load the trace at `path`. Raises `TraceError` if it is missing, binary or malformed."""
     try:
-        if path.stat().st_size > _BLOCK_BYTES:
+        size = path.stat().st_size
+        check_size(size, FILE_MAX)
+        if size > _BLOCK_BYTES:
             _check_large_file(path)
-        text = _decoded(path.read_bytes())
+        text = decoded(read_bytes(path, FILE_MAX))
     except OSError as error:
         why = "it is a folder; name one .trace file in it" if path.is_dir() else error.strerror
         raise TraceError(f"{path}: cannot be read as a trace: {why}") from None
-    except UnicodeDecodeError:
-        raise TraceError(
-            f"{path}: cannot be read as a trace: it is not a text file; "
-            f"a trace begins with `{MAGIC}{VERSION}`"
-        ) from None
+    except BadInput as error:
+        raise TraceError(f"{path}: cannot be read as a trace: {error}") from None
     return loads(text, str(path))
 
 
@@ -90,7 +89,7 @@ def _check_large_file(path: Path) -> None:
     """Raise `TraceError` if the file at `path` cannot be a trace, without loading all of it."""
     with path.open("rb") as file:
         block = file.read(_BLOCK_BYTES)
-        start = _decoded(block, "replace")
+        start = decoded(block, "replace")
         # Any number of comments may precede the first line.
         has_content = any(line.lstrip()[:1] not in ("", "#") for line in start.splitlines())
         if has_content and not HEADER.search(start):
@@ -109,36 +108,28 @@ def _check_large_file(path: Path) -> None:
             )
 
 
-# The first bytes of a file that an editor saved in another Unicode encoding, longest first.
-_ENCODINGS = {
-    codecs.BOM_UTF32_LE: "utf-32",
-    codecs.BOM_UTF32_BE: "utf-32",
-    codecs.BOM_UTF16_LE: "utf-16",
-    codecs.BOM_UTF16_BE: "utf-16",
-    MAGIC[:2].encode("utf-16-le"): "utf-16-le",
-    MAGIC[:2].encode("utf-16-be"): "utf-16-be",
-}
 # Enough bytes to recognize a trace, even if a few comments precede its first line.
 _HEAD_BYTES = 4096
 
 
-def _decoded(content: bytes, errors: str = "strict") -> str:
-    """Decode `content`, detecting its Unicode encoding."""
-    found = (name for mark, name in _ENCODINGS.items() if content.startswith(mark))
-    return content.decode(next(found, "utf-8-sig"), errors)
-
-
 def _text_of(path: Path) -> str:
     """Return the text at `path` as it was saved, whatever git or an editor did to its encoding."""
-    return re.sub(r"\r\n?", "\n", _decoded(path.read_bytes(), "replace"))
+    try:
+        return re.sub(r"\r\n?", "\n", decoded(read_bytes(path, FILE_MAX), "replace"))
+    except BadInput as error:
+        raise TraceError(f"{path}: cannot be read as a trace: {error}") from None
 
 
 def is_trace(path: Path) -> bool:
     """Return whether the file at `path` starts like a happysim trace of any version."""
     try:
         with path.open("rb") as file:
-            # The last character may be cut in half.
-            lines = lines_of(_decoded(file.read(_HEAD_BYTES), "replace"))
+            head = file.read(_HEAD_BYTES)
+        # The last character may be cut in half.
+        lines = lines_of(decoded(head, "replace"))
+    except BadInput:
+        # It is not skipped as another tool's file, so that `read` names its encoding.
+        return MAGIC.encode() in head.replace(b"\0", b"")
     except OSError:
         return False
     return next(filter(None, lines), "").lstrip().startswith(MAGIC)
@@ -196,7 +187,7 @@ def back_up(path: Path, trace: Trace) -> Path:
 
 def accept(path: Path, trace: Trace, steps: int) -> None:
     """Set the header `accept` of `trace`, the file at `path`, to `steps`. No other line changes."""
-    lines = re.findall(r"[^\r\n]*(?:\r\n?|\n|$)", _decoded(path.read_bytes()))
+    lines = re.findall(r"[^\r\n]*(?:\r\n?|\n|$)", decoded(path.read_bytes()))
     at = trace.lines.get("accept", trace.lines["property"]) - 1
     margin, text, end = lines[at].partition(lines[at].strip())
     kept = [] if text.startswith("accept") else [lines[at]]

@@ -62,7 +62,7 @@ FORMS = {
     "a map a line": LINES,
     "a vector": f"; a comment\n[{LINES}]",
     "a list": f"({LINES})",
-    "with tags": re.sub(r"(?m)^", "#jepsen.history.Op", LINES),
+    "with tags": re.sub(r"(?m)^(?=.)", "#jepsen.history.Op", LINES),
     "a part left out": f"#_ {{:process 9}} {LINES}",
     "log": "\n".join(["INFO  jepsen.core - Starting", *map(as_log, MAPS), "done"]),
     "json lines": "\n".join(map(as_json, MAPS)),
@@ -87,32 +87,20 @@ def test_every_format_gives_the_same_history(tmp_path: Path, form: str) -> None:
     assert History.read(path) == expected
 
 
-@pytest.mark.parametrize("separator", [",", ";", "\t"])
-def test_maps_that_a_spreadsheet_has_split_are_put_together(tmp_path: Path, separator: str) -> None:
-    """A spreadsheet splits a line at each comma, and doubles the quotes in a cell."""
-    lines = [line.replace(":value 2", ':value "a, b"') for line in MAPS]
-    saved = io.StringIO()
-    rows = csv.writer(saved, delimiter=separator)
-    rows.writerow(["Calls of Monday"])
-    rows.writerows([*line.split(","), "checked"] for line in lines)
-    path = tmp_path / "history"
-    path.write_text(saved.getvalue(), encoding="utf-8")
-    found = History.read(path)
-    path.write_text("\n".join(lines), encoding="utf-8")
-    assert found == History.read(path)
-    assert found.calls[-1].result == "a, b"
-
-
 @pytest.mark.parametrize("write", [str, as_json])
-def test_such_maps_may_have_their_columns_moved(tmp_path: Path, write: Any) -> None:
+@pytest.mark.parametrize("separator", [",", ";", "\t"])
+def test_maps_that_a_spreadsheet_has_split_are_rejected(
+    tmp_path: Path, separator: str, write: Any
+) -> None:
+    """A spreadsheet splits a line at each comma, and doubles the quotes in a cell."""
     lines = [write(line) for line in MAPS if ":cas" not in line and ":start" not in line]
     saved = io.StringIO()
-    csv.writer(saved).writerows(line.split(",")[::-1] for line in lines)
+    rows = csv.writer(saved, delimiter=separator)
+    rows.writerows(line.replace(":value 2", ':value "b"').split(",") for line in lines)
     path = tmp_path / "history"
     path.write_text(saved.getvalue(), encoding="utf-8")
-    found = History.read(path)
-    path.write_text("\n".join(lines), encoding="utf-8")
-    assert found == History.read(path)
+    with pytest.raises(FileError, match="a spreadsheet has saved as CSV"):
+        History.read(path)
 
 
 def test_faults_and_times_are_kept_for_pictures(tmp_path: Path) -> None:

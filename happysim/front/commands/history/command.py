@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from rich.console import Console
 
+from happysim.content.input_files import FILE_MAX, NESTING_MAX
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
 from happysim.front.commands.history.ambiguities import check_table, reading_of
@@ -30,9 +31,8 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.web.history_page import save_history_page
 from happysim.histories.calls.cells import value_of
 from happysim.histories.fields.columns import FIELDS
-from happysim.histories.fields.edn_types import NESTING_MAX
 from happysim.histories.files import Contents, in_file, read_table
-from happysim.histories.formats.source import SIZE_MAX, history_file
+from happysim.histories.formats.source import history_file
 from happysim.histories.recording import FAIL, INFO
 from happysim.histories.render.lanes import lanes
 from happysim.spec.linearizability.limits import LimitReached, Limits
@@ -65,7 +65,7 @@ def add_arguments(history: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="FILE",
         help="EDN, JSON, CSV, a workbook, a Jepsen log, or the folder of a run; optionally "
-        f"gzipped; up to {SIZE_MAX >> 30} GiB uncompressed and {NESTING_MAX} levels of nesting",
+        f"gzipped; up to {FILE_MAX >> 30} GiB uncompressed and {NESTING_MAX} levels of nesting",
     )
     _add_checking(check.add_argument_group("what to check"))
     _add_reading(check.add_argument_group("how to read ambiguous files"))

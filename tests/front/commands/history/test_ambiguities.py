@@ -10,7 +10,7 @@ import pytest
 
 from benchmarks.models.histories import RECORDED
 from happysim import History, read_transactions
-from happysim.histories.fields.edn_types import NESTING_MAX
+from happysim.content.input_files import NESTING_MAX
 from properties.support.sizes import sized
 from tests.support.project import Project
 
@@ -113,12 +113,10 @@ def test_the_folder_of_a_run_stands_for_its_history(project: Project) -> None:
     assert len(History.read("store").calls) == 2
 
 
-def test_bytes_of_another_encoding_matter_only_in_calls(project: Project) -> None:
+def test_bytes_of_another_encoding_are_rejected_with_their_line(project: Project) -> None:
     log = '0 :invoke :write "é"\n0 :ok :write "é"\n'.encode()
-    Path("h").write_bytes(log + b"WARN caf\xe9\n")
-    assert project.run("history", "check", "h").code == 0
     Path("h").write_bytes(log + b'0 :invoke :write "\xe9"\n')
-    assert "line 3: a character is not valid UTF-8" in project.run("history", "check", "h").err
+    assert "a character in line 3 is not valid UTF-8" in project.run("history", "check", "h").err
 
 
 @pytest.mark.parametrize(
@@ -139,9 +137,9 @@ def test_nesting_is_checked_up_to_its_limit_and_rejected_beyond(
 def test_the_size_limit_applies_after_decompression(
     project: Project, monkeypatch: pytest.MonkeyPatch, pack: type[bytes]
 ) -> None:
-    monkeypatch.setattr("happysim.histories.formats.source.SIZE_MAX", 1 << 20)
+    monkeypatch.setattr("happysim.histories.formats.source.FILE_MAX", 1 << 20)
     Path("h").write_bytes(pack(NIL_READ.encode() + b" " * (2 << 20)))
-    assert "more than 1 MiB uncompressed" in project.run("history", "check", "h").err
+    assert "more than 1 MiB, which is the limit" in project.run("history", "check", "h").err
 
 
 def test_the_memory_limit_ends_reading_midway(
