@@ -77,7 +77,7 @@ def runs_step(variable: str) -> Callable[[_F], _F]:
 
 
 def log_error(error: BaseException) -> None:
-    """Give `error` to the `Runner` of the step that this thread is in, if there is one."""
+    """For the engine: give `error` to the `Runner` of this thread's step, if there is one."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None and id(frame.f_code) not in _RUNNERS:
         frame = frame.f_back

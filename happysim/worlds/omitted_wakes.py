@@ -1,6 +1,6 @@
 """Adds the steps of woken handlers to a schedule that was written without them.
 
-Up to 0.10.0 such a handler went on in the step that woke it. They are also tedious to write out.
+They are tedious to write out.
 """
 
 from __future__ import annotations

@@ -95,7 +95,7 @@ class Turns(Caller):
         return begins or woken.is_cancelled
 
     def _next_of_all(self) -> int | None:
-        """Return the next task of any that can go on, as a trace of 0.10.0 has them in one step."""
+        """Return the next task of any that can go on, for a trace that has them in one step."""
         if not self._ready:
             for index in self._in_stored_order():
                 if type(self._tasks[index].wait) in _POLLED and self._wake_polled(index):

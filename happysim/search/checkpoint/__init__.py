@@ -148,7 +148,7 @@ class Checkpoint:
 
     @property
     def all_crashes(self) -> bool:
-        """See `Bounds`. A checkpoint of 0.4.0 or earlier lacks this setting."""
+        """See `Bounds`. A checkpoint without this setting has it off."""
         return bool(self.head.get("all_crashes"))
 
     @property
@@ -212,8 +212,8 @@ class Checkpoint:
             redo(given.tables, entries, self.head["digests"])
 
         if "wakes" not in self.head and to.tables.has_waiting_handlers:
-            # Up to 0.10.0, a handler went on in the step that woke it. It also saved other locals,
-            # which the digests do not show.
+            # A checkpoint without `wakes` has handlers that go on in the step that wakes them.
+            # They also save other locals, which the digests do not show.
             old = replace(to.search.scenario, has_old_wakes=True)
             self._compare(replace(to, search=replace(to.search, scenario=old)))
             raise LacksSteps("the exact steps of handlers that wait")
@@ -221,12 +221,12 @@ class Checkpoint:
             attempt(to)
         except CheckpointError:
             if "globals" not in self.head and _holds_globals(to.tables):
-                # Up to 0.10.0, an adopted object held copies of them.
+                # In a checkpoint without `globals`, an adopted object holds copies of them.
                 self._compare(to)
                 raise LacksSteps("the identity of objects from globals") from None
             if "all_crashes" in self.head:
                 raise
-            # Up to 0.4.0, an adopted object's monotonic clock showed the wall clock's time.
+            # Without `all_crashes`, an adopted object's monotonic clock may show the time of day.
             old = replace(to.search.scenario, has_old_clocks=True)
             attempt(replace(to, search=replace(to.search, scenario=old), tables=old.tables))
             raise LacksSteps("a monotonic clock that differs from the wall clock") from None
