@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import unicodedata
 
 # Unicode categories that control a terminal, end a line, or reverse the direction of text.
@@ -9,6 +10,15 @@ _ACTS = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
 _ENDS = {ord("\n"): None, ord("\t"): None}
 # Some scripts, and emoji, join letters with the last two.
 _KEPT = frozenset("\n\t\u200c\u200d")
+# A literal of a string or of bytes, which may be cut off. An apostrophe in a word opens none.
+_LITERAL = re.compile(r"""(?<![\w\\])b?(['"])(?:(?!\1)[^\\\n]|\\.)*+\1?""")
+# The escapes that `ascii` writes, and one that is cut off.
+_ESCAPE = re.compile(
+    r"\\(?:(?P<code>x[0-9a-f]{2}|u[0-9a-f]{4}|U00(?:0[0-9a-f]|10)[0-9a-f]{4})"
+    r"|[\\'nrt]|(?P<cut>[xuU][0-9a-f]*|)(?=\.\.\.|…))"
+)
+# Python calls these printable, but they show nothing: a joiner, fillers and a blank.
+_INVISIBLE = frozenset("\u034f\u115f\u1160\u2800\u3164\uffa0")
 
 
 def plain(text: str) -> str:
@@ -19,6 +29,34 @@ def plain(text: str) -> str:
         ascii(each)[1:-1] if each not in _KEPT and unicodedata.category(each) in _ACTS else each
         for each in text
     )
+
+
+def unescaped(text: str) -> str:
+    """Return `text` with visible characters instead of their escapes in its string literals.
+
+    Traces and digests spell values in ASCII, and people read them as this returns them. Bytes keep
+    their escapes, as do control characters and invisible ones.
+    """
+    return _LITERAL.sub(_unescaped_literal, text) if "\\" in text else text
+
+
+def _unescaped_literal(match: re.Match[str]) -> str:
+    literal = match[0]
+    is_json = literal.startswith('"') and "'" not in literal
+    is_path = "\\" in _ESCAPE.sub("", literal)
+    if literal.startswith("b") or is_json or is_path:
+        return literal
+    return _ESCAPE.sub(_character, literal)
+
+
+def _character(escape: re.Match[str]) -> str:
+    if escape["cut"] is not None:
+        return ""
+    if escape["code"] is None:
+        return escape[0]
+    character = chr(int(escape["code"][1:], 16))
+    is_visible = character.isprintable() and character not in _INVISIBLE
+    return character if is_visible and not character.isascii() else escape[0]
 
 
 def count_of(number: int, noun: str) -> str:

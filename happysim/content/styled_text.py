@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import unicodedata
+from bisect import bisect_right
 from collections.abc import Sequence
-from itertools import accumulate
 
 # All colours are defined here, as ANSI "select graphic rendition" parameters.
 _STYLES = {"title": "1", "dim": "2", "fault": "33", "late": "35", "note": "36", "wrong": "1;31"}
 # The separators at which a line is wrapped, best first.
 _BREAKS = ("; ", ", ", " ")
+# A letter with its accents. This limit keeps the wrapping of a long text linear.
+_CHARACTERS_PER_CELL_MAX = 8
 
 Span = tuple[str, str]  # a text and its style ("": none)
 
@@ -22,10 +23,17 @@ def painted(rows: Sequence[Sequence[Span]], width: int, *, color: bool, ascii: b
 
 
 def cells(text: str) -> int:
-    """Return the terminal width of `text`, in which East Asian letters and emoji count as two."""
+    """Return the terminal width of `text`. A wide letter takes two cells, and an accent none."""
     if text.isascii():
         return len(text)
-    return sum(1 + (unicodedata.east_asian_width(each) in "WF") for each in text)
+    from rich.cells import cell_len  # noqa: PLC0415 - a search need not load rich
+
+    return cell_len(text)
+
+
+def padded(text: str, width: int) -> str:
+    """Return `text` with spaces after it, so that it takes at least `width` terminal columns."""
+    return text + " " * (width - cells(text))
 
 
 def clip(text: str, room: int, dots: str) -> str:
@@ -56,7 +64,10 @@ def in_ascii(text: str) -> str:
 
 def _fitting(text: str, room: int) -> int:
     """Return how many characters of `text` fit into `room` terminal columns."""
-    return sum(each <= room for each in accumulate(map(cells, text[: max(room, 0)])))
+    if text.isascii():
+        return min(len(text), max(room, 0))
+    ends = range(1, min(len(text), room * _CHARACTERS_PER_CELL_MAX) + 1)
+    return bisect_right(ends, room, key=lambda end: cells(text[:end]))
 
 
 def _render(row: Sequence[Span], width: int, color: bool, dots: str) -> str:

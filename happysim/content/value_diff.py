@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.codec import field_names
 from happysim.content.describe import in_python as text_of
+from happysim.content.plain_text import unescaped
 
 # Two values whose texts together are no longer than this are easy to compare by eye.
 SHORT = 32
@@ -53,13 +54,15 @@ class Edit(NamedTuple):
 
         `becomes` is the arrow, and `dots` marks where a long value is shortened.
         """
-        before, after = (_cut(each, dots) for each in _differing(self.before, self.after, dots))
+        path = unescaped(self.path)
+        texts = _differing(unescaped(self.before), unescaped(self.after), dots)
+        before, after = (_cut(each, dots) for each in texts)
         if self.how is How.ASSIGNED:
-            return f"{self.path} = {after}"
+            return f"{path} = {after}"
         if self.how is How.REPLACED:
-            return f"{self.path}: {before} {becomes} {after}"
+            return f"{path}: {before} {becomes} {after}"
         elements = f"+ {after}" if self.how is How.ADDED else f"- {before}"
-        return f"{self.path}: {elements}{'' if self.position is None else f' at {self.position}'}"
+        return f"{path}: {elements}{'' if self.position is None else f' at {self.position}'}"
 
 
 def edits(path: str, before: Hashable, after: Hashable) -> list[Edit]:

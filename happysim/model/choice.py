@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import enum
 import re
-import sys
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from happysim.model.crash_point import CrashPoint
 from happysim.model.draws import SITE, draws_in
@@ -111,6 +110,11 @@ _ONE_READING = r"(?:(?:impl )?-?\d+|full|copied)"
 _READING = re.compile(QUOTED + rf"| reading (?P<text>{_ONE_READING}(?:, {_ONE_READING})*)$")
 _CRASHING = re.compile(QUOTED + rf"| crashing (?P<text>{CRASH_POINT.pattern})$")
 _CHOOSING = re.compile(QUOTED + r"| choosing (?P<text>.*)$")
+_LIKE_SYNTAX = re.compile(r"['\"]| (?:choosing|reading|drawing|crashing)\b")
+# It follows a node whose name is in quotes, which would otherwise be read as a caption.
+_IS_NODE = "(a node)"
+_FIRST_WORD = re.compile(r"[^ ]+")
+_FIRST_NAME = re.compile(r"[^ '\"(][^ (]*")
 _DRAWING = re.compile(QUOTED + rf"| drawing (?P<text>{SITE}.*)$")
 
 
@@ -144,6 +148,7 @@ class Choice:
 
     On an ordered network, a partial broadcast reads `severing send 2`. On `tcp()`, a delivery or a
     reset names its connection unless that is the first: `reset n1 n2 on connection 2`.
+    A timer is in quotes if its name would be misread: `fire n1 'done choosing one'`.
 
     Attributes:
         kind: The type of the transition.
@@ -171,33 +176,12 @@ class Choice:
     @classmethod
     def parse(cls, text: str, at: int | None = None) -> Choice | None:
         """Return the choice written as `text`, with the time `at`, or None if it is malformed."""
-        word, _, body = text.partition(" ")
-        kind = _KINDS.get(word)
-        if kind is None:
+        parts = _parts_of(text)
+        if parts is None:
             return None
-        choosing = reading = crashing = drawing = ""
-        if kind in OF_HANDLERS and " crashing " in body:
-            body, crashing = _split(body, _CRASHING)
-        if kind in OF_HANDLERS and " drawing " in body:
-            body, drawing = _split(body, _DRAWING)
-            try:
-                draws_in(drawing)
-            except ValueError:
-                return None
-        if not kind.is_timed:
-            body, reading = _split(body, _READING)
-            body, choosing = _split(body, _CHOOSING)
-        node = source = ""
-        what = body
-        if kind in OF_MESSAGES:
-            source, _, behind = body.partition(" -> ")
-            node, _, what = behind.partition(" ")
-        elif kind is Kind.INVOKE:
-            node, _, what = body.partition(" -> ")
-        elif kind in _OF_PROCESSES and not (kind.is_timed and string_in(body) is not None):
-            # A quoted caption may stand without a node.
-            node, _, what = body.partition(" ")
-        made = cls(kind, node, source, what, choosing, reading, at, crashing, drawing)
+        made = cls(at=at, **parts)
+        if (meant := made._as_meant()) is not None and str(meant) == text:
+            return meant
         return made if str(made) == text else None
 
     @classmethod
@@ -257,10 +241,32 @@ class Choice:
 
     @cached_property
     def _text(self) -> str:
+        text = self._text_with(self.what)
+        if self.kind is Kind.FIRE and _LIKE_SYNTAX.search(self.what) and self._is_misread(text):
+            return self._text_with(ascii(self.what))
+        if not self.what and _is_caption(self.kind, self.node):
+            return self._text_with(_IS_NODE)
+        return text
+
+    def _is_misread(self, text: str) -> bool:
+        """Return whether a parser would take another timer than this one's from `text`."""
+        parts = _parts_of(text)
+        if parts is None or parts["what"] != self.what:
+            return True
+        meant = self._as_meant()
+        return meant is not None and str(meant) == text
+
+    def _as_meant(self) -> Choice | None:
+        """Return the choice whose text may have this `what`, because a name would be misread."""
+        if self.kind is Kind.FIRE and (timer := string_in(self.what)) is not None:
+            return replace(self, what=timer)
+        return replace(self, what="") if self.what == _IS_NODE else None
+
+    def _text_with(self, what: str) -> str:
         route = f"{self.source} -> {self.node}" if self.source else self.node
-        words = [self.kind.value, route, self.what]
+        words = [self.kind.value, route, what]
         if self.kind is Kind.INVOKE:
-            words = [self.kind.value, self.node, "->", self.what]
+            words = [self.kind.value, self.node, "->", what]
         if self.choosing:
             words.append(f"choosing {self.choosing}")
         if self.reading:
@@ -272,6 +278,47 @@ class Choice:
         return " ".join(word for word in words if word)
 
 
+def _parts_of(text: str) -> dict[str, Any] | None:
+    """Return the fields of the choice `text` by name, or None if it is malformed."""
+    word, _, body = text.partition(" ")
+    kind = _KINDS.get(word)
+    if kind is None:
+        return None
+    parts: dict[str, Any] = {"kind": kind}
+    # The names come off first, because they may hold quotes, or be words such as `choosing`.
+    if kind in OF_MESSAGES:
+        parts["source"], _, body = body.partition(" -> ")
+        parts["node"], _, body = body.partition(" ")
+    elif kind is Kind.INVOKE:
+        parts["node"], _, body = body.partition(" -> ")
+    elif kind in _OF_PROCESSES and not _is_caption(kind, body):
+        parts["node"], _, body = body.partition(" ")
+    if kind.is_timed or kind in OF_NETWORK:
+        return {**parts, "what": body}
+    # So does a first word that a user has chosen: a node, or the name of a timer or an action.
+    first = _FIRST_WORD.match(body) if kind in (Kind.INVOKE, Kind.RESET) else None
+    if kind in (Kind.FIRE, Kind.ACT):
+        first = _FIRST_NAME.match(body)
+    start = first[0] if first else ""
+    rest = body[len(start) :] if first else f" {body}"
+    if kind in OF_HANDLERS and " crashing " in rest:
+        rest, parts["crashing"] = _split(rest, _CRASHING)
+    if kind in OF_HANDLERS and " drawing " in rest:
+        rest, parts["drawing"] = _split(rest, _DRAWING)
+        try:
+            draws_in(parts["drawing"])
+        except ValueError:
+            return None
+    rest, parts["reading"] = _split(rest, _READING)
+    rest, parts["choosing"] = _split(rest, _CHOOSING)
+    return {**parts, "what": start + rest if first else rest[1:]}
+
+
+def _is_caption(kind: Kind, body: str) -> bool:
+    """Return whether `body` is only a quoted caption, which may stand without a node."""
+    return kind.is_timed and string_in(body) is not None
+
+
 def _split(text: str, mark: re.Pattern[str]) -> tuple[str, str]:
     """Split the `text` of a choice at the first match of `mark` outside quotes.
 
@@ -279,12 +326,3 @@ def _split(text: str, mark: re.Pattern[str]) -> tuple[str, str]:
     """
     found = next((each for each in mark.finditer(text) if each["text"] is not None), None)
     return (text, "") if found is None else (text[: found.start()], found["text"])
-
-
-if not TYPE_CHECKING:  # A type checker would accept any name from this module.
-
-    def __getattr__(name: str) -> object:
-        """Forward the public names that earlier versions defined here to the top level."""
-        if name not in ("Faults", "unlimited"):
-            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        return getattr(sys.modules["happysim"], name)

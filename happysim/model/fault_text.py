@@ -161,7 +161,7 @@ def _shape(name: str) -> Shape:
     """Read `name` as that of a built-in cut. The result has no links if it is not one."""
     text, has_core, core = name.partition(", but for ")
     text, _, bridge = text.partition(" but for ")
-    is_one_way = " -> " in text
+    is_one_way = " -> " in text and " | " not in text  # A node may be called `->`.
     if " | " in text:
         splits = [_sides(text, " | ")]
     elif re.fullmatch(_LINK, text):  # The name of a node may end with a comma.

@@ -123,9 +123,11 @@ def _longest_pause(course: Course) -> float:
 def _has_its_names(fault: Fault, choice: Choice) -> bool:
     step = choice.fault
     if isinstance(fault, network.Partition):
-        if not isinstance(step, steps.Cut) or step.shape.is_one_way != fault.one_way:
+        if not isinstance(step, steps.Cut):
             return False
-        return fault.sides in ((), step.shape.sides) or step.name == str(fault)
+        if step.name == str(fault):
+            return True
+        return step.shape.is_one_way == fault.one_way and fault.sides in ((), step.shape.sides)
     if isinstance(fault, network.Reset):
         return step is not None and fault.covers(step.nodes)
     if isinstance(fault, network.OfRoute | network.Degrade) and fault.source:

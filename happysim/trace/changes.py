@@ -6,12 +6,13 @@ fault budgets and the history do not belong to a node, and are not listed.
 
 from __future__ import annotations
 
+import ast
 from dataclasses import replace
 from itertools import zip_longest
 from typing import NamedTuple
 
 from happysim.content.freeze import Frozen
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.content.snapshots.snapshot import differences, displayed_differences, is_adopted
 from happysim.errors import ScenarioError
 from happysim.model.choice import Choice, Kind
@@ -39,7 +40,22 @@ class Change(NamedTuple):
     after_text: str
 
     def __str__(self) -> str:
-        return f"{self.node}.{self.field}: {self.before_text} -> {self.after_text}"
+        return f"{self.node}.{self.field}: {self.values_text}"
+
+    @property
+    def values_text(self) -> str:
+        """Both values, as their author wrote them."""
+        before = as_written(self.field, self.before_text)
+        after = as_written(self.field, self.after_text)
+        return f"{before} -> {after}"
+
+
+def as_written(field: str, text: str) -> str:
+    """Return the value of `field`, which a trace spells as `text`, as its author wrote it."""
+    if field == "timers" and text.startswith("["):
+        # Each timer is a string that holds the text of its data.
+        return repr([unescaped(timer) for timer in ast.literal_eval(text)])
+    return unescaped(text)
 
 
 def changes(
@@ -184,10 +200,10 @@ def table(run: Run) -> str:
         if number <= len(steps):
             for one in steps[number - 1]:
                 field = f"{one.node}.{one.field}"
-                lines.append(f"{indent}{field:<{widest}}  {one.before_text} -> {one.after_text}")
+                lines.append(f"{indent}{field:<{widest}}  {one.values_text}")
     error = raised(run)
     if error is not None:
         lines.append(f"{indent}raised: {error}")
     if run.wrong and run.wrong != error:
         lines += [f"{indent}{line}" for line in f"wrong: {run.wrong}".splitlines()]
-    return plain("\n".join(lines))
+    return plain(unescaped("\n".join(lines)))

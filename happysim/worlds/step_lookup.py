@@ -14,6 +14,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.overriding import overriding
+from happysim.content.plain_text import unescaped
 from happysim.errors import NoClock, ScheduleError
 from happysim.model.choice import OF_MESSAGES, OF_NETWORK, Choice, Kind
 from happysim.model.fault_steps import Reset
@@ -176,13 +177,18 @@ def find_by_prefix(world: World, prefix: str) -> Choice:
     if found := find(world, prefix):
         return found[0]
     choices = world.choices()
-    matches = [each for each in choices if str(each).startswith(prefix) and not each.crashing]
+    matches = [each for each in choices if _starts_with(each, prefix) and not each.crashing]
     if len(matches) == 1:
         return matches[0]
     listed = "".join(f"\n    {each}" for each in matches or choices) or "\n    (nothing)"
     if matches:
         raise ScheduleError(f"{len(matches)} steps start with {prefix!r}; give more of:{listed}")
     raise ScheduleError(f"no enabled step starts with {prefix!r}\n  enabled steps:{listed}")
+
+
+def _starts_with(choice: Choice, prefix: str) -> bool:
+    """Return whether `choice` starts with `prefix`, as a trace spells it or as it is shown."""
+    return str(choice).startswith(prefix) or unescaped(str(choice)).startswith(prefix)
 
 
 def not_enabled(choice: Choice | str, world: World) -> str:

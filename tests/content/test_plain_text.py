@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 
 
 @pytest.mark.parametrize(
@@ -20,3 +20,33 @@ from happysim.content.plain_text import plain
 )
 def test_only_control_characters_are_escaped(text: str, shown: str | None) -> None:
     assert plain(text) == (text if shown is None else shown)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        "Москва",
+        "café",
+        "東京",
+        "\U0001f680",
+        "l'été",
+        "\"é'",
+        "é\n\x1b\u202e\u200b\xa0",
+        "\\u041c é",
+    ],
+)
+def test_a_value_is_shown_as_python_prints_it(value):
+    assert unescaped(f"O'Brien has {[value, value]!a}") == f"O'Brien has {[value, value]!r}"
+    assert unescaped(repr(value)) == repr(value)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [r"b'\xe9'", r"traces\xbar", r"'C:\my\xbar'", r'{"a": "\u041c"}', r"'\u3164\ud800\x41'"],
+)
+def test_bytes_paths_json_and_invisible_characters_keep_their_escapes(text):
+    assert unescaped(text) == text
+
+
+def test_a_literal_may_be_cut_off():
+    assert unescaped(r"x = '\xe9\u04...") == "x = 'é..."

@@ -248,6 +248,8 @@ FRONT_ONLY = {
     "uvicorn",
     "webbrowser",
 }
+# This part of rich only measures text.
+TEXT_WIDTHS = "rich.cells"
 # Optional, or slow to load: these may be imported where they are needed, inside a function.
 OPTIONAL = {
     "cloudpickle",
@@ -392,7 +394,8 @@ def broken_rules(name: str, imports: list[Import]) -> list[str]:
         if inside and layer != "façade" and target not in ARROWS[layer]:
             allowed = ", ".join(sorted(ARROWS[layer]))
             broken.append(f"{arrow}; rule: {layer} may import {allowed}")
-        if layer != "front" and found.module.split(".")[0] in FRONT_ONLY:
+        is_front_end = found.module.split(".")[0] in FRONT_ONLY and found.module != TEXT_WIDTHS
+        if layer != "front" and is_front_end:
             broken.append(f"{arrow}; rule: only front may import it")
         if found.in_function and not (is_deferred(found) or is_optional(found.module)):
             broken.append(f"{arrow}; rule: imports stand at the top of the file, not in a function")

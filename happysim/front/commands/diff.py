@@ -9,6 +9,8 @@ from pathlib import Path
 
 from rich.console import Console
 
+from happysim.content.plain_text import unescaped
+from happysim.content.styled_text import cells, padded
 from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.reporting.replay_text import summary_of
 from happysim.search.schedule import Run
@@ -35,12 +37,13 @@ def _diff(options: argparse.Namespace, console: Console) -> int:
     runs = []
     for path in options.traces:
         replayed = in_host(read(path), options, partial(replay, root=Path.cwd()))
-        console.out(f"{path}: {summary_of(replayed)}", highlight=False)
+        console.out(f"{path}: {unescaped(summary_of(replayed))}", highlight=False)
         if replayed.drift:
-            console.out(replayed.drift, highlight=False)
+            console.out(unescaped(replayed.drift), highlight=False)
         runs.append(replayed.run)
     found = first_divergence(*runs)
-    console.out("", *_divergence_lines(found, runs, options.traces), sep="\n", highlight=False)
+    lines = _divergence_lines(found, runs, options.traces)
+    console.out("", *map(unescaped, lines), sep="\n", highlight=False)
     return 0 if found is None else 1
 
 
@@ -75,9 +78,10 @@ def _divergence_lines(
 
 
 def _table(facts: Sequence[Difference]) -> Iterator[str]:
-    width = max(len(each.name) for each in facts)
-    for each in facts:
-        yield f"  {each.name:<{width}}  {each.one or 'no'} | {each.other or 'no'}"
+    names = [unescaped(each.name) for each in facts]
+    width = max(map(cells, names))
+    for name, each in zip(names, facts, strict=True):
+        yield f"  {padded(name, width)}  {each.one or 'no'} | {each.other or 'no'}"
 
 
 def _step(run: Run, number: int) -> Iterator[str]:

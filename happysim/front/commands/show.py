@@ -10,6 +10,7 @@ from typing import Any
 
 from rich.console import Console
 
+from happysim.content.plain_text import unescaped
 from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.debugging.output_tap import muted
 from happysim.front.reporting.counterexamples import show
@@ -66,7 +67,7 @@ def _show_trace(options: argparse.Namespace, console: Console, trace: Trace) -> 
     replayed = replay(trace, Path.cwd())
     screen = Screen.of(console)
     if replayed.drift:
-        console.out(replayed.drift, highlight=False)
+        console.out(unescaped(replayed.drift), highlight=False)
     ending = "reached" if replayed.prop.sort is Sort.REACHABLE else "broken"
     labels: dict[str, Any] = {"title": summary_of(replayed), "ending": ending}
     if options.exports == "python":

@@ -13,7 +13,7 @@ from types import FrameType, TracebackType
 from typing import Any, NamedTuple
 
 from happysim.content.overriding import overriding
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap, muted
 from happysim.front.debugging.repetition import Part, Repetition
@@ -199,7 +199,7 @@ class _Stop(_Tracer):
         return self.part is Part.HANDLER and self.step == self.target
 
     def _heading(self) -> str:
-        heading = plain(f"step {self.step}: {_step_text(self.run, self.step)}")
+        heading = plain(f"step {self.step}: {unescaped(_step_text(self.run, self.step))}")
         if not self.debugger.has_stopped and self.step != self.target:
             return f"step {self.target} runs none of your code\n{heading}"
         return heading

@@ -19,7 +19,7 @@ from importlib import import_module
 from itertools import islice
 from typing import Any
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.content.styled_text import clip
 from happysim.front.reporting.aftermath import with_aftermath
 from happysim.front.reporting.explanations import explanation_of
@@ -124,7 +124,7 @@ def drawing(
     """
     if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
         suite_notes = [note for note in verdict.notes if getattr(note, "detail", None) is Suite]
-        return plain("\nnote: ".join([f"{verdict.of.name}: {verdict}", *suite_notes]))
+        return plain("\nnote: ".join([unescaped(f"{verdict.of.name}: {verdict}"), *suite_notes]))
     if not is_whole and _is_slow_to_repeat(verdict):
         look.setdefault("below", {})  # Most of its output would belong to folded steps.
     picture = _Picture(verdict, reason, render, look)
@@ -292,7 +292,7 @@ def _values_read(run: Run, prop: Property) -> str:
 
 
 def _listed(values: Iterable[str]) -> str:
-    texts = (clip(readable(value), _VALUE_MAX, "...") for value in values)
+    texts = (clip(unescaped(readable(value)), _VALUE_MAX, "...") for value in values)
     return clip(", ".join(texts), _READ_MAX, "...")
 
 
@@ -405,6 +405,7 @@ def _undelivered_lines(messages: Sequence[tuple[str, str]], fate: str) -> Iterat
     for name, text in dict.fromkeys(messages):
         receivers.setdefault(text, []).append(name)
     for text, names in islice(receivers.items(), _UNDELIVERED_MAX):
-        yield f"{fate} to {', '.join(names)}: {clip(unwrapped(text), _MESSAGE_MAX, '...')}"
+        message = clip(unescaped(unwrapped(text)), _MESSAGE_MAX, "...")
+        yield f"{fate} to {', '.join(names)}: {message}"
     if len(receivers) > _UNDELIVERED_MAX:
         yield f"{fate}: {len(receivers) - _UNDELIVERED_MAX} more"

@@ -15,6 +15,7 @@ from itertools import accumulate
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
+from happysim.content.plain_text import unescaped
 from happysim.content.styled_text import clip
 from happysim.front.reporting.counterexamples import DIAGRAM_LINES_MAX
 from happysim.front.reporting.reporter import SHRINKING, Reporter, Shown
@@ -242,7 +243,7 @@ def name_of(verdict: Verdict) -> str:
 
 def with_reason(text: str, verdict: Broken) -> str:
     """Return `text`, followed by the beginning of the reason of `verdict` if it has one."""
-    reason = clip(first_line_of(verdict.reason), _REASON_MAX, "...")
+    reason = clip(unescaped(first_line_of(verdict.reason)), _REASON_MAX, "...")
     return f"{text}: {reason}" if reason else text
 
 

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.content.plain_text import count_of
+from happysim.content.plain_text import count_of, unescaped
 from happysim.content.styled_text import clip
 from happysim.front.reporting import search_listener
 from happysim.front.reporting.counterexamples import drawing
@@ -175,7 +175,8 @@ class Reporter:
 
     def _explanation(self, verdict: Broken) -> Iterator[str]:
         """Yield the beginning of the message of `verdict`, and the path of its unshrunk trace."""
-        message = clip(with_suite_advice(verdict.reason, verdict.of.scenario), _MESSAGE_MAX, "...")
+        reason = unescaped(verdict.reason)
+        message = clip(with_suite_advice(reason, verdict.of.scenario), _MESSAGE_MAX, "...")
         for line in message.splitlines()[:_MESSAGE_LINES_MAX]:
             yield from self.screen.wrapped(line, 2)
         yield from self._kept_path(verdict)

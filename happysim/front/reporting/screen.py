@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.front.reporting.progress import Progress, ProgressHistory, ProgressLog
 
 if TYPE_CHECKING:
@@ -63,12 +63,12 @@ class Screen:
 
     def styled(self, text: str, style: str = "") -> str:
         """Return `text` with its control characters escaped, and in `style` if there are colors."""
-        shown = plain(text)
+        shown = plain(unescaped(text))
         return f"\x1b[{_ANSI[style]}m{shown}\x1b[0m" if style and self.has_color else shown
 
     def wrapped(self, text: str, indent: int = 0, style: str = "") -> list[str]:
         """Return `text` as indented lines that fit. A long word, such as a path, stays whole."""
-        lines = plain(text).splitlines() or [""]
+        lines = plain(unescaped(text)).splitlines() or [""]
         if self.width is not None:
             width = max(self.width - indent, _WIDTH_MIN)
             lines = [part for line in lines for part in _wrapped(line, width)]

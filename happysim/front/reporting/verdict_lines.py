@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
@@ -123,7 +123,7 @@ def name_width_of(pairs: Iterable[tuple[str, str]], screen: Screen) -> int:
     Pairs that do not fit into one line are ignored.
     """
     room = _width(screen) - _INDENT
-    sizes = [(len(plain(name)), len(plain(text))) for name, text in pairs]
+    sizes = [(len(plain(name)), len(plain(unescaped(text)))) for name, text in pairs]
     fitting = [(name, text) for name, text in sizes if name + text <= room]
     widest = max((name for name, _ in fitting), default=0)
     return min(widest, room - max((text for _, text in fitting), default=0))
@@ -137,6 +137,7 @@ def named_lines(
     `counts` are alternative texts for the size of the search. The first that fits is appended.
     """
     width, lines = _width(screen), []
+    text = unescaped(text)
     start = f"  {plain(name):{name_width}}  "
     if len(start) + len(text) > width:
         lines, start = [start.rstrip()], " " * _INDENT

@@ -15,7 +15,7 @@ from itertools import groupby
 from pathlib import Path
 from typing import Any
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.content.snapshots.snapshot import is_adopted, texts_of
 from happysim.content.value_diff import How
 from happysim.front.options import UsageError
@@ -25,7 +25,7 @@ from happysim.model.message_class import unwrapped
 from happysim.model.program_node import members_of
 from happysim.search.schedule import Run
 from happysim.spec.verdict import Verdict
-from happysim.trace.changes import fields_of, raised
+from happysim.trace.changes import as_written, fields_of, raised
 from happysim.trace.render.captions import Look, captions, drawn_in, states_of
 from happysim.trace.render.cluster_steps import cluster_of
 from happysim.trace.render.diagram import diagram
@@ -88,13 +88,13 @@ def reported(verdict: Verdict) -> tuple[Run, dict[str, Any]]:
     notes += [f"note: {facts.assumptions}"] if facts and facts.assumptions else []
     summary = (lambda _: "") if run.world.tables.has_programs else summary_of
     return run, {
-        "folds": [(e[0], e[-1], plain(summary(run.schedule[e[0] - 1 : e[-1]]))) for e in folds],
-        "below": {number: [*map(plain, lines)] for number, lines in look["below"].items()},
-        "notes": [*map(plain, notes)],
+        "folds": [(e[0], e[-1], _shown(summary(run.schedule[e[0] - 1 : e[-1]]))) for e in folds],
+        "below": {number: [*map(_shown, lines)] for number, lines in look["below"].items()},
+        "notes": [*map(_shown, notes)],
         "is_brief": "brief" in look and bool(cluster_of(run) or not run.world.tables.has_programs),
         "fields": sorted(outline_of(run, verdict.of, look["dead"]).fields),
         "at": look["dead"],
-        "explanation": [*map(plain, explanation_lines(look["explanation"], run))],
+        "explanation": [*map(_shown, explanation_lines(look["explanation"], run))],
         "needed": sorted(named_steps(look["explanation"], run)),
     }
 
@@ -142,8 +142,10 @@ def page_data(run: Run, title: str, ending: str, report: Any = None) -> dict[str
             "sent": sent,
             "time": step.choice.at and step.choice.at / NS_PER_S,
             "event": step.event,
-            "choice": unwrapped(str(run.schedule[step.number - 1])),
-            "chose": (step.suffix if step.is_whole or is_brief else drawn_in(step.choice, run))[2:],
+            "choice": unescaped(unwrapped(str(run.schedule[step.number - 1]))),
+            "chose": unescaped(
+                step.suffix if step.is_whole or is_brief else drawn_in(step.choice, run)
+            )[2:],
             "notes": ", ".join(step.notes),
             "details": [plain(text) for text, _ in step.details],
             "edits": _edits(run, step.number),
@@ -154,19 +156,19 @@ def page_data(run: Run, title: str, ending: str, report: Any = None) -> dict[str
     error = raised(run)
     is_wrong = error is not None or (run.wrong is not None and ending != "reached")
     return {
-        "title": plain(title),
+        "title": _shown(title),
         "columns": columns,
         "states": states_of(run.worlds[0], columns),
         "steps": steps,
         "worlds": worlds,
-        "cells": [(node, name, plain(short(value))) for node, name, value in cells],
-        "read": sorted({name for _, name in read}),
+        "cells": [(node, _shown(name), _shown(short(value))) for node, name, value in cells],
+        "read": sorted({_shown(name) for _, name in read}),
         "classes": _classes(run.worlds[0]),
         "wrong": [report["at"] if report else len(steps)] if is_wrong and not run.cycle else [],
         "lasso": lasso_data(run, report),
         "ending": ending if run.wrong is not None else "raised" if error is not None else "",
-        "waiting": [*map(plain, still_waiting_lines(run, ending))],
-        "reason": plain(error or "" if run.wrong is None else run.wrong),
+        "waiting": [*map(_shown, still_waiting_lines(run, ending))],
+        "reason": _shown(error or "" if run.wrong is None else run.wrong),
     }
 
 
@@ -179,8 +181,13 @@ def lasso_data(run: Run, report: Any) -> dict[str, Any] | None:
     """
     if run.stall is not None:
         lines = run.stall.lines(report["fields"] if report else ())
-        return {"cycle": 0, "hot": run.stall.steps, "stall": [*map(plain, lines)]}
+        return {"cycle": 0, "hot": run.stall.steps, "stall": [*map(_shown, lines)]}
     return None if run.cycle is None else {"cycle": run.cycle, "hot": run.hot}
+
+
+def _shown(text: str) -> str:
+    """Return `text` with its values as their author wrote them, and no control characters."""
+    return plain(unescaped(text))
 
 
 def _cells(world: World) -> Iterator[_Cell]:
@@ -199,7 +206,7 @@ def _cells(world: World) -> Iterator[_Cell]:
         elif is_adopted(held := fields_of(world, world.tables.slot_of[node]).get(name)):
             yield from ((node, name + at, text) for at, text in _attributes(held) or [("", value)])
         else:
-            yield *programs.get((node, name), (node, name)), value
+            yield *programs.get((node, name), (node, name)), as_written(name, value)
     for node, kinds in world.node_classes.items():
         if any(kind.happysim_routines is not None for kind in kinds):
             yield node, "(waiting)", waits_text(world, node)
@@ -218,7 +225,7 @@ def _edits(run: Run, number: int) -> list[_Cell]:
     if number == len(run.worlds):
         return []
     return [
-        (node, field, plain(edit.text("→", "…")))
+        (node, _shown(field), plain(edit.text("→", "…")))
         for node, field, edit in field_edits(*run.worlds[number - 1 : number + 1])
         if edit.path != field or edit.how is not How.REPLACED
     ]

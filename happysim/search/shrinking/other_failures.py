@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import islice
 
-from happysim.content.plain_text import count_of
+from happysim.content.plain_text import count_of, unescaped
 from happysim.content.styled_text import clip
 from happysim.model.note import info
 from happysim.search.shrinking.same_failure import SameFailure
@@ -27,7 +27,8 @@ def with_other_failures(shrunk: Broken, failure: SameFailure) -> Broken:
     for other in islice(failure.others(), _OTHERS_MAX):
         if flaw_of_shrunk(other) is None:
             steps = count_of(len(other.schedule), "step")
-            reason = clip(other.reason.partition("\n")[0], _REASON_MAX, "...") or "no message"
+            first_line = unescaped(other.reason.partition("\n")[0])
+            reason = clip(first_line, _REASON_MAX, "...") or "no message"
             note = info(
                 f"shrinking found another failure, in {steps}: {reason}", detail=_OTHER_FAILURE
             )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterable, Iterator
 
-from happysim.content.plain_text import count_of, plain
+from happysim.content.plain_text import count_of, plain, unescaped
 from happysim.spec.property import Sort
 from happysim.trace.export.state_graph import Edge, State, StateGraph
 from happysim.trace.render.program_captions import program_caption
@@ -97,7 +97,7 @@ def _reason(word: str, reason: str) -> str:
 
 def _label(texts: Iterable[str]) -> str:
     """Return a DOT string that shows `texts` literally, as left-aligned lines."""
-    lines = [line for text in texts for line in plain(text).split("\n")]
+    lines = [line for text in texts for line in plain(unescaped(text)).split("\n")]
     parts = [part for line in lines for part in textwrap.wrap(line, _LINE_MAX)]
     return " + ".join(f'"{_escaped(part)}\\l"' for part in parts) or '""'
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.export.steps import loop_start
@@ -70,5 +70,5 @@ def _note(ids: Mapping[str, str], text: str, name: str = "") -> str:
 
 
 def _escaped(text: str) -> str:
-    lines = plain(text).split("\n")
+    lines = plain(unescaped(text)).split("\n")
     return "<br/>".join(_SPECIAL.sub(lambda found: f"#{ord(found[0])};", each) for each in lines)

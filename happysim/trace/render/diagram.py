@@ -27,8 +27,8 @@ import shutil
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 
-from happysim.content.plain_text import count_of
-from happysim.content.styled_text import Span, cells, clip, in_ascii, painted, wrapped
+from happysim.content.plain_text import count_of, unescaped
+from happysim.content.styled_text import Span, cells, clip, in_ascii, padded, painted, wrapped
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run
 from happysim.trace.changes import raised
@@ -136,7 +136,7 @@ class _Diagram:
 
     def _place_columns(self) -> None:
         """Choose the distance between columns: the widest that leaves room for the texts."""
-        count, longest = len(self.columns), max(map(len, self.columns))
+        count, longest = len(self.columns), max(map(cells, self.columns))
         roomy = min(max(longest + 2, _PITCH_ROOMY), _PITCH_MAX)
         # On a narrow page, the columns shrink first.
         most = max((self.width - self.digits - 6 - _TEXT_MIN) // count, _PITCH_MIN)
@@ -163,7 +163,7 @@ class _Diagram:
 
     def _place(self, pitch: int) -> None:
         """Set the positions of columns and texts for columns that are `pitch` apart."""
-        first = self.digits + 3 + min(len(self.columns[0]) - 1, pitch) // 2
+        first = self.digits + 3 + min(max(cells(self.columns[0]) - 1, 0), pitch) // 2
         self.at = [first + pitch * index for index in range(len(self.columns))]
         self.text = self.at[-1] + 4
         self.room = self.width - self.text
@@ -264,7 +264,7 @@ class _Diagram:
 
     def _wrapped(self, text: str, room: int, indent: int = 4) -> list[str]:
         indent += len(text) - len(text.lstrip(" "))
-        return wrapped(in_ascii(text) if self.glyphs is ASCII else text, room, indent)
+        return wrapped(in_ascii(text) if self.glyphs is ASCII else unescaped(text), room, indent)
 
     def _draw_cycle(self, rows: list[list[Span]]) -> None:
         """Mark `rows` as a cycle, with an arrow at the left from the last to the first."""
@@ -277,11 +277,11 @@ class _Diagram:
         """Return the names of the columns, in as many rows as they need to avoid overlaps."""
         rows = [""]
         for name, at in zip(self.columns, self.at, strict=True):
-            start = max(at - (len(name) - 1) // 2, self.digits + 3)
-            row = next((row for row, text in enumerate(rows) if len(text) < start), len(rows))
+            start = max(at - (cells(name) - 1) // 2, self.digits + 3)
+            row = next((row for row, text in enumerate(rows) if cells(text) < start), len(rows))
             if row == len(rows):
                 rows.append("")
-            rows[row] = rows[row].ljust(start) + name
+            rows[row] = padded(rows[row], start) + name
         return rows
 
     def _bare(self, glyphs: str, states: Sequence[int]) -> str:

@@ -7,6 +7,7 @@ from itertools import zip_longest
 
 from happysim.model.choice import Choice
 from happysim.search.schedule import Run
+from happysim.trace.changes import as_written
 from happysim.worlds.world import World
 from happysim.worlds.world_lines import IN_FLIGHT, facts_of
 
@@ -75,7 +76,7 @@ def _facts(world: World) -> dict[str, str]:
     found = {}
     for fact in facts_of(world.tables, world.cells, world.ledger):
         if fact.node is not None:
-            found[f"{fact.node}.{fact.name}"] = fact.value
+            found[f"{fact.node}.{fact.name}"] = as_written(fact.name, fact.value)
         elif fact.name == IN_FLIGHT:
             found[str(fact)] = "yes"
         else:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import groupby
 from operator import attrgetter
 
+from happysim.content.plain_text import unescaped
 from happysim.content.styled_text import clip
 from happysim.model.choice import OF_HANDLERS, QUOTED, Choice
 from happysim.model.drawn import Drawn
@@ -88,7 +89,7 @@ class DrawTexts:
                 break
             values = ", ".join(drawn.value for drawn in of_line)
             if line is not None:  # Otherwise happysim has chosen them, as it does a node's lies.
-                values = clip(values, _VALUES_MAX, self._dots)
+                values = clip(unescaped(values), _VALUES_MAX, self._dots)
             texts.append(values + self._place(line))
         return ", ".join(texts)
 

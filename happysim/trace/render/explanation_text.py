@@ -6,6 +6,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
+from happysim.content.plain_text import unescaped
 from happysim.content.styled_text import clip
 from happysim.model.choice import Choice, Kind
 from happysim.model.clock import is_clock_start
@@ -109,7 +110,7 @@ def _fault_name(number: int, run: Run) -> str:
         text = str(choice)
         if caption is not None:
             text = ": ".join(filter(None, [caption.step.program, caption.event]))
-        return clip(text, _FAULT_MAX, "...")
+        return clip(unescaped(text), _FAULT_MAX, "...")
     if choice.crashing and choice.kind is not Kind.RESTART:
         return f"crash {choice.node} {choice.crashing}"
     if choice.source:
@@ -118,7 +119,8 @@ def _fault_name(number: int, run: Run) -> str:
         return f"{what} of {name} from {choice.source} to {choice.node}"
     if is_clock_start(choice):
         return f"the inexact clock of {choice.node}"
-    return clip(str(replace(choice, choosing="", reading="", drawing="")), _FAULT_MAX, "...")
+    bare = replace(choice, choosing="", reading="", drawing="")
+    return clip(unescaped(str(bare)), _FAULT_MAX, "...")
 
 
 def _order_text(order: Order, run: Run) -> str:
@@ -155,7 +157,7 @@ def _second_name(order: Order, run: Run) -> tuple[str, str]:
     is_namesake = name == _name(first) and delivery.source == first.source
     if is_namesake and delivery.what != first.what:
         # The diagram lacks this message, so its name alone would seem to mean the other one.
-        name = clip(unwrapped(delivery.what), _FAULT_MAX, "...")
+        name = clip(unescaped(unwrapped(delivery.what)), _FAULT_MAX, "...")
     return f"{name} (sent by {delivery.source} at {sent})", delivery.node
 
 
@@ -178,5 +180,5 @@ def _name(choice: Choice) -> str:
         name = unwrapped(choice.what)
     if choice.source and is_answer_name(name):
         return f"the answer to {clip(name.rpartition('.')[0], _NAME_MAX, '...')}"
-    name = clip(name, _NAME_MAX, "...")
+    name = clip(unescaped(name), _NAME_MAX, "...")
     return f"timer {name}" if choice.kind is Kind.FIRE else name

@@ -13,7 +13,7 @@ from math import nan
 from pathlib import Path
 from typing import Any
 
-from happysim.content.plain_text import plain
+from happysim.content.plain_text import plain, unescaped
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.sandbox.installation import install_command
@@ -168,7 +168,7 @@ def _above(made: Timeline) -> list[tuple[float, str, str, int]]:
 
 def _as_text(text: str) -> str:
     """Escape `text` for matplotlib, which would read text between dollar signs as a formula."""
-    return plain(text).replace("$", r"\$")
+    return plain(unescaped(text)).replace("$", r"\$")
 
 
 def _short(text: str) -> str:

@@ -7,6 +7,7 @@ from contextlib import suppress
 from itertools import product
 from typing import Any
 
+from happysim.content.plain_text import unescaped
 from happysim.content.styled_text import clip
 from happysim.errors import ScenarioError
 from happysim.model.program_control import ValuesRead
@@ -63,7 +64,7 @@ def changes_read(run: Run, shown: Container[int] | None) -> dict[int, list[tuple
         last |= _values(read, run, number - 1, names)
         now = _values(read, run, number, names)
         found[number] = [
-            (*key, clip(text, _QUERY_MAX, "..."))
+            (*key, clip(unescaped(text), _QUERY_MAX, "..."))
             for key, text in now.items()
             if last.get(key) != text
         ]
@@ -83,7 +84,7 @@ def last_values(run: Run, of_servers: bool = True) -> list[str]:
     with programs.reading() as read, suppress(PropertyError):
         prop.judge(run.world)
     return [
-        clip(f"{name}.{source} = {text}", _QUERY_MAX, "...")
+        clip(f"{name}.{source} = {unescaped(text)}", _QUERY_MAX, "...")
         for (name, _), values in read.items()
         for source, text in values.items()
         if (name in servers_in(run.world)) == of_servers

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
+from happysim.content.plain_text import unescaped
 from happysim.content.snapshots.snapshot import displayed
 from happysim.content.styled_text import clip
 from happysim.errors import FreezeError
@@ -278,7 +279,8 @@ def _details(index: int, waiters: Sequence[Waiter], names_callee: bool) -> Itera
     The callee of a single call is left out, unless it `names_callee`.
     """
     waiter = waiters[index]
-    texts = (f"{name} = {clip(text, _LOCAL_MAX, '...')}" for _, name, text in _locals(waiter))
+    values = ((name, unescaped(text)) for _, name, text in _locals(waiter))
+    texts = (f"{name} = {clip(text, _LOCAL_MAX, '...')}" for name, text in values)
     yield from dict.fromkeys(texts)
     if waiter.serves is not None:
         yield f"called by {waiter.sender}"

@@ -6,7 +6,6 @@ import re
 import shutil
 from functools import lru_cache
 
-from happysim.content.styled_text import clip
 from happysim.programs.server_engine import Engine, Handshake
 from happysim.programs.servers.redis import commands, resp
 
@@ -18,7 +17,9 @@ def _argument_text(word: bytes) -> str:
     """Return `word` as a short text. A Lua script is described by the commands that it may call."""
     calls = _LUA_CALL.findall(" ".join(word.decode(errors="replace").split()))
     text = "; ".join(dict.fromkeys(f"{name.upper()}({arguments})" for name, arguments in calls))
-    return f"<Lua: {clip(text, _SCRIPT_MAX, '...')}>" if calls else resp.word_text(word)
+    if len(text) > _SCRIPT_MAX:
+        text = f"{text[: _SCRIPT_MAX - 3]}..."
+    return f"<Lua: {text}>" if calls else resp.word_text(word)
 
 
 class RedisProtocol(Engine):
