@@ -14,10 +14,11 @@ from happysim.model.choice import BUDGETS
 from happysim.model.note import Note, vacuous
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker
+from happysim.spec import gate
 from happysim.spec.assumptions import ignored_of_links
 from happysim.spec.convergence.answers import notes_on
 from happysim.spec.declared_bounds import with_assumption
-from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
+from happysim.spec.determinism.hidden_state import record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
 from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.liveness.recovery_search import continues_states
@@ -26,7 +27,7 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.spec.verdict import Broken, Verdict, goal_reached
 from happysim.spec.witness import is_companion
 
 Progress = Callable[[Exploration], None]
@@ -125,6 +126,15 @@ class CheckedSearch:
         """Return a context that sets whether delivering an ignored message is a step."""
         return self.tables.using_up(self.uses_up)
 
+    @property
+    def evaluators(self) -> list[gate.Evaluator]:
+        """All that have called its properties or its state constraint."""
+        return [self.checker]
+
+    def audit(self, *, is_interrupted: bool = False) -> None:
+        """Raise an error if its cached steps or results may be wrong; see `gate.audit`."""
+        gate.audit(self.scenario, self.tables, self.evaluators, is_interrupted=is_interrupted)
+
     def report(
         self,
         exploration: Exploration,
@@ -136,10 +146,7 @@ class CheckedSearch:
         Raises `DeterminismError` if handlers keep state outside their fields, and `PropertyError`
         if a property's result depends on anything but the worlds that it is given.
         """
-        check_hidden_state(self.scenario, self.tables)
-        if exploration.stopped != "interrupt":
-            self.tables.confirm_steps()
-            self.checker.check_stateless()
+        self.audit(is_interrupted=exploration.stopped == "interrupt")
         warnings = (*warnings, *notes_on(self.checker.answers))
         return Report(
             self.scenario,
@@ -204,7 +211,7 @@ class CheckedSearch:
             # The replay that has confirmed this costly run then also saves and draws it.
             prop.scenario.share_steps(self.scenario)
         if prop.sort is Sort.REACHABLE and not finding.reason:
-            return Holds(prop, schedule=schedule, start=start, run_kind=kind)
+            return goal_reached(prop, schedule, start, kind)
         return Broken(
             prop,
             reason=finding.reason,

@@ -31,6 +31,7 @@ from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses
 from happysim.search.validation import validate
+from happysim.spec import gate
 from happysim.spec.budget import SLOW_MODELS, Budget
 from happysim.spec.determinism.hidden_state import guard_each_step
 from happysim.spec.evidence import RunsSeen, counted_by, sometimes_of
@@ -329,8 +330,8 @@ def _validate_all(scenario: Scenario, report: Report, policy: Policy) -> None:
     for verdict in report.verdicts.values():
         if isinstance(verdict, Broken):
             validate(verdict, policy, scenario)
-    if "worlds" in vars(scenario) and report.stopped != "interrupt":
-        scenario.tables.confirm_steps()
+    if "worlds" in vars(scenario):  # A user's strategy does not pass the gate by itself.
+        gate.audit(scenario, scenario.tables, is_interrupted=report.stopped == "interrupt")
 
 
 def _confirm_all(scenario: Scenario, report: Report) -> None:

@@ -79,7 +79,15 @@ from happysim.spec.seen_states import note_states
 from happysim.spec.server_texts import ServerReader
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.suite import SERVER_VALUES, advice, is_of_suite
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
+from happysim.spec.verdict import (
+    Broken,
+    Holds,
+    Unknown,
+    Verdict,
+    found_after,
+    goal_reached,
+    placeholder,
+)
 from happysim.spec.witness import in_runs, is_companion
 from happysim.worlds.confirmation import confirm_simulated_externals
 from happysim.worlds.program_forms import in_form
@@ -540,7 +548,7 @@ class RunSeries:
         if prop.sort is Sort.REACHABLE and at in self.reached:
             # Nobody sees the run to a suite's hidden check for vacuity, so it is not repeated.
             is_hidden = is_of_suite(self.scenario) and is_companion(prop)
-            return Holds(prop) if is_hidden else self.witness(prop, self.reached[at])
+            return placeholder(prop) if is_hidden else self.witness(prop, self.reached[at])
         said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
         runs = count_of(self.made, "simulated run")
         others = ", ".join(self.properties[each].name for each in sorted(self.broken))
@@ -656,7 +664,7 @@ class RunSeries:
         checked = [not_yet if each is prop else each for each in beside]
         simulation, _ = run_once(world, checked, knobs, trace=True)
         of = replace(prop, scenario=self._scenario(knobs).loosened(), case_of=prop)
-        return Holds(of, schedule=simulation.schedule, start=start, run_kind=RunKind.SIMULATED)
+        return goal_reached(of, simulation.schedule, start, RunKind.SIMULATED)
 
     def warnings(self) -> tuple[str, ...]:
         """Return warnings about vacuous passes and about monitors that alias live state."""

@@ -31,7 +31,8 @@ from happysim.smt.local.state_products import Box, merge_boxes
 from happysim.smt.local.violations import violating_boxes, violating_steps
 from happysim.smt.prove import Smt
 from happysim.smt.vacuity import with_vacuity_checked
-from happysim.smt.verdicts import proved_verdict, report_of
+from happysim.smt.verdicts import covered_by_solver, report_of
+from happysim.spec import gate
 from happysim.spec.constraint import constraint_text
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, Sort
@@ -154,10 +155,9 @@ class _InductionProver:
                     start, self.within, effects_max=self.policy.steps_max, deadline=self.deadline
                 )
             self._prove(self.closures[name], prop)
-        if not inside:
-            return Unknown(prop, reason="no initial state satisfies the bound `within`")
         outside = any(closure.is_cut for closure in self.closures.values())
-        return proved_verdict(prop, self.constraint_name if outside else "")
+        bounds = self.constraint_name if outside else ""
+        return gate.verdict_on(prop, covered_by_solver(self.scenario, inside > 0, bounds))
 
     # -- proof obligations -----------------------------------------------------------------------
 

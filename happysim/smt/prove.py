@@ -23,8 +23,9 @@ from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.vacuity import with_vacuity_checked
 from happysim.smt.verdicts import report_of, verdict_of
+from happysim.spec import gate
 from happysim.spec.assumptions import assumption, ignored_of_links
-from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
+from happysim.spec.determinism.hidden_state import record_hidden_state
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.report import Report
@@ -152,12 +153,16 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
     verdict = report[prop]
     if tables.declared.timing is not None and getattr(verdict, "schedule", None):
         return check(prop, by=policy)  # The solver's run may be impossible in time.
-    check_hidden_state(scenario, tables)
-    tables.confirm_steps()
+    gate.audit(scenario, tables)
     assumed = assumption(
         tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
     )
-    notes = (*verdict.notes, *report.held_fixed, *tables.assumptions, *filter(None, [assumed]))
+    notes = (
+        *verdict.notes,
+        *report.held_fixed,
+        *gate.notes_on_steps(tables),
+        *filter(None, [assumed]),
+    )
     verdict = replace(verdict, notes=as_notes(notes, NoteKind.ASSUMPTION))
     return verdict if declared.assuming is None else assumed_in(verdict, declared.assuming)
 

@@ -30,7 +30,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import INTERRUPTED
-from happysim.spec.verdict import Holds, Unknown
+from happysim.spec.verdict import Holds, Unknown, placeholder
 from happysim.worlds.tables.rows import PAID
 from happysim.worlds.tables.tables import Tables
 
@@ -107,7 +107,7 @@ class _VacuityCheck:
                 if (is_reachable := self._is_reachable(companion)) is None:
                     undecided.append(companion)
                 elif is_reachable:
-                    verdicts[companion] = Holds(companion)
+                    verdicts[companion] = placeholder(companion)
         if not search.complete and self.bounds.max_depth is None:
             handlers, notes = self._unseen_steps(handlers)
             warnings += notes

@@ -15,14 +15,15 @@ from happysim.errors import ScenarioError
 from happysim.model.note import Note, NoteKind
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.solver import SolverMissingError, load_z3, z3_error
+from happysim.spec import gate
 from happysim.spec.assumptions import ignored_of_links
-from happysim.spec.determinism.hidden_state import check_hidden_state, record_hidden_state
+from happysim.spec.determinism.hidden_state import record_hidden_state
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import HANDLER_RAISED, INTERRUPTED
 from happysim.spec.suite import PROOF_LEFT_OUT
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Broken, Unknown, Verdict
 
 _COVERED = (Sort.ALWAYS, Sort.STEP_ALWAYS, Sort.REACHABLE, Sort.NO_RAISE)
 
@@ -97,12 +98,8 @@ def report_of(
         verdicts |= {prop: _with_doubt(verdicts[prop], verdicts[last]) for prop in proved}
         if verdicts[last].broken:  # The goal may lie beyond the step that raises.
             verdicts |= {prop: Unknown(prop, reason=HANDLER_RAISED) for prop in unreachable}
-    check_hidden_state(scenario, tables)
-    prover.scenario.tables.confirm_steps()
-    if tables.gap:
-        for prop, verdict in verdicts.items():
-            if getattr(verdict, "schedule", None) is None:
-                verdicts[prop] = Unknown(prop, reason=tables.gap)
+    gate.audit(scenario, tables)
+    gate.audit(prover.scenario, prover.scenario.tables)
     if scenario.bounds.unknown_passes:
         for prop, verdict in verdicts.items():
             if prop.is_in_suite and verdict.unknown and not interrupted:
@@ -141,10 +138,16 @@ def _with_doubt(proof: Verdict, no_raise: Verdict) -> Verdict:
     return replace(proof, notes=(*proof.notes, Note(NoteKind.UNEXPLORED, text)))
 
 
-def proved_verdict(prop: Property, bounds: str, notes: tuple[Note, ...] = ()) -> Verdict:
-    """Return the verdict for a proof that no run within `bounds` violates or reaches `prop`."""
-    if prop.sort is not Sort.REACHABLE:
-        return Holds(prop, bounds=bounds, proved=True, notes=notes)
-    if bounds:
-        return Unknown(prop, reason=f"not reached within {bounds}", notes=notes)
-    return Broken(prop, reason="no reachable state satisfies it (proved)", notes=notes)
+def covered_by_solver(scenario: Scenario, has_start: bool, bounds: str = "") -> gate.Covered:
+    """Return what a solver has covered of `scenario`, within `bounds`; see `gate.Covered`."""
+    return gate.Covered(
+        scenario=scenario,
+        tables=scenario.tables,
+        evaluators=(),  # A `PropertyEvaluator` repeats its calls before it returns its boxes.
+        has_start=has_start,
+        has_raised=False,  # That takes a query of its own.
+        subsumes=gate.Subsumes.LOSSES,
+        bounds=bounds,
+        is_by_solver=True,
+        unreached="no reachable state satisfies it (proved)",
+    )

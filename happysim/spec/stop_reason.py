@@ -44,6 +44,7 @@ class Stop:
 
 INTERRUPTED = Stop("interrupt").reason
 OTHERS_DECIDED = "the search ended when every other property was decided"
+NO_START = "no initial state satisfies the constraint `within`"
 HANDLER_RAISED = "a handler raised, so some states were not explored"
 
 

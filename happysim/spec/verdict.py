@@ -265,6 +265,22 @@ class Unknown(Verdict):
         return f"Unknown ({self.reason})"
 
 
+def goal_reached(
+    prop: Property,
+    schedule: tuple[Choice, ...],
+    start: str,
+    kind: RunKind,
+    notes: tuple[Note, ...] = (),
+) -> Holds:
+    """Return the verdict on the `reachable` property `prop`, which `schedule` meets."""
+    return Holds(prop, schedule=schedule, start=start, run_kind=kind, notes=notes)
+
+
+def placeholder(prop: Property) -> Holds:
+    """Return a stand-in for a verdict that no user sees, such as that on a hidden witness."""
+    return Holds(prop)
+
+
 _V = TypeVar("_V", bound=Verdict)
 
 

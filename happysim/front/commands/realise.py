@@ -29,7 +29,7 @@ from happysim.sim.simulation import Simulation
 from happysim.smt.realise import Realisation, Realised, Undecided, Unrealisable, realise_run
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.run_rules import rules_of_scenario, timed_kind
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken, Holds, goal_reached
 from happysim.trace.file.format import Trace, TraceError
 from happysim.trace.file.resolve import resolve, start_of
 from happysim.trace.file.storage import read
@@ -59,7 +59,7 @@ class RealisedTrace:
         kind = timed_kind(start_of(self.trace, self.prop), self.trace.loose)
         rules = rules_of_scenario(self.prop.scenario, kind)
         if self.prop.sort is Sort.REACHABLE:
-            return Holds(self.prop, schedule=schedule, start=start, run_kind=kind)
+            return goal_reached(self.prop, schedule, start, kind)
         return Broken(
             self.prop,
             reason=self.trace.reason,

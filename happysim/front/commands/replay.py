@@ -53,7 +53,7 @@ from happysim.search.verdict_run import run_of
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.run_rules import SIMULATED, timed_kind
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken, Holds, goal_reached
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.format import Trace, TraceError, TraceSkipped
 from happysim.trace.file.hosted import DRAWN, TRIAL
@@ -363,7 +363,7 @@ def _timed_verdict(replayed: StrictReplay) -> Broken | Holds:
     prop, start, schedule = replayed.prop, replayed.trace.start, replayed.run.schedule
     kind = timed_kind(start_of(replayed.trace, prop), replayed.trace.loose)
     if prop.sort is Sort.REACHABLE:
-        return Holds(prop, schedule=schedule, start=start, run_kind=kind)
+        return goal_reached(prop, schedule, start, kind)
     return Broken(
         prop,
         replayed.reason,

@@ -20,7 +20,7 @@ from happysim.front.reporting.trace_commands import Origin
 from happysim.front.verification import Verified, joined, verdict_with_notes
 from happysim.spec.property import Property
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Holds
+from happysim.spec.verdict import placeholder
 from happysim.trace.file.record import supplied_by_test
 
 
@@ -68,7 +68,7 @@ def verify_in_test(
         for member in members:
             host.replay_if_saved(member.call, member.prop)
         if host.skips_search():
-            return Verified([Holds(prop) for prop in properties])
+            return Verified([placeholder(prop) for prop in properties])
     searches = SharedSearches(test.session, members, options)
     verdicts, failures = [], []
     error = None

@@ -8,7 +8,7 @@ from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.assumptions import assumed_in
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Sort
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken, Holds, goal_reached
 from happysim.trace.divergence.set_order import HASH_SEED_HINT, has_advice
 from happysim.trace.file.format import accept_text, one_line
 from happysim.trace.file.rules import constraint_of
@@ -163,7 +163,7 @@ def verdict_of(replayed: Replayed) -> Broken | Holds:
     if replayed.searched.scenario.found is not None:
         return replayed.searched.scenario.found
     if prop.sort is Sort.REACHABLE:
-        return Holds(prop, schedule=run.schedule, start=trace.start, run_kind=run.kind)
+        return goal_reached(prop, run.schedule, trace.start, run.kind)
     reason = reason_or_empty(run.wrong)
     if prop.sort is Sort.EVENTUALLY:
         reason = reason or trace.reason

@@ -225,11 +225,7 @@ def headline_of(verdict: Verdict) -> str:
     if not isinstance(verdict, Holds):
         return "Unknown"
     bounds = verdict.bounds if len(verdict.bounds) <= _BOUNDS_MAX else "bounds"
-    return str(
-        Holds(
-            verdict.of, bounds, verdict.schedule, proved=verdict.proved, run_kind=verdict.run_kind
-        )
-    )
+    return str(replace(verdict, bounds=bounds, reduction="", waiting=0, endless=(), assumed=""))
 
 
 def _headline(result: PropertyResult, report: Report) -> str:

@@ -44,7 +44,7 @@ from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.refinement import from_any_state
 from happysim.spec.run_rules import SIMULATED, TIMED, UNTIMED, RunKind, rules_of_scenario
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken, Holds, goal_reached
 from happysim.trace.changes import raised
 from happysim.trace.file.format import Trace
 from happysim.trace.render.captions import Detail, Look, captions
@@ -132,7 +132,7 @@ class ExplorerModel:
             return None
         prop = replace(prop, scenario=self.scenario, case_of=prop)
         if prop.sort is Sort.REACHABLE:
-            return Holds(prop, schedule=found.schedule, start=start, run_kind=found.kind)
+            return goal_reached(prop, found.schedule, start, found.kind)
         broken = Broken(
             prop,
             reason=reason_or_empty(found.wrong),

@@ -20,6 +20,7 @@ from typing import Any
 from happysim.model.choice import BUDGETS, OF_NETWORK
 from happysim.model.faults import Faults
 from happysim.search.checked_search import CheckedSearch
+from happysim.spec.gate import Subsumes
 from happysim.spec.liveness.recovery_search import recoveries_in
 
 # The names in `Faults` of the budgets that such a search does not use.
@@ -56,16 +57,13 @@ def can_leave_out_partitions(search: CheckedSearch) -> bool:
     )
 
 
-def untried_faults(search: CheckedSearch) -> str:
-    """Return why the finished `search` is only a sample of the faults that matter to it, or ""."""
-    tables = search.tables
-    if not tables.fault_budgets.gap:
-        return tables.broadcast_gap
+def subsumed_faults(search: CheckedSearch) -> Subsumes:
+    """Return the faults that the finished `search` has covered without a step for each."""
     # A program can tell a partition from a delay, because it has a clock.
-    is_seen = search.checker.may_have_read_faults or tables.has_programs
+    is_seen = search.checker.may_have_read_faults or search.tables.has_programs
     if is_seen or not can_leave_out_partitions(search):
-        return tables.fault_gap
-    return tables.broadcast_gap
+        return Subsumes.NOTHING
+    return Subsumes.PARTITIONS
 
 
 def left_out_text(faults: Faults) -> str:

@@ -30,7 +30,7 @@ from happysim.search.exhaustive.kernel_path import choices_along, enabled_raisin
 from happysim.search.exhaustive.nontermination import cyclic_components, endless_cycle
 from happysim.search.exhaustive.partitions import UNUSED_BUDGETS, WithoutPartitions, left_out_text
 from happysim.search.exhaustive.traversal import Traversal
-from happysim.search.exhaustive.verdict import verdict_without_finding
+from happysim.search.exhaustive.verdict import verdicts_without_finding
 from happysim.search.property_checker import Finding, PropertyChecker, diverging_in
 from happysim.search.runs.meter import Meter, MeteredTables
 from happysim.search.stages.option_notes import ignored, symmetry_notes
@@ -178,14 +178,11 @@ class Exhaustive(CheckedSearch):
         """
         self._plan = plan
         found = self.decided | self._verdicts_found(exploration, plan, is_shortest)
+        rest = [prop for prop in self.properties if prop not in found]
+        found |= verdicts_without_finding(self, rest, exploration, lambda: self.endless_cycle)
         verdicts: dict[Property, Verdict] = {}
         for prop in self.properties:
-            if prop in found:
-                verdict = found[prop]
-            else:
-                verdict = verdict_without_finding(
-                    self, prop, exploration, lambda: self.endless_cycle
-                )
+            verdict = found[prop]
             verdicts[prop] = replace(verdict, notes=(*verdict.notes, *self._notes))
         return verdicts
 

@@ -11,15 +11,16 @@ from happysim.model.choice import Choice
 from happysim.model.note import info, sampled
 from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.exhaustive.partitions import untried_faults
+from happysim.search.exhaustive.partitions import subsumed_faults
+from happysim.spec import gate
 from happysim.spec.convergence.answers import Answer, why_undecided
 from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
-from happysim.spec.stop_reason import HANDLER_RAISED, OTHERS_DECIDED, Stop
+from happysim.spec.stop_reason import OTHERS_DECIDED, Stop
 from happysim.spec.suite import advice
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Holds, Unknown, Verdict
 
 # The number of steps that a note shows of a run that never becomes quiescent.
 _SHOWN = 4
@@ -31,56 +32,74 @@ def infinite_space_advice(scenario: Scenario, more: str = "") -> str:
     return f"; if the state space is infinite, bound it with {advice(scenario, own, '--max-depth')}"
 
 
-def verdict_without_finding(
+def verdicts_without_finding(
     search: CheckedSearch,
-    prop: Property,
+    properties: Sequence[Property],
     exploration: Exploration,
     endless_cycle: Callable[[], Sequence[Choice]],
-) -> Verdict:
-    """Return the verdict on `prop`, which the exhaustive `search` neither violated nor reached.
+) -> dict[Property, Verdict]:
+    """Return the verdicts on `properties`, which the exhaustive `search` has not decided by a run.
 
     `exploration` has its counts. `endless_cycle` returns the steps of a cycle that keeps a run from
-    becoming quiescent, or none. It is called only if the verdict needs it.
+    becoming quiescent, or none. It is called only if a verdict needs it.
     """
-    if exploration.stopped is not None and exploration.stopped != "done":
-        after = f" after {count_of(exploration.worlds, 'state')}"
-        if exploration.trouble:
-            after += f": {exploration.trouble}"
-        cause = cause_of(exploration.stopped)
-        unasked = cause == "memory" and search.bounds.memory_mib is None
-        unbounded = search.bounds.max_depth is None and search.bounds.within is None
-        needs_end = unasked or (cause == "interrupt" and unbounded)
-        remedy = infinite_space_advice(prop.scenario) if needs_end else ""
-        stop = Stop(exploration.stopped, after=after, advice=remedy)
-        return Unknown(prop, reason=stop.reason)
+    if exploration.stopped is not None:
+        return {prop: _stopped_verdict(search, prop, exploration) for prop in properties}
+    verdicts = gate.verdicts_on(properties, _covered(search, exploration))
+    for prop, verdict in verdicts.items():
+        if not isinstance(verdict, Holds) or prop.sort is not Sort.QUIESCENT:
+            continue
+        if prop in search.checker.converging:
+            verdicts[prop] = _convergence_verdict(search, verdict, exploration)
+        else:
+            repeated = endless_cycle() if exploration.complete else ()
+            verdicts[prop] = _quiescent_verdict(search, verdict, repeated)
+    return verdicts
+
+
+def _stopped_verdict(search: CheckedSearch, prop: Property, exploration: Exploration) -> Unknown:
+    """Return the verdict on `prop` after a search that has not visited every state."""
+    assert exploration.stopped is not None
     if exploration.stopped == "done":
         return Unknown(prop, reason=OTHERS_DECIDED)
-    raised = search.checker.raised_property
-    if prop is not raised and raised in search.checker.findings:
-        return Unknown(prop, reason=HANDLER_RAISED)
-    gap = search.tables.gap or untried_faults(search)
-    if not exploration.worlds or gap:
-        return Unknown(prop, reason=gap or "no initial state satisfies the constraint `within`")
-    if prop.sort is Sort.REACHABLE:
-        return _unreached_verdict(search, prop, exploration)
-    bounds, reduction = _limits_text(search, exploration), search.reduction_text(exploration)
-    holds = Holds(prop, bounds=bounds, reduction=reduction)
-    if prop.sort is not Sort.QUIESCENT:
-        return holds
-    if prop in search.checker.converging:
-        return _convergence_verdict(search, holds, exploration)
-    return _quiescent_verdict(search, holds, endless_cycle() if exploration.complete else ())
+    after = f" after {count_of(exploration.worlds, 'state')}"
+    if exploration.trouble:
+        after += f": {exploration.trouble}"
+    cause = cause_of(exploration.stopped)
+    unasked = cause == "memory" and search.bounds.memory_mib is None
+    unbounded = search.bounds.max_depth is None and search.bounds.within is None
+    needs_end = unasked or (cause == "interrupt" and unbounded)
+    remedy = infinite_space_advice(prop.scenario) if needs_end else ""
+    stop = Stop(exploration.stopped, after=after, advice=remedy)
+    return Unknown(prop, reason=stop.reason)
 
 
-def _unreached_verdict(search: CheckedSearch, prop: Property, exploration: Exploration) -> Verdict:
-    """Return the verdict on a `reachable` property that no state satisfies."""
-    within = _limits_text(search, exploration)
-    if exploration.depth_limited or exploration.outside:
-        return Unknown(prop, reason=f"not reached within {within}")
-    reason = f"none of the {exploration.worlds:,} states satisfies it"
+def _covered(search: CheckedSearch, exploration: Exploration) -> gate.Covered:
+    """Return what `search` has covered, which has ended with the counts `exploration`."""
+    bounds = []
+    if exploration.depth_limited:
+        bounds.append(f"depth {search.bounds.max_depth}")
+    if exploration.outside:
+        bounds.append("the state constraint")
+    collisions = ""
+    if exploration.fingerprint_bits is not None:
+        collisions = _fingerprints(exploration.worlds, exploration.fingerprint_bits)
+    unreached = f"none of the {exploration.worlds:,} states satisfies it"
     if exploration.worlds == 1:
-        reason = "the only state does not satisfy it"
-    return Broken(prop, reason=f"{reason}, within {within}" if within else reason)
+        unreached = "the only state does not satisfy it"
+    checker = search.checker
+    return gate.Covered(
+        scenario=search.scenario,
+        tables=search.tables,
+        evaluators=[checker],
+        has_start=exploration.worlds > 0,
+        has_raised=checker.raised_property in checker.findings,
+        subsumes=subsumed_faults(search),
+        bounds=" and ".join(bounds),
+        collisions=collisions,
+        reduction=search.reduction_text(exploration),
+        unreached=unreached,
+    )
 
 
 def _convergence_verdict(search: CheckedSearch, holds: Holds, exploration: Exploration) -> Verdict:
@@ -125,18 +144,6 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
     if waiting:
         why += f"; deadlock in {count_of(waiting, 'state')}: a client waits forever"
     return Unknown(holds.of, reason=why)
-
-
-def _limits_text(search: CheckedSearch, exploration: Exploration) -> str:
-    """Describe the bounds that cut states off, or return "" if none did."""
-    texts = []
-    if exploration.depth_limited:
-        texts.append(f"depth {search.bounds.max_depth}")
-    if exploration.outside:
-        texts.append("the state constraint")
-    if exploration.fingerprint_bits is not None:
-        texts.append(_fingerprints(exploration.worlds, exploration.fingerprint_bits))
-    return " and ".join(texts)
 
 
 def _fingerprints(worlds: int, bits: int) -> str:

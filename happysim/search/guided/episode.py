@@ -26,8 +26,8 @@ from happysim.search.schedule import follow_under
 from happysim.search.stages.coverage import handlers_run
 from happysim.search.vacuity.observed_runs import ObservedRuns, is_observed
 from happysim.search.vacuity.reached import Path, Reached, Recorder
+from happysim.spec import gate
 from happysim.spec.convergence.answers import Answers
-from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.evidence import Seen
 from happysim.spec.property import Property
 from happysim.spec.run_rules import UNTIMED
@@ -274,9 +274,7 @@ class Episode:
 
     def audit(self) -> dict[str, bool]:
         """Return whether each handler has run. Raise if one of them, or a property, kept state."""
-        check_hidden_state(self.search.scenario, self.search.tables)
-        self.search.tables.confirm_steps()
-        self.model.checker.property_checker.check_stateless()
+        gate.audit(self.search.scenario, self.search.tables, [self.model.checker.property_checker])
         return handlers_run(self.search.tables)
 
 

@@ -302,8 +302,7 @@ class ProofTurns:
             own = prover.report(prover.explored(None), verdicts)
             ran = {name: True for name, has_run in own.handlers.items() if has_run}
             return replace(own, runs=report.runs, handlers={**report.handlers, **ran})
-        if report.stopped != "interrupt":
-            prover.check_stateless()
+        prover.audit(is_interrupted=report.stopped == "interrupt")
         warned = {getattr(each, "subject", "") for each in report.warnings}
         cut_off = [e for e in prover.cut_off_warnings(verdicts) if e.subject not in warned]
         warnings = (*report.warnings, *cut_off, *prover.warnings)

@@ -32,14 +32,15 @@ from happysim.search.runs import work as prices
 from happysim.search.runs.sampler import HEAD_START, Sampler
 from happysim.search.stages.option_notes import symmetry_notes
 from happysim.search.turn_loop import Turns, turn_of
+from happysim.spec import gate
 from happysim.spec.budget import Decision, Outlook
 from happysim.spec.policy import LivenessSearch
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
 from happysim.spec.search_size import Unit
-from happysim.spec.stop_reason import HANDLER_RAISED, Stop
+from happysim.spec.stop_reason import HANDLER_RAISED, NO_START, Stop
 from happysim.spec.suite import advice, is_of_suite
-from happysim.spec.verdict import Holds, Unknown, Verdict
+from happysim.spec.verdict import Unknown, Verdict
 
 # The states expanded between two checks of the limits.
 _WORLDS_PER_TICK = 256
@@ -432,8 +433,7 @@ class GraphSearch(TemporalTurns):
     def conclude(self) -> Report:
         search = self.search
         if not search.initial_states:
-            reason = "no initial state satisfies the constraint `within`"
-            return search.conclude(Unknown(search.prop, reason=reason))
+            return search.conclude(Unknown(search.prop, reason=NO_START))
         search.found = self.found | search.found
         self.exploration.stopped = self.stopped or self.exploration.stopped
         warnings = [*self.vacuous(), *self.timed_warnings(), *self.limitations]
@@ -449,7 +449,7 @@ class GraphSearch(TemporalTurns):
         prop, done = self.search.prop, self.exploration
         limits = [f"depth {self.search.bounds.max_depth}"] if done.depth_limited else []
         bounds = " and ".join([*limits, "the state constraint"] if done.outside else limits)
-        if why := self._undecided(bounds) or self.search.tables.fault_gap:
+        if why := self._undecided(bounds):
             return Unknown(prop, reason=why)
         # Each assumption in full, and in brief.
         assumed = {}
@@ -463,7 +463,16 @@ class GraphSearch(TemporalTurns):
         if self._cuts_cycles_of_calls():
             assumed[_CUTS_CALLS] = "no livelock of calls, which the bound would cut"
         note = assumption("; ".join(assumed), "; ".join(assumed.values())) if assumed else ""
-        return Holds(prop, bounds=bounds, assumed=note)
+        covered = gate.Covered(
+            scenario=self.search.scenario,
+            tables=self.search.tables,
+            evaluators=self.search.evaluators,
+            has_start=bool(self.search.initial_states),
+            has_raised=bool(self.search.found),
+            bounds=bounds,
+            assumed=note,
+        )
+        return gate.verdict_on(prop, covered)
 
     def _undecided(self, bounds: str) -> str:
         search, graph, stopped = self.search, self.graph, self.exploration.stopped

@@ -27,6 +27,7 @@ from happysim.search.vacuity.observed_runs import ObservedRuns
 from happysim.spec.evidence import count_run
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.exception_rule import is_ignored_exception
+from happysim.spec.gate import Evaluator
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.liveness.dead_states import PHASES, Trial
 from happysim.spec.liveness.stall import Suspicion
@@ -264,14 +265,15 @@ class TemporalSearch(CheckedSearch):
                     f"share; set self.{name} in __init__"
                 )
 
+    @property
+    def evaluators(self) -> list[Evaluator]:
+        """See `CheckedSearch`."""
+        return [*super().evaluators, self.space.inside, self.space.good, self.space.asks]
+
     def conclude(self, otherwise: Verdict, *warnings: str) -> Report:
         """Return the report. `otherwise` is the verdict if there is no counterexample."""
         self.check_monitor_class()
         self.note_size(self.exploration.worlds, Unit.STATES)
-        questions = self.space.inside, self.space.good, self.space.asks
-        if self.exploration.stopped != "interrupt":
-            for each in questions:
-                each.check_stateless()
         if self.suspicion and not self.found and isinstance(otherwise, Unknown):
             warnings = (*warnings, self.suspicion.warning(self.prop.name))
         report = self.report(self.exploration, {self.prop: otherwise, **self.found}, warnings)

@@ -26,7 +26,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario, Turn
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import INTERRUPTED
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
+from happysim.spec.verdict import Broken, Unknown, Verdict, found_after
 
 # Without a budget, sampling ends after this many samples, or after this many steps.
 _SAMPLES, _STEPS = 100, 3000
@@ -90,7 +90,7 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     `bounds`.
     """
     if any(prop.sort.is_of_runs for prop in report.verdicts):
-        return _without_holds(report)
+        return report  # A liveness search tries only some values, and samples no others.
     if capabilities(bounds.by).samples_draws:
         return report
     is_random = report.stopped == "runs" and capabilities(bounds.by).is_sampling
@@ -130,19 +130,6 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
         complete=False,
         stopped=stopped or report.stopped,
     )
-
-
-def _without_holds(report: Report) -> Report:
-    """Return `report` with `Unknown` for `Holds` if the search left out some behaviours.
-
-    A liveness search tries only some values of a large random draw, and samples no others.
-    """
-    verdicts = dict(report.verdicts)
-    for prop, verdict in verdicts.items():
-        if isinstance(verdict, Holds) and verdict.schedule is None:
-            gap = _gap_of(report)
-            verdicts[prop] = Unknown(prop, reason=gap) if gap else verdict
-    return replace(report, verdicts=verdicts)
 
 
 def _gap_of(report: Report) -> str:

@@ -20,7 +20,6 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.runs.walk import PlainWalks, RandomStrategy, Schedules, Walks
 from happysim.search.runs.work import CACHED_STATES, CHECK, SECOND, call_work
 from happysim.search.stages.coverage import handlers_run
-from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.evidence import Seen, count_run
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
@@ -191,9 +190,7 @@ class _Scout:
         numbers = range(first, min(first + self.starts.step, self.starts.stop))
         with search.setting_uses_up():
             runs = [self._counts_of(search, walks, number) for number in numbers]
-        check_hidden_state(search.scenario, search.tables)
-        search.tables.confirm_steps()
-        search.checker.check_stateless()
+        search.audit()
         return _Batch(runs, handlers_run(search.tables))
 
     def _counts_of(self, search: CheckedSearch, walks: Walks, number: int) -> _Counts | None:

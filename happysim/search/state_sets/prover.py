@@ -37,14 +37,14 @@ from happysim.search.state_sets.run_sizes import exceeded
 from happysim.search.state_sets.sizes import Quantity, Sizes
 from happysim.search.state_sets.widening import Widening
 from happysim.search.vacuity.reached import Reached
+from happysim.spec import gate
 from happysim.spec.bounded_proof import BoundedProof, no_proof
 from happysim.spec.determinism.hidden_state import check_hidden_state
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stop_reason import HANDLER_RAISED
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Verdict
 from happysim.spec.witness import is_companion
 from happysim.worlds.world import World
 
@@ -352,7 +352,7 @@ class Prover(CheckedSearch):
                 return
             left = self._with_evidence_of_rest(left)
             self._is_outside = attempt.constraint.has_cut or len(self._names) < len(self.starts)
-            self.proved |= {each: self._verdict_without_run(each) for each in left}
+            self.proved |= self._verdicts_without_run(left)
             self._close(left)
             return
         limits = growth.limits(sorted(cuts, key=Quantity.sort_key))
@@ -424,21 +424,25 @@ class Prover(CheckedSearch):
         """Whether a handler is known to raise, which leaves the states after that unexplored."""
         return any(each.sort is Sort.NO_RAISE for each in self.decided)
 
-    def _verdict_without_run(self, prop: Property) -> Verdict:
-        if self.has_raised:
-            return Unknown(prop, reason=HANDLER_RAISED)
-        bounds = "the state constraint" if self._is_outside else ""
-        if prop.sort is not Sort.REACHABLE:
-            reduction = self.reduction_text(self.explored(None))
-            unused = symmetry_notes(self.scenario, self.bounds, "by the search over sets of states")
-            assert self._graph is not None
-            notes = coverage_note(self._graph), *unused
-            if is_checked_when_idle(prop):
-                notes += (IDLE_NOTE,)
-            return Holds(prop, bounds=bounds, reduction=reduction, notes=notes)
-        if bounds:
-            return Unknown(prop, reason=f"not reached within {bounds}")
-        return Broken(prop, reason="no reachable state satisfies it")
+    def _verdicts_without_run(self, properties: Sequence[Property]) -> dict[Property, Verdict]:
+        assert self._graph is not None
+        unused = symmetry_notes(self.scenario, self.bounds, "by the search over sets of states")
+        covered = gate.Covered(
+            scenario=self.scenario,
+            tables=self.tables,
+            evaluators=self.evaluators,
+            has_start=bool(self._names),
+            has_raised=self.has_raised,
+            subsumes=gate.Subsumes.LOSSES,
+            bounds="the state constraint" if self._is_outside else "",
+            reduction=self.reduction_text(self.explored(None)),
+            notes=(coverage_note(self._graph), *unused),
+        )
+        verdicts = gate.verdicts_on(properties, covered)
+        for prop, verdict in verdicts.items():
+            if verdict.holds and is_checked_when_idle(prop):
+                verdicts[prop] = replace(verdict, notes=(*verdict.notes, IDLE_NOTE))
+        return verdicts
 
     def reduction_text(self, exploration: Exploration) -> str:
         return f"in {count_of(exploration.worlds, 'set')} of states" if exploration.complete else ""
@@ -510,11 +514,15 @@ class Prover(CheckedSearch):
         """Return the warnings of violations just outside `within`, unless `verdicts` has one."""
         return [note for prop, note in self.findings.cut_off.items() if not verdicts[prop].broken]
 
-    def check_stateless(self) -> None:
-        """Raise `PropertyError` if a property has another result for the same state now."""
-        for parts in (*self._functions.values(), [self._constraint] if self._constraint else []):
-            for part in parts:
-                part.check_stateless()
+    @property
+    def evaluators(self) -> list[gate.Evaluator]:
+        """See `CheckedSearch`."""
+        evaluators = super().evaluators
+        for parts in self._functions.values():
+            evaluators += parts
+        if self._constraint:
+            evaluators.append(self._constraint)
+        return evaluators
 
     def report(
         self,
@@ -524,8 +532,6 @@ class Prover(CheckedSearch):
     ) -> Report:
         if self._graph is not None:
             self.unseen_faults = (*covered_faults(self._graph),)
-        if exploration.stopped != "interrupt":
-            self.check_stateless()
         cut_off = self.cut_off_warnings(verdicts)
         report = super().report(exploration, verdicts, (*warnings, *cut_off, *self.warnings))
         evaluations = sum(part.evaluations for parts in self._functions.values() for part in parts)

@@ -22,7 +22,7 @@ from happysim.spec.policy import LivenessSearch, capabilities, register_policy
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stop_reason import after_runs
+from happysim.spec.stop_reason import NO_START, after_runs
 from happysim.spec.verdict import Unknown, Verdict
 from happysim.spec.witness import DefaultWork
 from happysim.worlds.world import World
@@ -146,7 +146,7 @@ def _run(runs: GuidedSearch, progress: Progress | None) -> str:
 
 def _undecided(prop: Property, runs: GuidedSearch, stopped: str) -> Unknown:
     if not runs.runs and stopped == "runs":
-        return Unknown(prop, reason="no initial state satisfies the constraint `within`")
+        return Unknown(prop, reason=NO_START)
     said = "not reached" if prop.sort is Sort.REACHABLE else "no violation"
     return Unknown(prop, reason=after_runs(f"{said} in {runs.summary}; {runs.outlook}", stopped))
 

@@ -20,7 +20,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import OTHERS_DECIDED, STOPPED, Stop
-from happysim.spec.verdict import Holds, Unknown, Verdict
+from happysim.spec.verdict import Unknown, Verdict, placeholder
 from happysim.spec.witness import is_companion
 
 if TYPE_CHECKING:
@@ -88,7 +88,7 @@ def _verdict(prover: Prover, prop: Property, stopped: str | None) -> Verdict:
     if prop in decided:
         return decided[prop]
     if is_companion(prop) and stopped == "done" and not _is_missing(prover, prop):
-        return Holds(prop)
+        return placeholder(prop)
     if obstacle := prover.obstacle(prop):
         return Unknown(prop, reason=f"state_sets() cannot check it, because {obstacle}")
     if stopped in STOPPED:

@@ -21,13 +21,14 @@ from happysim.search.timing.guided_runs import GuidedRuns
 from happysim.search.vacuity.sources import attributes_read_by
 from happysim.search.zones.checks import looks_ahead
 from happysim.search.zones.search import ZoneSearch
+from happysim.spec import gate
 from happysim.spec.budget import Outlook
 from happysim.spec.evidence import count_run, sometimes_of
 from happysim.spec.judging.errors import NotInSimulation
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.property import Property, PropertyError, Sort
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Verdict
 from happysim.worlds.schedule_steps import schedule_start
 
 _TURN = prices.SECOND // 50
@@ -179,32 +180,33 @@ class Zones(Search):
         self.time_readers |= zones.checks.time_readers
         self._hits = [(prop, *hit[:2]) for prop, hit in zones.found.items() if prop in properties]
         has_raised = any(each.sort is Sort.NO_RAISE for each in zones.found)
-        if has_raised or not zones.is_complete:
-            return
-        for prop in properties:
-            if prop not in zones.found and prop not in zones.declined:
-                self.proved[prop] = self._verdict(prop, zones)
+        if zones.is_complete and not has_raised:
+            rest = [prop for prop in properties if prop not in {*zones.found, *zones.declined}]
+            self.proved |= gate.verdicts_on(rest, self._covered(zones))
 
-    def _verdict(self, prop: Property, zones: ZoneSearch) -> Verdict:
-        search, depth = self.search, self.search.bounds.max_depth
+    def _covered(self, zones: ZoneSearch) -> gate.Covered:
+        search = self.search
+        depth = search.bounds.max_depth
         limits = [f"depth {depth}"] if depth is not None else []
         if search.bounds.within is not None:
             limits.append("the state constraint")
-        bounds = " and ".join(limits) if zones.counts.was_cut else ""
+        notes = symmetry_notes(search.scenario, search.bounds, "under a timing")
+        if not all(schedule_start(each).is_fresh for each in search.starts.values()):
+            notes += (_JUST_SET,)
+        if zones.checks.tables is not search.tables:  # A report has only the notes of the latter.
+            notes += gate.notes_on_steps(zones.checks.tables)
         under = f"under {search.tables.declared.timing}"
-        if not zones.counts.states:
-            return Unknown(prop, reason="no initial state satisfies the constraint `within`")
-        if gap := zones.checks.tables.fault_gap:
-            return Unknown(prop, reason=gap)
-        if prop.sort is not Sort.REACHABLE:
-            is_mid_run = not all(schedule_start(each).is_fresh for each in search.starts.values())
-            notes = symmetry_notes(search.scenario, search.bounds, "under a timing")
-            if is_mid_run:
-                notes += (_JUST_SET,)
-            return Holds(prop, bounds=bounds, assumed=under, notes=notes)
-        if bounds:
-            return Unknown(prop, reason=f"not reached within {bounds}")
-        return Broken(prop, reason=f"no state satisfies it {under}")
+        return gate.Covered(
+            scenario=search.scenario,
+            tables=zones.checks.tables,
+            evaluators=zones.checks.evaluators,
+            has_start=zones.counts.states > 0,
+            has_raised=False,
+            bounds=" and ".join(limits) if zones.counts.was_cut else "",
+            assumed=under,
+            unreached=f"no state satisfies it {under}",
+            notes=notes,
+        )
 
     def why_not(self, prop: Property) -> str:
         """See `Search`."""

@@ -61,6 +61,14 @@ class Checks:
         """The number of calls of properties and monitors."""
         return len(self._moves) + sum(each.evaluations for each in self._cached.values())
 
+    @property
+    def evaluators(self) -> list[MemoizedProperty]:
+        """The state constraint and the open properties, with their cached results."""
+        evaluators = [cached for prop, cached in self._cached.items() if prop in self.open]
+        if self._within:
+            evaluators.append(self._within)
+        return evaluators
+
     def world(self, state: State) -> World:
         """Return `state` as a world, which has no messages unless `sees_messages` is set."""
         messages = [each.message for each in state.trips] if self.sees_messages else ()

@@ -24,13 +24,14 @@ from happysim.smt.runs.bounded_search import FEW_WORLDS, MANY_WORLDS, BoundedSea
 from happysim.smt.runs.counterexample import find_counterexample, find_raising_run
 from happysim.smt.runs.query import Limits
 from happysim.smt.solver import Effort
-from happysim.smt.verdicts import proved_verdict
+from happysim.smt.verdicts import covered_by_solver
+from happysim.spec import gate
 from happysim.spec.constraint import constraint_text
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import SearchSize, Unit
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Broken, Unknown, Verdict, goal_reached
 from happysim.worlds.world import World
 
 if TYPE_CHECKING:
@@ -111,11 +112,9 @@ class SmtProver:
             if answer.run is not None:
                 return self._verdict_on_run(prop, name, answer, answer.run)
             unknown = unknown or answer.unknown
-        if not inside:
-            return Unknown(prop, reason="no initial state satisfies the bound `within`")
         if unknown:
             return Unknown(prop, reason=unknown, notes=tuple(notes))
-        return self._verdict_on_proof(prop, tuple(notes))
+        return self._verdict_on_proof(prop, inside > 0, tuple(notes))
 
     # -- one initial state -----------------------------------------------------------------------
 
@@ -245,7 +244,7 @@ class SmtProver:
         notes = tuple(note for note in (info(answer.faults), origin(answer.note)) if note)
         start = name if answer.start is None else answer.start
         if prop.sort is Sort.REACHABLE:
-            return Holds(prop, schedule=run.schedule, start=start, notes=notes, run_kind=run.kind)
+            return goal_reached(prop, run.schedule, start, run.kind, notes)
         of_all = answer.start is not None or len(self.scenario.worlds) == 1
         return Broken(
             prop,
@@ -259,10 +258,13 @@ class SmtProver:
             search_size=SearchSize(len(run.schedule), Unit.LEVELS),
         )
 
-    def _verdict_on_proof(self, prop: Property, notes: tuple[Note, ...]) -> Verdict:
+    def _verdict_on_proof(
+        self, prop: Property, has_start: bool, notes: tuple[Note, ...]
+    ) -> Verdict:
         texts = []
         if self.bounds.max_depth is not None:
             texts.append(f"depth {self.bounds.max_depth}")
         if self.closures.are_cut:
             texts.append(constraint_text(self.bounds.within))
-        return proved_verdict(prop, " and ".join(texts), notes)
+        covered = covered_by_solver(self.scenario, has_start, " and ".join(texts))
+        return replace(gate.verdict_on(prop, covered), notes=notes)

@@ -25,6 +25,7 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.stages.beyond_bound import warning_beyond_bound
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.turn_loop import TurnLoop, Turns
+from happysim.spec import gate
 from happysim.spec.budget import BudgetSample
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property, Sort
@@ -32,7 +33,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, Stop, after_runs
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, found_after
+from happysim.spec.verdict import Broken, Unknown, Verdict, found_after
 from happysim.spec.witness import witnesses_of
 from happysim.suites.crdts.closure import Closure
 from happysim.suites.crdts.counterexamples import counterexample
@@ -260,8 +261,16 @@ class _Search(TurnLoop):
                 yield
         if closure.is_complete:
             proved = [prop for prop in self._unproved() if self._laws[prop] in closure.laws]
-            for prop in *proved, self._no_raise:
-                self._verdicts[prop] = Holds(prop, bounds="the state constraint")
+            covered = gate.Covered(
+                scenario=self._search.scenario,
+                tables=self._search.tables,
+                evaluators=self._search.evaluators,
+                has_start=True,  # The suite's own constraint limits only the number of updates.
+                has_raised=self._has_raised,
+                subsumes=gate.Subsumes.LOSSES,
+                bounds="the state constraint",
+            )
+            self._verdicts |= gate.verdicts_on([*proved, self._no_raise], covered)
 
     def counts(self) -> Exploration:
         """Return the counts of the exhaustive search, or those of the sample if there is none."""

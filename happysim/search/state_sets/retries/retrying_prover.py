@@ -17,6 +17,7 @@ from happysim.search.state_sets.retries.ladder import Ladder
 from happysim.search.state_sets.retries.lowered_prover import LoweredProver
 from happysim.search.state_sets.widening import Widening
 from happysim.search.vacuity.reached import Reached
+from happysim.spec.gate import Evaluator
 from happysim.spec.missing_proof import UnprovedRetries
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -197,10 +198,12 @@ class RetryingProver(Prover):
         obstacle = self._ladder.obstacle(prop) if self._ladder else self._difference
         return (*notes, UnprovedRetries(obstacle).note)
 
-    def check_stateless(self) -> None:
-        super().check_stateless()
+    @property
+    def evaluators(self) -> list[Evaluator]:
+        evaluators = super().evaluators
         for search in self._lowered:
-            search.check_stateless()
+            evaluators += search.evaluators
+        return evaluators
 
     def explored(self, stopped: str | None) -> Exploration:
         if self._with_proof is None:

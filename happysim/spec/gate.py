@@ -1,0 +1,158 @@
+"""The gate: the only code that turns what an engine has covered into a proof.
+
+An engine returns a failing run, or says in a `Covered` what it has searched. The gate then performs
+the same duties for every engine:
+
+- Handlers have changed no state outside their fields.
+- Handlers that wait take the same steps as their real coroutines.
+- Properties depend only on the states that they are given.
+- Some initial state is inside `within`, and no handler has raised.
+- Every value of each random draw, and every fault, was tried.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from typing import Protocol
+
+from happysim.model.note import Note, NoteKind, as_notes
+from happysim.spec.determinism.hidden_state import check_hidden_state
+from happysim.spec.property import Property, Sort
+from happysim.spec.scenario import Scenario
+from happysim.spec.stop_reason import HANDLER_RAISED, NO_START
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.worlds.tables.tables import Tables
+
+
+class Evaluator(Protocol):
+    """Something that has called the user's properties, and has cached their results."""
+
+    def check_stateless(self) -> None:
+        """Repeat some of the calls. Raise `PropertyError` if a result differs."""
+
+
+class Subsumes(enum.Enum):
+    """The faults that an engine covers without a step for each.
+
+    A large cluster has too many partitions and partial broadcasts to list, so the tables sample
+    them. That prevents a proof unless the engine covers them in another way.
+    """
+
+    NOTHING = enum.auto()
+    # A delay covers each partition.
+    PARTITIONS = enum.auto()
+    # It lets any message be lost, which also covers each partial broadcast.
+    LOSSES = enum.auto()
+
+
+@dataclass(frozen=True, kw_only=True)
+class Covered:
+    """What an engine has searched to the end, without finding a run.
+
+    Attributes:
+        scenario: The scenario that was searched.
+        tables: The tables in which the engine has computed its steps.
+        evaluators: All that have called the properties or the state constraint.
+        has_start: Whether an initial state is inside the state constraint.
+        has_raised: Whether a handler has raised, which leaves the states after that unexplored.
+        subsumes: See `Subsumes`.
+        bounds: The bounds that have cut states off, or "".
+        collisions: The risk that two states were taken for one, or "".
+        reduction: See `Holds`.
+        assumed: See `Holds`.
+        is_by_solver: Whether a solver has covered the states, without visiting them.
+        unreached: The reason to give for a `reachable` property that no state satisfies.
+        notes: The engine's notes on a proof.
+    """
+
+    scenario: Scenario
+    tables: Tables
+    evaluators: Sequence[Evaluator]
+    has_start: bool
+    has_raised: bool
+    subsumes: Subsumes = Subsumes.NOTHING
+    bounds: str = ""
+    collisions: str = ""
+    reduction: str = ""
+    assumed: str = ""
+    is_by_solver: bool = False
+    unreached: str = "no reachable state satisfies it"
+    notes: tuple[Note, ...] = ()
+
+
+def audit(
+    scenario: Scenario,
+    tables: Tables,
+    evaluators: Iterable[Evaluator] = (),
+    *,
+    is_interrupted: bool = False,
+) -> None:
+    """Raise an error if the cached steps in `tables` or the results of `evaluators` may be wrong.
+
+    A sample needs this as much as a proof. If the search `is_interrupted`, no user code is called.
+    """
+    check_hidden_state(scenario, tables)
+    if is_interrupted:
+        return
+    tables.confirm_steps()
+    for evaluator in evaluators:
+        evaluator.check_stateless()
+
+
+def objection_to(covered: Covered) -> str:
+    """Return why `covered` proves nothing, or "" if it is a proof. May raise as `audit` does."""
+    audit(covered.scenario, covered.tables, covered.evaluators)
+    if covered.has_raised:
+        return HANDLER_RAISED
+    if gap := covered.tables.gap or _untried_faults(covered):
+        return gap
+    if not covered.has_start:
+        return NO_START
+    return ""
+
+
+def _untried_faults(covered: Covered) -> str:
+    if covered.subsumes is Subsumes.LOSSES:
+        return ""
+    if covered.subsumes is Subsumes.PARTITIONS:
+        return covered.tables.broadcast_gap
+    return covered.tables.fault_gap
+
+
+def verdicts_on(properties: Sequence[Property], covered: Covered) -> dict[Property, Verdict]:
+    """Return the verdict on each of `properties`, which no state of `covered` violates or meets."""
+    if not properties:
+        return {}
+    if objection := objection_to(covered):
+        return {prop: Unknown(prop, reason=objection) for prop in properties}
+    return {prop: _proof(prop, covered) for prop in properties}
+
+
+def verdict_on(prop: Property, covered: Covered) -> Verdict:
+    """Return the verdict on `prop`; see `verdicts_on`."""
+    return verdicts_on([prop], covered)[prop]
+
+
+def _proof(prop: Property, covered: Covered) -> Verdict:
+    within = " and ".join(filter(None, [covered.bounds, covered.collisions]))
+    if prop.sort is not Sort.REACHABLE:
+        return Holds(
+            prop,
+            bounds=within,
+            proved=covered.is_by_solver,
+            reduction=covered.reduction,
+            assumed=covered.assumed,
+            notes=covered.notes,
+        )
+    if covered.bounds:
+        return Unknown(prop, reason=f"not reached within {within}")
+    if within:
+        return Broken(prop, reason=f"{covered.unreached}, within {within}")
+    return Broken(prop, reason=covered.unreached)
+
+
+def notes_on_steps(tables: Tables) -> tuple[Note, ...]:
+    """Return what the steps in `tables` have assumed, and their warnings."""
+    return as_notes((*tables.held_fixed, *tables.assumptions), NoteKind.ASSUMPTION)
