@@ -25,7 +25,7 @@ from typing import Any
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
-from happysim.model.note import info
+from happysim.model.note import Note, info
 from happysim.model.timing import Timing, exact
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.property_checker import bound
@@ -45,7 +45,10 @@ from happysim.smt.timed.schedule_formula import ScheduleFormula
 from happysim.smt.timed.timed_encoding import NotTimedError, TimedEncoding
 from happysim.smt.timed.timing_terms import Parameter, TimingTerms
 from happysim.smt.timed.zone_margin import ZoneMargin, extreme
+from happysim.smt.verdicts import covered_by_solver
+from happysim.spec import gate
 from happysim.spec.constraint import combined, constraint_text
+from happysim.spec.determinism.hidden_state import record_hidden_state
 from happysim.spec.property import Property, Sort
 from happysim.spec.run_rules import UNTIMED, RunKind
 from happysim.spec.scenario import Bounds, Scenario
@@ -74,6 +77,7 @@ class Margin:
         safe: Whether the property holds `"below"` or `"above"` the threshold.
         bounds: The bounds that limited the search, or `""`.
         least: The smallest value that the parameter can have.
+        notes: What the steps of the nodes have assumed; see `happysim.notes.Note`.
     """
 
     parameter: str
@@ -82,6 +86,7 @@ class Margin:
     safe: str = "below"
     bounds: str = ""
     least: Fraction = Fraction(0)
+    notes: tuple[Note, ...] = ()
 
     def __str__(self) -> str:
         within = f" within {self.bounds}" if self.bounds else ""
@@ -204,6 +209,8 @@ class _MarginFinder:
         self.z3 = fresh_z3()
         self.best: tuple[Fraction | float, Broken] | None = None
         self.outside = False
+        # What the search that has ended has covered.
+        self.covered: gate.Covered | None = None
 
     @property
     def seconds(self) -> float:
@@ -220,9 +227,15 @@ class _MarginFinder:
         latency = self.parameter.kind == "latency"
         least = exact(self.timing.latency[0], "latency") if latency else Fraction(0)
         value, broken = self.best or (None, None)
+        assert self.covered is not None
+        objection = gate.objection_to(self.covered)
+        is_never_safe = value == (least if self.safe == "below" else math.inf)
+        if objection and not is_never_safe:
+            raise _NoMarginError(objection)
+        notes = gate.notes_on_steps(self.covered.tables)
         if value is not None and broken is not None and self.is_ruled:
             broken = self._timed(broken, value)
-        return Margin(str(self.parameter), value, broken, self.safe, bounds, least)
+        return Margin(str(self.parameter), value, broken, self.safe, bounds, least, notes)
 
     def _turns(self) -> list[tuple[Callable[[int], None], int]]:
         """Return the methods that follow the right rules, in order, each with its limit."""
@@ -268,14 +281,20 @@ class _MarginFinder:
     def _by_zones(self, zones: ZoneMargin, states_max: int) -> None:
         self.outside = zones.run(self.bounds, states_max, self.deadline)
         self.best = zones.best
+        self.covered = zones.covered()
 
     def _by_z3(self, steps_max: int) -> None:
         self.best, self.outside = None, False
-        for name, start in self.prop.scenario.afresh().worlds.items():
+        scenario = self.prop.scenario.afresh()
+        record_hidden_state(scenario, scenario.tables, [self.prop])
+        has_start = False
+        for name, start in scenario.worlds.items():
             if self.within is None or self.within(start) is None:
+                has_start = True
                 self._find_from(name, start, steps_max)
             else:
                 self.outside = True
+        self.covered = covered_by_solver(scenario, has_start)
 
     def _timed(self, broken: Broken, value: Fraction | float) -> Broken | None:
         """Return `broken` with times, at `value` or as little beyond it as whole ones need."""

@@ -31,6 +31,8 @@ from happysim.smt.errors import TooLargeError
 from happysim.smt.solver import Effort
 from happysim.smt.timed.timed_encoding import NotTimedError
 from happysim.smt.timed.timing_terms import Parameter, TimingTerms, delay_of
+from happysim.spec import gate
+from happysim.spec.determinism.hidden_state import record_hidden_state
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.run_rules import RunKind
 from happysim.spec.scenario import Bounds
@@ -118,6 +120,8 @@ class ZoneMargin:
         self.nodes = [*next(iter(self.scenario.worlds.values())).node_classes]
         self.least = exact(self.timing.latency[0] if parameter.kind == "latency" else 0, "")
         self.best: tuple[Fraction | float, Broken] | None = None
+        # Those of its last search.
+        self._checks: Checks | None = None
 
     def run(self, bounds: Bounds, states_max: int, deadline: float) -> bool:
         """Improve `best` until it is proved. Return whether `bounds.within` excluded a state."""
@@ -138,6 +142,17 @@ class ZoneMargin:
                 raise NotTimedError(f"a handler fails: {error}") from None
         return self.counts.was_cut
 
+    def covered(self) -> gate.Covered:
+        """Return what `run` has covered."""
+        assert self._checks is not None
+        return gate.Covered(
+            scenario=self.scenario,
+            tables=self._checks.tables,
+            evaluators=self._checks.evaluators,
+            has_start=self.counts.states > 0,
+            has_raised=False,  # `run` does not return in that case.
+        )
+
     def _whole(self) -> _Box:
         """Return the values that would beat `best`, and the rates that they allow."""
         kind, low, high = self.parameter.kind, self.least, None
@@ -156,7 +171,8 @@ class ZoneMargin:
     def _is_proved(self, bounds: Bounds) -> bool:
         """Return True if nothing beats `best`, and False once it is improved."""
         raises = no_handler_raises(self.scenario)
-        checks = Checks(self.scenario, [self.prop, raises], bounds, self.declared)
+        checks = self._checks = Checks(self.scenario, [self.prop, raises], bounds, self.declared)
+        record_hidden_state(self.scenario, checks.tables, [self.prop])
         boxes, best, has_raised = deque([self._whole()]), self.best, False
         self.counts.was_cut = False
         for _ in range(_SEARCHES):
@@ -189,8 +205,6 @@ class ZoneMargin:
             boxes += self._halves(box, paths[0]) if paths else ()
             if not boxes and has_raised:
                 raise NotTimedError("a handler may raise, so its steps are unknown")
-            if not boxes and checks.tables.fault_gap:
-                raise TooLargeError(checks.tables.fault_gap)
             if not boxes:
                 return True
         raise NotTimedError("it may be violated if clocks or delays vary within a run")
