@@ -19,6 +19,7 @@ from happysim.search.strategies.bfs import bfs
 from happysim.search.vacuity.absent_classes import classes_asked_for, classes_in
 from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.notes import Absent
+from happysim.spec import gate
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -53,7 +54,9 @@ class UnusedCodeWarnings:
         others = [each for each in self._scenarios.values() if each is not own]
         warnings = as_notes(report.warnings, NoteKind.WARNING)
         kept = [n for n in warnings if not any(each.refutes(n, report.scenario) for each in others)]
-        return report if len(kept) == len(warnings) else replace(report, warnings=tuple(kept))
+        if len(kept) == len(warnings):
+            return report
+        return gate.decided(replace(report, warnings=tuple(kept)))
 
 
 def _key(scenario: Scenario) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from functools import partial
 from typing import Any
 
@@ -19,6 +19,8 @@ class NoteKind(enum.Enum):
     """An option had no effect on this verdict. `detail` is its name. Strict mode accepts it."""
     ASSUMPTION = "assumption"
     """Something was held fixed, as the scenario asks. Strict mode accepts it."""
+    ACCEPTED = "accepted"
+    """A doubt that the scenario has accepted with a word of `allows=`. Only `-v` prints it."""
     APPROXIMATION = "approximation"
     """A run used emulated behavior that is not known to be exact."""
     UNEXPLORED = "unexplored"
@@ -86,23 +88,51 @@ class Note(str):
         brief: A few words that stand for the sentence in a list.
         detail: Data that depends on `kind`, such as the cause of a stop or the option of
             `program` that an assumption is about, or None.
+        answer: If the note is a doubt, what to write to answer it. No verdict with a doubt passes.
+        waiver: The word of `allows=` that accepts the doubt, if there is one.
     """
 
     kind: NoteKind
     subject: str
     brief: str
     detail: Any
+    answer: str
+    waiver: str
 
     def __new__(
-        cls, kind: NoteKind, text: str, brief: str = "", subject: str = "", detail: Any = None
+        cls,
+        kind: NoteKind,
+        text: str,
+        brief: str = "",
+        subject: str = "",
+        detail: Any = None,
+        answer: str = "",
+        waiver: str = "",
     ) -> Note:
         note = super().__new__(cls, text)
-        note.kind, note.subject, note.detail = kind, subject, detail
+        note.kind = kind
         note.brief = brief or note.text
+        note.subject = subject
+        note.detail = detail
+        note.answer = answer
+        note.waiver = waiver
         return note
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Note, (self.kind, self.text, self.brief, self.subject, self.detail)
+        return Note, self.arguments()
+
+    def arguments(self) -> tuple[Any, ...]:
+        """For the engine: return the arguments that make this note again."""
+        return self.kind, self.text, self.brief, self.subject, self.detail, self.answer, self.waiver
+
+    def about(self, name: str) -> Note:
+        """For the engine: return a copy that concerns only the property `name`."""
+        return Note(self.kind, self.text, self.brief, name, self.detail, self.answer, self.waiver)
+
+    @property
+    def is_doubt(self) -> bool:
+        """True if no verdict that it concerns passes, until the scenario has its `answer`."""
+        return bool(self.answer)
 
     @property
     def text(self) -> str:
@@ -164,6 +194,27 @@ approximation = partial(Note, NoteKind.APPROXIMATION)
 unexplored = partial(Note, NoteKind.UNEXPLORED)
 sampled = partial(Note, NoteKind.SAMPLED)
 vacuous = partial(Note, NoteKind.VACUOUS)
+
+
+def doubt(note: Note, answer: str = "", *, waiver: str = "", place: str = "World.of") -> Note:
+    """Return `note` as a doubt, which keeps the verdicts that it concerns from passing.
+
+    A doubt comes from a fact of the scenario or the code, and never from the budget, the seed or
+    the machine. `answer` says what to write instead, such as an option. `waiver` is the word of
+    `allows=` that accepts the doubt, and `place` the function to which the user passes that.
+    """
+    assert answer or waiver, "a doubt needs the line that answers it"
+    if waiver:
+        accept = f'to accept that, pass allows=["{waiver}"] to {place}'
+        answer = f"{answer}; or, {accept}" if answer else accept
+    return Note(note.kind, note.text, note.brief, note.subject, note.detail, answer, waiver)
+
+
+def answered(note: Note, allows: Collection[str]) -> Note:
+    """Return `note`, or the record of its acceptance if `allows` has its waiver."""
+    if not note.waiver or note.waiver not in allows:
+        return note
+    return Note(NoteKind.ACCEPTED, f"{note.text} ({note.waiver})", note.brief, note.subject)
 
 
 def kind_of(text: str) -> NoteKind | None:

@@ -1,4 +1,4 @@
-"""The words of `World.of(allows=...)` that waive the second witness of a verdict."""
+"""The words of `allows=` that waive the second witness of a verdict, or accept one doubt."""
 
 from __future__ import annotations
 
@@ -12,3 +12,16 @@ WAIVERS = {
     UNCONFIRMED_HANDLERS: "handlers that wait are modelled as Python runs them",
     UNCONFIRMED_PROOFS: "a proof over sets of states covers every run",
 }
+
+# The words that accept one doubt each. What follows a colon stands for the subject of the doubt.
+DOUBTS = ("vacuous:NAME",)
+
+
+def accepts_a_doubt(word: object) -> bool:
+    """Return whether `word` is one of `DOUBTS`, with a subject if that needs one."""
+    if not isinstance(word, str):
+        return False
+    kind, colon, subject = word.partition(":")
+    if not colon:
+        return word in DOUBTS
+    return bool(subject) and any(known.startswith(f"{kind}:") for known in DOUBTS)

@@ -21,7 +21,7 @@ from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import JobOutcome, Report
 from happysim.spec.scenario import Turn
-from happysim.spec.verdict import Broken, Verdict
+from happysim.spec.verdict import Broken, Verdict, without_doubts
 
 # The wall-clock seconds of a top-up: too few for a user to notice.
 _SECONDS = 0.2
@@ -70,7 +70,7 @@ def recheck_proofs(search: Search, report: Report, seed: int) -> None:
 
 
 def _is_proved(prop: Property, report: Report) -> bool:
-    return report[prop].holds and prop.sort is not Sort.REACHABLE
+    return without_doubts(report[prop]).holds and prop.sort is not Sort.REACHABLE
 
 
 def takes_top_up(search: Search, report: Report) -> bool:

@@ -21,6 +21,7 @@ from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain
 from happysim.search.vacuity.required import with_inconclusive
+from happysim.spec import gate
 from happysim.spec.evidence import Evidence, is_raised
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort, check_property
@@ -178,6 +179,7 @@ def _check_suite(suite: Suite, options: dict[str, Any], for_runner: dict[str, An
 def _weakness(verdict: Verdict) -> tuple[bool, bool, bool]:
     """Return a sort key by which a failing `Unknown` is weakest, and a proof strongest."""
     is_unexpected = verdict.unknown and not verdict.of.scenario.bounds.unknown_passes
+    is_unexpected |= isinstance(verdict, Unknown) and bool(verdict.doubts)
     is_inconclusive = any(note.detail == INCONCLUSIVE for note in verdict.notes)
     is_partial_pass = verdict.holds and not verdict.exhaustive
     return is_unexpected or is_inconclusive, verdict.unknown, is_partial_pass
@@ -200,7 +202,7 @@ def _notes_of_suite(
 
 def _verdict_in(report: Report, prop: Property) -> Verdict:
     """Return the verdict on `prop` with the notes of `report`, or else that on an exception."""
-    verdict = report[prop]
+    verdict = gate.verdict_in(report, prop)
     raised = exception_in(report)
     if raised is not None and not verdict.broken:
         causes = [note for note in report.notes if note.may_accuse and note not in raised.notes]

@@ -4,6 +4,7 @@
 2. Run the search strategy, under a watchdog for time and memory.
 3. Complete its report with notes, such as that a pass may be vacuous.
 4. If a handler has raised, search for the violations that its exception may have hidden.
+5. Let the gate withhold each proof that has a doubt.
 
 The details of each stage are in `stages/`.
 """
@@ -23,6 +24,7 @@ from happysim.search.stages.notes import annotated_report, with_notes_on_options
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.users_may_stop import with_endless_actions
 from happysim.search.stages.watched import EndedSearch, search_under_watchdog
+from happysim.spec import gate
 from happysim.spec.budget import Budget
 from happysim.spec.declared_bounds import under, with_assumption
 from happysim.spec.liveness.recovery_search import continues_states
@@ -130,6 +132,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     # there, so smaller searches now look for what lies behind it, unless `past_exceptions` is off.
     # Their verdicts replace those that the first search has left undecided.
     report = exceptions.completed(report, _search_again)
+
+    # 5. No proof stands beside a doubt.
+    report = gate.decided(report)
 
     # A test that calls `explore` and ignores a violation would pass, so that gets a warning.
     warn_if_violation_dropped(report.verdicts.values())

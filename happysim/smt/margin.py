@@ -25,13 +25,13 @@ from typing import Any
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
-from happysim.model.note import Note, info
+from happysim.model.note import Note, answered, info
 from happysim.model.timing import Timing, exact
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.property_checker import bound
 from happysim.search.schedule import Run, follow_under
 from happysim.smt.errors import NotCoveredError, TooLargeError
-from happysim.smt.local.closure import Closure, build_closure
+from happysim.smt.local.closure import RAISED, Closure, build_closure
 from happysim.smt.local.copy_bounds import are_copies_bounded, build_closure_with_copy_bounds
 from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.local.state_products import merge_boxes
@@ -228,11 +228,13 @@ class _MarginFinder:
         least = exact(self.timing.latency[0], "latency") if latency else Fraction(0)
         value, broken = self.best or (None, None)
         assert self.covered is not None
-        objection = gate.objection_to(self.covered)
+        tables = self.covered.tables
+        notes = tuple(answered(note, tables.allows) for note in gate.notes_on_steps(tables))
+        doubts = [f"{note}; {note.answer}" for note in notes if note.is_doubt]
+        objection = gate.objection_to(self.covered) or "; ".join(doubts)
         is_never_safe = value == (least if self.safe == "below" else math.inf)
         if objection and not is_never_safe:
             raise _NoMarginError(objection)
-        notes = gate.notes_on_steps(self.covered.tables)
         if value is not None and broken is not None and self.is_ruled:
             broken = self._timed(broken, value)
         return Margin(str(self.parameter), value, broken, self.safe, bounds, least, notes)
@@ -337,21 +339,28 @@ class _MarginFinder:
         boxes = violating_boxes(evaluator.boxes(closure.space))
         if boxes is None:
             raise _NoMarginError("it reads too many combinations of local states")
-        if not boxes:
+        may_raise = any(edge.target == RAISED for graph in closure.graphs for edge in graph.edges)
+        if not (boxes or may_raise):
             return
-        z3 = self.z3
-        terms = TimingTerms(z3, start.node_classes, self.timing, self.parameter)
+        terms = TimingTerms(self.z3, start.node_classes, self.timing, self.parameter)
         encoding = TimedEncoding(closure, terms, schedule_start(start))
-        goal = z3.Or([encoding.ends_in(box) for box in merge_boxes(boxes)])
-        while True:
-            if self.best is not None and math.isinf(self.best[0]):
-                return
-            steps = encoding.solve([goal, *self._better(terms)], self.seconds)
-            if steps is None:
-                return
-            if isinstance(steps, str):
-                raise _NoMarginError(steps)
-            self._add_run(name, start, encoding, steps)
+        if boxes:
+            goal = self.z3.Or([encoding.ends_in(box) for box in merge_boxes(boxes)])
+            while (steps := self._safe_run(encoding, terms, goal)) is not None:
+                self._add_run(name, start, encoding, steps)
+        if may_raise and self._safe_run(encoding, terms, encoding.raises()) is not None:
+            raise _NoMarginError("a handler may raise, so its steps are unknown")
+
+    def _safe_run(
+        self, encoding: TimedEncoding, terms: TimingTerms, goal: Any
+    ) -> list[ModelStep] | None:
+        """Return a run to `goal` at a value that still counts as safe, if there is one."""
+        if self.best is not None and math.isinf(self.best[0]):
+            return None
+        steps = encoding.solve([goal, *self._better(terms)], self.seconds)
+        if isinstance(steps, str):
+            raise _NoMarginError(steps)
+        return steps
 
     def _better(self, terms: TimingTerms) -> list[Any]:
         """Return the constraint that the timing parameter beats the best threshold so far."""

@@ -13,7 +13,7 @@ from typing import Any
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.external_control import children_stopped
-from happysim.model.note import NoteKind, as_notes
+from happysim.model.note import NoteKind, answered, as_notes
 from happysim.sandbox.intercept import patched
 from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.check import check
@@ -163,7 +163,8 @@ def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
         *gate.notes_on_steps(tables),
         *filter(None, [assumed]),
     )
-    verdict = replace(verdict, notes=as_notes(notes, NoteKind.ASSUMPTION))
+    noted = [answered(note, tables.allows) for note in as_notes(notes, NoteKind.ASSUMPTION)]
+    verdict = gate.with_doubts(replace(verdict, notes=tuple(noted)), noted)
     return verdict if declared.assuming is None else assumed_in(verdict, declared.assuming)
 
 

@@ -7,7 +7,7 @@ from itertools import permutations
 
 from happysim.model.adoption.adopted_outside import CONNECTED_CLOCK_ASSUMED
 from happysim.model.note import Note, NoteKind, as_notes
-from happysim.model.waivers import WAIVERS
+from happysim.model.waivers import WAIVERS, accepts_a_doubt
 from happysim.spec.property import Property, Sort
 from happysim.spec.run_rules import RunKind
 from happysim.worlds.tables.tables import Tables
@@ -22,7 +22,7 @@ def assumption(
     link behaviours that the search ignored. `is_drawn` is true if the scenario function used
     randomness.
     """
-    effects = [word for word in allows if word not in WAIVERS]
+    effects = [word for word in allows if word not in WAIVERS and not accepts_a_doubt(word)]
     assumed = [f"no handler depends on {' or '.join(effects)}"] if effects else []
     assumed += [f"{WAIVERS[word]} ({word})" for word in allows if word in WAIVERS]
     assumed += [f"no link {does} a message" for does in links]

@@ -8,21 +8,30 @@ the same duties for every engine:
 - Properties depend only on the states that they are given.
 - Some initial state is inside `within`, and no handler has raised.
 - Every value of each random draw, and every fault, was tried.
+
+Later stages add notes to the report. Some of those are doubts; see `model.note.doubt`. The gate
+also has the last word: `decided` withholds each proof that has a doubt, and `passes` is the one
+rule by which the front ends turn a verdict green.
 """
 
 from __future__ import annotations
 
 import enum
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Protocol
 
-from happysim.model.note import Note, NoteKind, as_notes
+from happysim.model.note import Note, NoteKind, answered, as_notes
+from happysim.spec.budget import budget_sample_of
 from happysim.spec.determinism.hidden_state import check_hidden_state
+from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.stop_reason import HANDLER_RAISED, NO_START
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.stop_reason import HANDLER_RAISED, INTERRUPTED, NO_START
+from happysim.spec.suite import PROOF_LEFT_OUT
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, without_doubts
+from happysim.spec.witness import INCONCLUSIVE, Missing
 from happysim.worlds.tables.tables import Tables
 
 
@@ -156,3 +165,83 @@ def _proof(prop: Property, covered: Covered) -> Verdict:
 def notes_on_steps(tables: Tables) -> tuple[Note, ...]:
     """Return what the steps in `tables` have assumed, and their warnings."""
     return as_notes((*tables.held_fixed, *tables.assumptions), NoteKind.ASSUMPTION)
+
+
+def without_proofs(report: Report) -> Report:
+    """Return `report` without its proofs, because some code has caught an interrupt and gone on."""
+    unknown = {
+        prop: Unknown(prop, reason=INTERRUPTED)
+        for prop, verdict in report.verdicts.items()
+        if not verdict.unknown and verdict.schedule is None
+    }
+    if not unknown:
+        return report
+    verdicts = {**report.verdicts, **unknown}
+    return replace(report, verdicts=verdicts, complete=False, stopped="interrupt")
+
+
+def decided(report: Report) -> Report:
+    """Return `report` with `Unknown` for each proof that has a doubt.
+
+    Call it again after a doubt is added or removed.
+    """
+    verdicts = {prop: verdict_in(report, prop) for prop in report.verdicts}
+    return replace(report, verdicts=verdicts)
+
+
+def verdict_in(report: Report, prop: Property) -> Verdict:
+    """Return the verdict of `report` on `prop`, given the doubts that concern it."""
+    verdict = without_doubts(report[prop])
+    if verdict.broken or prop.must_break:
+        return verdict
+    if any(note.waiver for note in verdict.notes):
+        notes = tuple(answered(note, report.allows) for note in verdict.notes)
+        verdict = replace(verdict, notes=notes)
+    of_report = report.notes_on(prop)
+    if verdict.holds and prop.sort is Sort.REACHABLE:
+        # A run has reached the goal, whatever other runs were left out.
+        of_report = tuple(note for note in of_report if note.subject)
+    return with_doubts(verdict, (*verdict.notes, *of_report))
+
+
+def with_doubts(verdict: Verdict, notes: Iterable[Note]) -> Verdict:
+    """Return `verdict`, which is no pass if one of `notes` is a doubt."""
+    doubts = tuple(dict.fromkeys(note for note in notes if note.is_doubt))
+    if not doubts or verdict.broken:
+        return verdict
+    if isinstance(verdict, Unknown):
+        return replace(verdict, doubts=doubts)
+    assert isinstance(verdict, Holds)
+    reason = "; ".join(doubts)
+    return Unknown(verdict.of, reason, doubts=doubts, withheld=verdict, notes=verdict.notes)
+
+
+def passes(report: Report, prop: Property) -> bool:
+    """Return whether `report` has a proof of `prop`, or a sample that counts as a pass."""
+    verdict = verdict_in(report, prop)
+    if not isinstance(verdict, Unknown):
+        return verdict.holds
+    if verdict.doubts or report.stopped == "interrupt" or _has_checked_nothing(verdict, report):
+        return False
+    if any(note.detail == INCONCLUSIVE for note in verdict.notes):
+        return False
+    if prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE:
+        return True
+    return budget_sample_of(verdict) is not None and not is_vacuous_sample(verdict, report)
+
+
+def _has_checked_nothing(sample: Unknown, report: Report) -> bool:
+    if any(note.detail == PROOF_LEFT_OUT for note in sample.notes):
+        return False
+    part = partial_sample_of(sample)
+    return not (report.worlds or report.runs) or (part is not None and part.is_empty)
+
+
+def is_vacuous_sample(verdict: Verdict, report: Report) -> bool:
+    """Return whether `verdict` would pass as sampled, but lacks the evidence that it requires.
+
+    A member of a suite passes if another scenario has that evidence; see `with_inconclusive`.
+    """
+    if budget_sample_of(verdict) is None or verdict.of.is_in_suite:
+        return False
+    return any(isinstance(note.detail, Missing) for note in report.notes_on(verdict.of))

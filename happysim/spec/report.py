@@ -13,6 +13,7 @@ from happysim.model.note import (
     UNIQUE_DRAWS,
     Note,
     NoteKind,
+    answered,
     as_notes,
 )
 from happysim.sandbox.watchdog import Hang
@@ -23,7 +24,7 @@ from happysim.spec.evidence import Evidence
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
-from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.verdict import Unknown, Verdict, without_doubts
 
 # The details of the assumptions that can make correct code violate a property.
 _MAY_ACCUSE = (SHARED_DRAW,)
@@ -180,9 +181,9 @@ class Report:
     runs_beside_graph: int = field(default=0, compare=False, repr=False)
 
     def __post_init__(self) -> None:
-        notes = as_notes(self.warnings, NoteKind.WARNING)
-        assumed = [each for each in notes if each.kind is NoteKind.ASSUMPTION]
-        held_fixed = as_notes([*self.held_fixed, *assumed], NoteKind.ASSUMPTION)
+        notes = self._answered(self.warnings, NoteKind.WARNING)
+        assumed = [each for each in notes if each.kind in (NoteKind.ASSUMPTION, NoteKind.ACCEPTED)]
+        held_fixed = self._answered([*self.held_fixed, *assumed], NoteKind.ASSUMPTION)
         object.__setattr__(self, "warnings", tuple(e for e in notes if e not in assumed))
         if any(each.detail == SHARED_DRAW for each in held_fixed):
             held_fixed = tuple(_NOT_VARIED if e.detail == UNIQUE_DRAWS else e for e in held_fixed)
@@ -190,6 +191,10 @@ class Report:
             verdicts = {prop: _with_causes(each, causes) for prop, each in self.verdicts.items()}
             object.__setattr__(self, "verdicts", verdicts)
         object.__setattr__(self, "held_fixed", held_fixed)
+
+    def _answered(self, texts: Iterable[str], kind: NoteKind) -> tuple[Note, ...]:
+        """Return `texts` as notes, by default of this `kind`, and accept those that it `allows`."""
+        return tuple(answered(note, self.allows) for note in as_notes(texts, kind))
 
     def __getitem__(self, prop: Property) -> Verdict:
         return self.verdicts[prop]
@@ -216,7 +221,11 @@ class Report:
         """For the engine: the properties that more runs may decide, unless a handler raised."""
         if any(prop.sort is Sort.NO_RAISE and e.broken for prop, e in self.verdicts.items()):
             return []
-        return [p for p, e in self.verdicts.items() if p.sort is not Sort.NO_RAISE and e.unknown]
+        return [
+            prop
+            for prop, verdict in self.verdicts.items()
+            if prop.sort is not Sort.NO_RAISE and without_doubts(verdict).unknown
+        ]
 
     @property
     def has_failure(self) -> bool:
@@ -259,7 +268,7 @@ class Report:
         raised = self.evidence.warnings() if self.evidence else ()
         hints = self.evidence.hints(self.scenario) if self.evidence else ()
         texts = filter(None, (*raised, self.assumption, *self.held_fixed, *self.warnings, *hints))
-        return as_notes(texts, NoteKind.ASSUMPTION)
+        return self._answered(texts, NoteKind.ASSUMPTION)
 
     def notes_on(self, prop: Property) -> tuple[Note, ...]:
         """Return the notes that qualify the verdict on `prop`."""

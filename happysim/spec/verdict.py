@@ -79,6 +79,8 @@ class Verdict:
         def exhaustive(self) -> bool: ...
         @property
         def proved(self) -> bool: ...
+        @property
+        def doubts(self) -> tuple[Note, ...]: ...
 
     def __repr__(self) -> str:
         return f"<{self.of.name}: {self}>"
@@ -245,13 +247,17 @@ class Broken(Verdict):
 
 @dataclass(frozen=True, repr=False)
 class Unknown(Verdict):
-    """The check was inconclusive: it found no violation, but did not cover every state.
+    """The check found no violation, but it did not cover every state, or a doubt is open.
 
     Attributes:
         reason: Why, for example because a budget ran out or the runs were random.
+        doubts: The notes that keep it from passing, even as a sample. Each has its `answer`.
+        withheld: For the engine: the verdict that only its `doubts` prevent, if there is one.
     """
 
     reason: str = ""
+    doubts: tuple[Note, ...] = field(default=(), kw_only=True)
+    withheld: Holds | None = field(default=None, compare=False, kw_only=True)
 
     @property
     def is_sampled(self) -> bool:
@@ -262,7 +268,19 @@ class Unknown(Verdict):
         return kind_of(self.reason) is NoteKind.SAMPLED
 
     def __str__(self) -> str:
-        return f"Unknown ({self.reason})"
+        parts = [] if self.withheld is not None else [self.reason]
+        for doubt in self.doubts:
+            parts += [doubt, doubt.answer]
+        return f"Unknown ({'; '.join(parts)})"
+
+
+def without_doubts(verdict: Verdict) -> Verdict:
+    """Return what the search alone has shown, before the gate held any doubt against `verdict`."""
+    if not isinstance(verdict, Unknown) or not verdict.doubts:
+        return verdict
+    if verdict.withheld is None:
+        return replace(verdict, doubts=())
+    return replace(verdict.withheld, of=verdict.of, notes=verdict.notes)
 
 
 def goal_reached(

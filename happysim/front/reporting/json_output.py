@@ -18,6 +18,7 @@ from typing import Any, Literal, TextIO
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.explanations import explanation_fields
 from happysim.front.reporting.results import ResultStatus
+from happysim.model.note import Note
 from happysim.model.raised import is_deadlock
 from happysim.search.schedule import Run
 from happysim.search.verdict_run import run_of
@@ -159,7 +160,18 @@ def verdict_fields(verdict: Verdict, notes: Iterable[str] = ()) -> Fields:
             "minimal": verdict.minimal or verdict.shortest,
         }
     assert isinstance(verdict, Unknown)
-    return verdict_record("unknown", reason=verdict.reason, notes=notes)
+    doubts = [doubt_fields(doubt) for doubt in verdict.doubts]
+    return verdict_record("unknown", reason=verdict.reason, notes=notes) | {"doubts": doubts}
+
+
+def doubt_fields(doubt: Note) -> Fields:
+    """Convert `doubt` to an element of the JSON array `doubts` of a verdict."""
+    return {
+        "kind": doubt.kind.value,
+        "text": doubt.text,
+        "answer": doubt.answer,
+        "waiver": doubt.waiver or None,
+    }
 
 
 def run_fields(run: Run, start: str = "") -> Fields:

@@ -12,15 +12,14 @@ from happysim.errors import HappysimError
 from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED
 from happysim.model.note import OWN_FOLDER, Note, NoteKind
 from happysim.model.raised import is_deadlock
-from happysim.search.vacuity.required import missing_in
+from happysim.spec import gate
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.run_log import CUT_BY_FAILURE
-from happysim.spec.suite import PROOF_LEFT_OUT, is_of_suite
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict
-from happysim.spec.witness import INCONCLUSIVE
 
 _Verdict = TypeVar("_Verdict", bound=Verdict)
 _WARNINGS = NoteKind.VACUOUS, NoteKind.WARNING
@@ -63,15 +62,6 @@ def is_clean_sample(result: PropertyResult, report: Report) -> bool:
     is_sample = report.runs > 0 or report.stopped == "runs" or is_budgeted
     is_whole = is_sample and partial_sample_of(result.verdict) is None
     return result.status is ResultStatus.PASSED and result.verdict.unknown and is_whole
-
-
-def is_vacuous_sample(verdict: Verdict, report: Report) -> bool:
-    """Return whether `verdict` would pass as sampled, but lacks the evidence that it requires.
-
-    A member of a suite passes if another scenario has that evidence; see `with_inconclusive`.
-    """
-    is_alone = budget_sample_of(verdict) is not None and not verdict.of.is_in_suite
-    return is_alone and bool(missing_in(report, verdict.of))
 
 
 def is_cut_by_failure(prop: Property, report: Report) -> bool:
@@ -136,7 +126,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     A handler that raised fails every property of its scenario. `strict` makes a pass undecided if
     it has a warning, such as a vacuous property or a gap in what was checked.
     """
-    verdict = report[prop]
+    verdict = gate.verdict_in(report, prop)
     raised = raised_in(report)
     if prop.must_break:
         if isinstance(verdict, Broken):
@@ -152,22 +142,13 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         return PropertyResult(prop, verdict, status, f"should be broken, but: {verdict}")
     if (broken := verdict if isinstance(verdict, Broken) else raised) is not None:
         return PropertyResult(prop, broken, ResultStatus.FAILED, verdict_text(broken))
-    if isinstance(verdict, Unknown):
-        passes = prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE
-        passes |= budget_sample_of(verdict) is not None and not is_vacuous_sample(verdict, report)
-        passes &= all(note.detail != INCONCLUSIVE for note in verdict.notes)
-        # A scenario can allow a partial search, but not one that has checked nothing.
-        part = partial_sample_of(verdict)
-        is_empty = not (report.worlds or report.runs) or (part is not None and part.is_empty)
-        is_empty &= all(note.detail != PROOF_LEFT_OUT for note in verdict.notes)
-        if not passes or report.stopped == "interrupt" or is_empty:
-            logged = (note for note in report.notes if note.kind is NoteKind.UNHANDLED)
-            text = "; ".join((str(verdict), *logged))
-            return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)
+    if not gate.passes(report, prop):
+        logged = (n for n in report.notes if n.kind is NoteKind.UNHANDLED and not n.is_doubt)
+        text = "; ".join((str(verdict), *logged))
+        return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)
     notes = (*verdict.notes, *report.notes_on(prop))
-    said = [
-        f"warning: {n}" if n.kind in _WARNINGS else n for n in notes if n.kind is not NoteKind.INFO
-    ]
+    shown = (note for note in notes if note.kind not in (NoteKind.INFO, NoteKind.ACCEPTED))
+    said = [f"warning: {note}" if note.kind in _WARNINGS else note for note in shown]
     is_rejected = strict and any(note.fails_strict for note in notes)
     status = ResultStatus.UNDECIDED if is_rejected else ResultStatus.PASSED
     return PropertyResult(prop, verdict, status, "; ".join([str(verdict), *said]), is_rejected)

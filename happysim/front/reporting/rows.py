@@ -11,7 +11,6 @@ from happysim.front.reporting.results import (
     PropertyResult,
     ResultStatus,
     is_clean_sample,
-    is_vacuous_sample,
     verdict_text,
 )
 from happysim.front.reporting.state_count import StateCount
@@ -22,6 +21,7 @@ from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
 from happysim.spec.evidence import is_raised
+from happysim.spec.gate import is_vacuous_sample
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.partial_samples import has_got_no_time, partial_sample_of
 from happysim.spec.property import Sort
@@ -107,12 +107,12 @@ class Row:
 def _as_json(note: Note) -> tuple[str | None, ...]:
     """Return the arguments that make `note` again, with its detail only if that is a string."""
     detail = note.detail if isinstance(note.detail, str) else None
-    return note.kind.value, note, note.brief, note.subject, detail
+    return note.kind.value, note, note.brief, note.subject, detail, note.answer, note.waiver
 
 
 def is_warning(note: Note) -> bool:
     """Return whether `note` is a warning, which a summary shows even for a property that passed."""
-    return note.kind.fails_strict or note.kind is NoteKind.NEVER_ENDS
+    return note.is_doubt or note.kind.fails_strict or note.kind is NoteKind.NEVER_ENDS
 
 
 def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -> Row:
@@ -134,7 +134,8 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
             said = f"{place}: {said}" if said else f"property: {place}"
         own = tuple(each for each in verdict.notes if each.kind is NoteKind.IGNORED)
         return replace(row, details=(said,) if said else (), own=own)
-    details = [verdict.reason] if isinstance(verdict, Unknown) else []
+    details = _why_unknown(verdict) if isinstance(verdict, Unknown) else []
+    doubts = verdict.doubts if isinstance(verdict, Unknown) else ()
     proof = shown_proof(report, prop)
     if proof is not None:
         details.append(proof.note.text)
@@ -149,16 +150,26 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
             details[0] = replace(stop, advice="").reason  # That gets a line of its own.
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
-    notes = [each for each in report.notes_on(prop) if not is_raised(each)]
+    notes = [each for each in report.notes_on(prop) if not is_raised(each) and each not in doubts]
     if proof is not None and outcome is Outcome.SAMPLED:
         row = replace(row, proved_while=proof.text)
         if offer := proved_bound_in(report):
             notes.append(hint(offer))
             row = replace(row, offer=offer)
-    unshown = (note for note in verdict.notes if not isinstance(note.detail, BoundedProof))
+    unshown = (
+        e for e in verdict.notes if not isinstance(e.detail, BoundedProof) and e not in doubts
+    )
     own = (*_qualifications(verdict), *unshown, *(note for note in notes if note.subject))
     shared = (note for note in notes if not note.subject and note not in own)
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
+
+
+def _why_unknown(verdict: Unknown) -> list[str]:
+    """Return the lines that explain `verdict`: each doubt with its answer, and its reason."""
+    lines = []
+    for doubt in verdict.doubts:
+        lines += [f"doubt: {doubt}", doubt.answer]
+    return lines if verdict.withheld is not None else [*lines, verdict.reason]
 
 
 def _for_long_check(row: Row, result: PropertyResult, report: Report) -> Row:
@@ -192,6 +203,8 @@ def _short_reason(report: Report, sample: BudgetSample) -> str:
 def _how_to_pass(result: PropertyResult, report: Report) -> str:
     """Say why the undecided `result` is not a pass as a sample, or return "" if it is no sample."""
     prop, verdict = result.prop, result.verdict
+    if isinstance(verdict, Unknown) and verdict.doubts:
+        return ""
     if is_vacuous_sample(verdict, report):
         return "this sample does not pass, because it has never tested the invariant"
     is_sought = prop.must_break or prop.sort is Sort.REACHABLE

@@ -183,7 +183,11 @@ def note_lines(
 
 
 def _label(note: Note) -> str:
-    labels = {NoteKind.ASSUMPTION: "assumes", NoteKind.APPROXIMATION: "approximates"}
+    labels = {
+        NoteKind.ASSUMPTION: "assumes",
+        NoteKind.ACCEPTED: "accepts",
+        NoteKind.APPROXIMATION: "approximates",
+    }
     return labels.get(note.kind, "warning" if is_warning(note) else "note")
 
 

@@ -131,7 +131,7 @@ def _unexplored_later(jobs: Sequence[Job], reports: Sequence[Report]) -> Iterato
         (prop,) = job.properties
         for note in as_notes(report.held_fixed, NoteKind.ASSUMPTION):
             if note.kind is NoteKind.UNEXPLORED and note not in reports[0].held_fixed:
-                yield Note(note.kind, note.text, note.brief, prop.name, note.detail)
+                yield note.about(prop.name)
 
 
 @dataclass(frozen=True)

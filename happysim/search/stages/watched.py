@@ -16,14 +16,13 @@ from happysim.search.stages.coverage import tracing_handlers
 from happysim.search.stages.external_nodes import audited, errors_traced, external_nodes_used
 from happysim.search.stages.stopped_clocks import StoppedClocks
 from happysim.search.vacuity.notes import starts_of
+from happysim.spec import gate
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.determinism.hidden_state import ownership_of
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.stop_reason import INTERRUPTED
-from happysim.spec.verdict import Unknown
 from happysim.worlds.world import World
 
 # Scenarios whose search ran out of memory. Their cached steps would leave none for the next one.
@@ -115,17 +114,10 @@ def _without_proofs(report: Report, watchdog: Watchdog) -> Report:
 
     Some code has caught the exception, so the outcome of a step may be wrong.
     """
-    unknown = {
-        prop: Unknown(prop, reason=INTERRUPTED)
-        for prop, verdict in report.verdicts.items()
-        if not verdict.unknown and verdict.schedule is None
-    }
-    if not unknown:
-        return report
-    if not isinstance(watchdog.during, Hang):
+    withdrawn = gate.without_proofs(report)
+    if withdrawn is not report and not isinstance(watchdog.during, Hang):
         watchdog.during = Stall("some code caught the interrupt")
-    verdicts = {**report.verdicts, **unknown}
-    return replace(report, verdicts=verdicts, complete=False, stopped="interrupt")
+    return withdrawn
 
 
 def _renew(*scenarios: Scenario) -> None:

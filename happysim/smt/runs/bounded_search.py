@@ -20,7 +20,7 @@ from happysim.smt.runs.answer import Answer
 from happysim.spec.property import Property, Sort
 from happysim.spec.run_rules import UNTIMED
 from happysim.spec.scenario import Bounds, Scenario
-from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, without_doubts
 
 # The state budgets before and after the solver's first turn, and the overall limit, at which the
 # search needs 600 MiB.
@@ -73,7 +73,7 @@ class BoundedSearch:
         if report.stopped == "interrupt":
             raise KeyboardInterrupt
         verdicts = (each for prop, each in report.verdicts.items() if prop.sort is self.prop.sort)
-        found = replace(next(verdicts), of=self.prop)
+        found = replace(without_doubts(next(verdicts)), of=self.prop)
         self._is_over = report.stopped != "worlds"
         # The deepest level, and the steps that lead to it, may be incomplete.
         self.excluded = report.depth - 2

@@ -64,7 +64,7 @@ class JsonValues:
         if is_dataclass(value):
             return name, tuple((field.name, getattr(value, field.name)) for field in fields(value))
         if kind is Note:
-            return name, (value.kind, value.text, value.brief, value.subject, value.detail)
+            return name, value.arguments()
         if kind is SampledBeyondBound:
             return name, ()
         return name, tuple(value)
