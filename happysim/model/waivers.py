@@ -14,7 +14,18 @@ WAIVERS = {
 }
 
 # The words that accept one doubt each. What follows a colon stands for the subject of the doubt.
-DOUBTS = ("vacuous:NAME",)
+DOUBTS = (
+    # The property could not have failed.
+    "vacuous:NAME",
+    # A failure is suspected.
+    #
+    # The history may be incomplete.
+    #
+    # A node differs from Python.
+    #
+    # A program differs from the real system.
+    #
+)
 
 
 def accepts_a_doubt(word: object) -> bool:
