@@ -15,8 +15,11 @@ from contextlib import contextmanager
 def _is_command() -> bool:
     """Return whether this process is `happysim` or `python -m happysim`."""
     # `sys.argv` lacks the interpreter's options, and has "-m" in place of the module's name.
-    program = sys.orig_argv[-len(sys.argv) :][:1]
-    return any(os.path.basename(each) in ("happysim", "happysim.exe") for each in program)  # noqa: PTH119 - pathlib is slow to import
+    words = sys.orig_argv[-len(sys.argv) :]
+    if not words:  # Python is embedded in another program.
+        return False
+    program = os.path.basename(words[0])  # noqa: PTH119 - pathlib is slow to import
+    return program.removesuffix(".exe") == "happysim"
 
 
 _IS_QUIET = _is_command() and signal.getsignal(signal.SIGINT) is signal.default_int_handler

@@ -109,6 +109,19 @@ def test_deep_settings_are_rejected(project: Project, name: str, text: str) -> N
     assert f"{name}: a value is nested more than 100 levels" in said
 
 
+def test_settings_are_rejected_also_if_no_trace_is_saved(
+    project: Project, pytester: pytest.Pytester
+) -> None:
+    text = MODEL.replace('world["d"].n < 2', 'world["d"].n < 3')
+    settings = f"a = {nested(101)}"
+    path = pytester.makepyfile(test_dial=text)
+    pytester.makefile(".toml", happysim=settings)
+    result = pytester.runpytest()
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*happysim.toml: a value is nested more than 100 levels*"])
+    assert "happysim.toml: a value is nested" in rejection(project, "check", str(path))
+
+
 def test_settings_at_the_limit_of_nesting_are_read(project: Project) -> None:
     project.write("pyproject.toml", f"a = {nested(99)}\n[tool.pytest]\npythonpath = ['.']")
     assert project.run("check", "dial.py").code == 1

@@ -28,6 +28,7 @@ from happysim.spec.declarations.discovery import Unnamed, unnamed_in
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import Suite, invariant_of, members_in, scenario_name_of
+from happysim.trace.file.project_settings import project_of
 from happysim.trace.file.siblings import allow_siblings
 
 
@@ -251,7 +252,9 @@ def collect_properties(
         matched = False
         for path in files_of(each.path):
             try:
-                properties = cases_once(import_file(path, root))
+                module = import_file(path, root)
+                project_of(module.__name__)  # Bad settings must not wait for a trace to be saved.
+                properties = cases_once(module)
             except CollectError as error:
                 if on_error is None:
                     raise

@@ -31,6 +31,7 @@ from happysim.front.reporting.suite_errors import error_of_property
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.ownership import is_installed
 from happysim.spec.property import Property
+from happysim.trace.file.project_settings import project_of
 from happysim.trace.file.record import supplied_by_test
 
 MARK = "happysim"
@@ -254,6 +255,7 @@ class PropertyItem(pytest.Function):
             with host.replaying():
                 host.replay(self.with_fixtures(self.funcargs))
             return
+        project_of(self.module.__name__)  # Bad settings must not wait for a trace to be saved.
         searches = searches_of(self.session)
         if self.scenario_fixtures:
             supply_fixtures(self, searches)

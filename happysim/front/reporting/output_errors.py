@@ -27,7 +27,7 @@ class WatchedOutput:
         self.error: OSError | None = None
         self._stream = stream
         self._is_discarding = False
-        buffer = getattr(stream, "buffer", None)
+        buffer: Any = getattr(stream, "buffer", None)
         self._file: Any = getattr(buffer, "raw", buffer)
         self._is_watched = isinstance(self._file, io.FileIO)
         if self._is_watched:
