@@ -9,20 +9,20 @@ import zlib
 from collections.abc import Sequence
 from pathlib import Path
 
+from happysim._files import write_file
+
 # A header entry for one section: its offset, length and checksum.
 _ENTRY = struct.Struct("<QQI")
 
 
 def write(path: Path, sections: Sequence[bytes]) -> None:
     """Write `sections` to `path` atomically. Concurrent writers must write the same data."""
-    partial = path.with_name(f"{path.name}.{os.urandom(8).hex()}")  # noqa: TID251
+    entries = []
     at = _ENTRY.size * len(sections)
-    with partial.open("xb") as file:
-        for each in sections:
-            file.write(_ENTRY.pack(at, len(each), zlib.crc32(each, 1)))
-            at += len(each)
-        file.writelines(sections)
-    partial.replace(path)
+    for section in sections:
+        entries.append(_ENTRY.pack(at, len(section), zlib.crc32(section, 1)))
+        at += len(section)
+    write_file(path, [*entries, *sections])
 
 
 def read(path: Path, section: int = 0) -> bytes:

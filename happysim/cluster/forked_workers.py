@@ -35,6 +35,7 @@ from happysim.errors import HandlerDiffers
 from happysim.kernel.processes import processors
 from happysim.sandbox.forking import can_fork
 from happysim.sandbox.other_tools import are_files_faked
+from happysim.sandbox.signals import HANGUP
 from happysim.sandbox.watchdog import (
     Limits,
     budget_left,
@@ -253,6 +254,8 @@ class ForkedWorker:
 def _work(job: Callable[[int], Any], numbers: range, limits: Limits, pipe: Connection) -> None:
     # The parent handles Ctrl-C, and kills this process.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    if HANGUP is not None:
+        signal.signal(HANGUP, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
     forget_watchdog()
     gc.freeze()  # a collection would copy all pages shared with the parent

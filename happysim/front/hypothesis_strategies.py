@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -16,6 +17,7 @@ from itertools import compress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+from happysim._files import FileKind, check_output, write_output
 from happysim.content.as_code import call_code
 from happysim.content.describe import digest
 from happysim.content.freeze import freeze
@@ -50,6 +52,10 @@ _CACHED_MAX, _STORED_MAX = 16, 500
 
 # The runs that `save_itf` draws for each file, because many are equal.
 _DRAWS_EACH = 4
+_ITF_RUN = FileKind(
+    "a run of `save_itf`",
+    re.compile(rb'\A\{\s*"#meta": \{"format": "ITF",.*"description": "runs\('),
+)
 
 
 @dataclass(frozen=True, repr=False)
@@ -275,9 +281,9 @@ def save_itf(
     """Write `count` different runs of `strategy` to `folder` as ITF, and return the paths.
 
     There are fewer if the strategy seldom draws a new run. The files are named `run-1.itf.json`
-    and so on, and replace files of those names. The same `seed` gives the same runs with the same
-    release of Hypothesis. With `quint`, the arguments of steps have exactly the form that Quint
-    writes, which itf-py rejects.
+    and so on. They replace those of an earlier call, and any other file of such a name is an error.
+    The same `seed` gives the same runs with the same release of Hypothesis. With `quint`, the
+    arguments of steps have exactly the form that Quint writes, which itf-py rejects.
     """
     from hypothesis import HealthCheck, Phase, given, settings  # noqa: PLC0415
     from hypothesis import seed as seeded  # noqa: PLC0415
@@ -292,9 +298,12 @@ def save_itf(
     def write(run: DrawnRun) -> None:
         if len(paths) < count and run.schedule and (text := run.itf(quint=quint)) not in paths:
             paths[text] = Path(folder, f"run-{len(paths) + 1}.itf.json")
-            paths[text].write_bytes(f"{text}\n".encode())
+            write_output(paths[text], f"{text}\n".encode(), _ITF_RUN)
 
     Path(folder).mkdir(parents=True, exist_ok=True)
+    for number in range(1, count + 1):
+        if (path := Path(folder, f"run-{number}.itf.json")).exists():
+            check_output(path, _ITF_RUN)
     write()
     return [*paths.values()]
 

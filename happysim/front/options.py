@@ -5,7 +5,9 @@ from __future__ import annotations
 import argparse
 from collections.abc import Iterable
 from fractions import Fraction
+from pathlib import Path
 
+from happysim._files import OutputError, check_folder
 from happysim.errors import HappysimError
 from happysim.model.timer import WAKE
 from happysim.worlds.assembly import timer_names
@@ -38,6 +40,15 @@ def positive(text: str) -> float:
     if not 0 < number < float("inf"):
         raise argparse.ArgumentTypeError(f"{text!r} is not a positive number")
     return number
+
+
+def trace_folder(text: str) -> Path:
+    """Parse the path of a folder in which traces will be saved."""
+    try:
+        check_folder(Path(text))
+    except OutputError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+    return Path(text)
 
 
 def exact_seconds(text: str) -> Fraction:

@@ -73,7 +73,7 @@ _PARAMETERS: dict[str, dict[str, Any]] = {
         "help": "merge states that differ only in messages that can no longer have an effect",
     },
     "disk": {"metavar": "FOLDER", "help": "spill visited states to FOLDER if memory runs short"},
-    "checkpoint": {"metavar": "FILE", "help": "write checkpoints to FILE"},
+    "checkpoint": {"metavar": "FILE", "help": "write checkpoints to FILE, which must be new"},
     "every": {
         "type": positive,
         "metavar": "S",

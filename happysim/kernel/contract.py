@@ -301,8 +301,9 @@ class BadCheckpoint(ValueError):
 class Checkpointer(Protocol):
     """The callbacks that a kernel uses to write a checkpoint.
 
-    It writes one to `path` at intervals of `every` seconds, and when a search ends early for any
-    reason other than the limit on `worlds`.
+    It writes one to `path` at intervals of `every` seconds, and when a limit or an interrupt ends
+    the search. With a limit on `depth`, the last one has all the states of that depth queued. A
+    file at `path` is always complete.
     """
 
     @property

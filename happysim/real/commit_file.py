@@ -15,6 +15,8 @@ import zlib
 from pathlib import Path
 from typing import NamedTuple
 
+from happysim._files import write_file
+
 _MAGIC = b"happysim"
 _RECORD = struct.Struct("<8sqI")
 
@@ -45,13 +47,7 @@ def read_commit(path: Path) -> Commit | None:
 
 def create_commit(path: Path, commit: Commit) -> None:
     """Atomically create the file at `path` with the record `commit`."""
-    draft = path.with_name(f"{path.name}.new")
-    try:
-        draft.write_bytes(b"")
-        write_commit(draft, commit)
-        draft.replace(path)
-    finally:
-        draft.unlink(missing_ok=True)
+    write_file(path, [commit.packed()], sync=True)
     sync_folder(path.parent)
 
 

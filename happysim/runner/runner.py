@@ -38,6 +38,7 @@ from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.cap import Cap
 from happysim.sandbox.watchdog import end_with
 from happysim.search.check import preflight
+from happysim.search.vacuity.witnesses import has_checkpoint
 from happysim.spec.budget import SECONDS, Awaited, Overrun
 from happysim.spec.policy import announcer_of
 from happysim.spec.report import Report
@@ -335,7 +336,8 @@ class Runner:
             self._show_assertion(queued, warnings_in_log(report.log))
             return report
         report = report.with_warnings(self._ahead.warnings)
-        report = queued.take(replace(report, verdicts={**known, **report.verdicts}))
+        searched = {prop: said for prop, said in report.verdicts.items() if prop not in known}
+        report = queued.take(replace(report, verdicts={**known, **searched}))
         self._count_for_suite(queued, report)
         observer.on_turn(queued, report, scenario)
         if report.stopped not in ("turn", "interrupt") and not report.has_failure:
@@ -360,6 +362,9 @@ class Runner:
     ) -> Report:
         """Search the copy `scenario` for the properties of `queued` that are not `known`."""
         unknown = [prop for prop in queued.properties if prop not in known]
+        if has_checkpoint(queued.search.policy or scenario.bounds.by):
+            # A checkpoint lists its properties, and its search may have saved a trace for one.
+            unknown = [*queued.properties]
         listener = self._listener(queued, scenario, display)
         if announce := announcer_of(listener):
             for prop in known:

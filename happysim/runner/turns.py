@@ -24,6 +24,7 @@ from happysim.search.checked_search import Progress
 from happysim.search.explore import explore
 from happysim.search.interleaved.unknown import has_run
 from happysim.search.strategies.portfolio import Portfolio
+from happysim.search.vacuity.witnesses import has_checkpoint
 from happysim.spec.budget import Budget, Overrun
 from happysim.spec.partial_samples import NO_TIME, with_partial_samples
 from happysim.spec.policy import Policy, announcer_of, capabilities
@@ -188,13 +189,14 @@ def _explore(
 def _can_restart(search: Search, policy: Policy) -> bool:
     """Return whether `search` may be stopped at the end of its turn.
 
-    A solver cannot be. The samples that a suite declares are short, and would only start again.
+    A solver cannot be. The samples that a suite declares are short, and would only start again. A
+    second turn must not replace the checkpoint of the first.
     """
     can, declared = capabilities(policy), search.scenario.bounds
     is_budgeted = declared.unknown_passes and declared.max_worlds is not None
     is_sample = can.is_sampling or can.is_simulated or is_budgeted
     is_short = is_sample and search.is_of_suite and _is_as_long(policy, declared.by)
-    return can.can_pause and not is_short
+    return can.can_pause and not is_short and not has_checkpoint(policy)
 
 
 def _is_as_long(given: Policy, declared: Policy | None) -> bool:

@@ -1,4 +1,4 @@
-"""Lets Ctrl-C and SIGTERM end a check with its partial results.
+"""Lets Ctrl-C, SIGTERM and SIGHUP end a check with its partial results.
 
 A search catches `KeyboardInterrupt`, so its caller does not see the exception. If that caller is a
 test, pytest must stop all the same. So a signal handler records Ctrl-C, which also distinguishes it
@@ -12,7 +12,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from types import FrameType
 from typing import Any
 
@@ -20,6 +20,9 @@ from happysim.sandbox.intercept import sandboxed
 
 # The seconds after which an interrupt that a finalizer has swallowed is raised again.
 _REPEAT_SECONDS = 0.05
+# Windows has no SIGHUP.
+HANGUP = getattr(signal, "SIGHUP", None)
+_TERMINATIONS = (signal.SIGTERM,) if HANGUP is None else (signal.SIGTERM, HANGUP)
 # Each gets an interrupt and its frame, and returns True if it will raise the interrupt later.
 INTERRUPT_DELAYS: list[Callable[[BaseException, FrameType | None], bool]] = []
 
@@ -31,11 +34,13 @@ class CtrlC:
         self.outer, self.is_pressed = outer, False
 
     def __call__(self, number: int, frame: FrameType | None) -> None:
+        if number == HANGUP and self.is_pressed:
+            return  # A closed terminal sends it twice: through the shell, and when that exits.
         try:
             self.outer(number, frame)
         except KeyboardInterrupt as interrupt:
             self.is_pressed = True
-            _HERE.was_sigterm = number == signal.SIGTERM
+            _HERE.was_sigterm = number in _TERMINATIONS
             if not any(delays(interrupt, frame) for delays in INTERRUPT_DELAYS):
                 raise
 
@@ -51,17 +56,34 @@ _HERE = _Here()
 
 
 @contextmanager
-def sigterm_as_ctrl_c() -> Iterator[None]:
-    """Raise `KeyboardInterrupt` for SIGTERM in the block, unless other code handles that."""
-    if not _is_main_thread() or signal.getsignal(signal.SIGTERM) != signal.SIG_DFL:
-        yield
-        return
-    signal.signal(signal.SIGTERM, CtrlC(signal.default_int_handler))
+def sigterm_as_ctrl_c() -> Iterator[dict[int, CtrlC]]:
+    """Raise `KeyboardInterrupt` for SIGTERM and SIGHUP in the block, unless those are handled.
+
+    Yield the handler of each signal that it has taken.
+    """
+    handlers: dict[int, CtrlC] = {}
+    with ExitStack() as stack:
+        for number in _TERMINATIONS if _is_main_thread() else ():
+            if signal.getsignal(number) == signal.SIG_DFL:
+                handlers[number] = CtrlC(signal.default_int_handler)
+                stack.callback(signal.signal, number, signal.SIG_DFL)
+                signal.signal(number, handlers[number])
+        if handlers:
+            stack.enter_context(_swallowed_interrupts_repeated(next(iter(handlers)), lambda: True))
+        yield handlers
+
+
+@contextmanager
+def termination_delayed() -> Iterator[None]:
+    """If SIGTERM or SIGHUP would end the process, interrupt the block, and only then end it."""
+    handlers: dict[int, CtrlC] = {}
     try:
-        with _swallowed_interrupts_repeated(signal.SIGTERM, lambda: True):
+        with sigterm_as_ctrl_c() as handlers:
             yield
     finally:
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        for number, handler in handlers.items():
+            if handler.is_pressed:
+                signal.raise_signal(number)
 
 
 @contextmanager
@@ -90,7 +112,7 @@ def ctrl_c_noted() -> Iterator[CtrlC]:
 
 
 def was_sigterm() -> bool:
-    """Return whether the last interrupt came from SIGTERM, after which a kill may follow soon."""
+    """Return whether the last interrupt came from SIGTERM or SIGHUP, which a kill may follow."""
     return _HERE.was_sigterm
 
 
@@ -132,15 +154,17 @@ def deferred_interrupt(seconds: float) -> Iterator[threading.Event]:
 
     `KeyboardInterrupt` is raised only `seconds` later, or for a second signal.
     """
-    both = (signal.SIGINT, signal.SIGTERM) if _is_main_thread() else ()
-    handlers = {number: signal.getsignal(number) for number in both}
-    numbers = [number for number in both if _is_default(handlers[number])]
+    interrupts = (signal.SIGINT, *_TERMINATIONS) if _is_main_thread() else ()
+    handlers = {number: signal.getsignal(number) for number in interrupts}
+    numbers = [number for number in interrupts if _is_default(handlers[number])]
     asked, timer = threading.Event(), threading.Timer(seconds, _thread.interrupt_main, numbers[:1])
 
     def on_signal(number: int, frame: FrameType | None) -> None:
-        _HERE.was_sigterm = number == signal.SIGTERM
+        _HERE.was_sigterm = number in _TERMINATIONS
         note_ctrl_c()
         if asked.is_set():
+            if number == HANGUP:  # See `CtrlC`.
+                return
             raise KeyboardInterrupt
         sandboxed(None, asked.set)
         sandboxed(None, timer.start)

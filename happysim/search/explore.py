@@ -18,6 +18,7 @@ from happysim.content.wrong_calls import explained_with
 from happysim.search.checked_search import Progress
 from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import validated_bounds, with_history_variables, with_lost_bounds
+from happysim.search.stages.checkpoints import saving_checkpoints, with_checkpoint
 from happysim.search.stages.exceptions import ExceptionStage
 from happysim.search.stages.follow_ups import sampled_beyond_bound, sampled_for_retries
 from happysim.search.stages.notes import annotated_report, with_notes_on_options
@@ -123,7 +124,10 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
 
     # 2 and 3. Search, and complete the report.
     exceptions = ExceptionStage(properties, bounds, progress, is_wanted=past_exceptions)
-    with exceptions.watching():  # It learns whether a handler raises during the search.
+    with (
+        saving_checkpoints(bounds.by) as destinations,
+        exceptions.watching(),  # It learns whether a handler raises during the search.
+    ):
         search = search_under_watchdog(scenario, properties, bounds, progress)
         report = _complete_report(search, beyond_bound)
         del search  # It holds states, whose memory stage 4 may need.
@@ -132,6 +136,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     # there, so smaller searches now look for what lies behind it, unless `past_exceptions` is off.
     # Their verdicts replace those that the first search has left undecided.
     report = exceptions.completed(report, _search_again)
+    report = with_checkpoint(report, destinations)
 
     # 5. No proof stands beside a doubt.
     report = gate.decided(report)

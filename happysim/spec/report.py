@@ -146,6 +146,7 @@ class Report:
         is_simulated: True if the runs were in virtual time.
         evidence: What happened in the runs of a suite's scenario or of programs, or None.
         jobs: What the jobs of a long check have added, or None.
+        checkpoint: The file for `bfs(resume=...)`, if the search is unfinished and has one.
         levels: The length up to which a breadth-first search has tried all runs, or 0.
         counts_sets: True if `worlds` counts sets of states. Then `depth` is not a number of steps.
         runs_beside_graph: For an undecided monitor or liveness property, the runs that took turns
@@ -176,6 +177,7 @@ class Report:
     is_simulated: bool = False
     evidence: Evidence | None = None
     jobs: JobTotals | None = None
+    checkpoint: str | None = field(default=None, compare=False, repr=False)
     levels: int = field(default=0, compare=False, repr=False)
     counts_sets: bool = field(default=False, compare=False, repr=False)
     runs_beside_graph: int = field(default=0, compare=False, repr=False)

@@ -24,6 +24,7 @@ from happysim.kernel.contract import Plan
 from happysim.kernel.switch import VARIABLE, kernel
 from happysim.programs.program import program
 from happysim.search.checkpoint import Checkpointer
+from happysim.search.exhaustive.search import Exhaustive
 from happysim.search.property_checker import PropertyChecker
 from happysim.search.strategies.bfs import Bfs
 from happysim.worlds.tables.tables import Tables
@@ -303,7 +304,7 @@ def test_a_resumed_search_still_reports_that_bounds_excluded_states(
     assert judged(bfs(resume=file)) == wanted
 
 
-def interrupted_search(file: Path, **bounds: Any) -> Report:
+def interrupted_search(file: Path, resume: Path | None = None, **bounds: Any) -> Report:
     """Run a search that writes a checkpoint to `file`, and interrupt it after 3,000 states."""
 
     def stop(found: Any) -> None:
@@ -311,7 +312,7 @@ def interrupted_search(file: Path, **bounds: Any) -> Report:
             raise KeyboardInterrupt
 
     scenario = two_phase.managers_agree.over(two_phase.messages, managers=5)
-    by = bfs(checkpoint=file)
+    by = bfs(checkpoint=file, resume=resume)
     return explore(scenario.scenario, scenario, by=by, progress=stop, **bounds)
 
 
@@ -505,6 +506,29 @@ def test_the_time_limit_does_not_interrupt_a_slow_checkpoint(slow, tmp_path, mon
     assert explore(prop.scenario, prop, by=bfs(resume=tmp_path / "c")).worlds == 50_816
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("threads", [1, 3])
+@pytest.mark.parametrize("is_on_disk", [False, True])
+@pytest.mark.usefixtures("_same_code")
+def test_a_chain_of_limits_on_states_gives_the_published_counts(
+    threads, is_on_disk, tmp_path, monkeypatch
+) -> None:
+    plan = Exhaustive.plan
+    monkeypatch.setattr(Exhaustive, "plan", lambda self: replace(plan(self), threads=threads))
+    disk = {"disk": tmp_path, "spill_mib": 1e-3} if is_on_disk else {}
+    file = tmp_path / "c"
+
+    def search(by: Bfs, limit: int | None = None) -> Report:
+        prop = two_phase.managers_agree.over(two_phase.messages, managers=5)
+        return explore(prop.scenario, prop, by=by, max_worlds=limit)
+
+    search(bfs(checkpoint=file, **disk), 10)
+    for limit in range(11, 8832, sized(1471, 97)):
+        assert search(bfs(resume=file, **disk), limit).worlds == limit
+    rest = search(bfs(resume=file, **disk))
+    assert (rest.worlds, rest.depth, rest.steps) == (8832, 17, search(bfs()).steps)
+
+
 async def arrivals():
     order = []
 
@@ -541,10 +565,9 @@ def test_a_search_of_a_program_resumes_to_the_same_states(tmp_path: Path) -> Non
 PLACES = {
     "a folder that is missing": ("missing/c", "there is no folder .*missing"),
     "a folder in its place": ("folder", "a folder has that name"),
-    "a file in place of the folder": ("file/c", "there is no folder .*file"),
+    "a file in place of the folder": ("file/c", "(Not a directory|there is no folder)"),
     "a device": ("/dev/null", "that is not a regular file"),
-    "a name that is too long": ("c" * 252, "File name too long"),
-    "a folder in place of the new one": ("taken", "Is a directory"),
+    "a name that is too long": ("c" * 300, "File name too long"),
 }
 
 
@@ -552,8 +575,7 @@ PLACES = {
 def test_an_unwritable_checkpoint_path_is_rejected_before_the_search(
     tmp_path: Path, place: str, why: str
 ) -> None:
-    for name in ("folder", "taken.part"):
-        (tmp_path / name).mkdir()
+    (tmp_path / "folder").mkdir()
     (tmp_path / "file").write_text("whole")
     before = sorted(tmp_path.iterdir())
     asked = []
@@ -577,12 +599,12 @@ def test_a_full_disk_is_reported_before_the_search_and_the_old_checkpoint_stays(
     interrupted_search(file)
     before = file.read_bytes()
 
-    def full(_: int) -> None:
+    def full(*_: object) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("happysim.search.checkpoint.file.os.fsync", full)
+    monkeypatch.setattr(Path, "write_bytes", full)
     with pytest.raises(CheckpointError, match="written there: No space left on device; name a"):
-        interrupted_search(file)
+        interrupted_search(file, resume=file)
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {file.name: before}
 
 
@@ -593,9 +615,9 @@ def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
     file = tmp_path / "search.checkpoint"
     interrupted_search(file)
     before = file.read_bytes()
-    monkeypatch.setattr("happysim.search.strategies.bfs.check_writable", lambda _: None)
-    (tmp_path / "search.checkpoint.part").mkdir()
-    report = interrupted_search(file)
+    nowhere = tmp_path / "missing" / "draft"
+    monkeypatch.setattr("happysim.search.checkpoint.destination.draft_for", lambda _: nowhere)
+    report = interrupted_search(file, resume=file)
     assert any("no checkpoint could be written: " in each for each in report.warnings)
     assert file.read_bytes() == before
 

@@ -18,13 +18,14 @@ ROOT = Path(__file__).resolve().parents[2]
 PACKAGE = "happysim"
 
 # The layers that make up a world. Each may import those after it.
-BASE = ("content", "sandbox", "errors")
+BASE = ("content", "sandbox", "_files", "errors")
 WORLDS = ("worlds", "step", "model", *BASE)
 # Layer -> the layers that it may import, itself included. `kernel` is a leaf.
 ARROWS = {
     "kernel": {"kernel"},
     "errors": set(),
     "_command_start": set(),
+    "_files": {"errors"},
     "_alias": set(),
     "_lazy": {"content", "sandbox"},
     "_wrong_imports": {"content"},
@@ -572,7 +573,7 @@ KNOWN = {
 
 FREEZE = "happysim.content.freeze"
 SIM = "content -> sim (happysim.sim"
-CONTENT_RULE = "rule: content may import content, errors, kernel, sandbox"
+CONTENT_RULE = "rule: content may import _files, content, errors, kernel, sandbox"
 TOP_RULE = "rule: imports stand at the top of the file, not in a function"
 
 

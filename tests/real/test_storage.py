@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from happysim import DiskFull, Kind, Put, SpawnError, adopt
+from happysim import DiskFull, Kind, Put, SpawnError, _files, adopt
 from happysim.content.freeze import freeze, thaw
 from happysim.real import commit_file, storage
 from happysim.real.change_tracker import ChangeTracker
@@ -170,8 +170,10 @@ def test_a_kill_at_any_line_of_a_start_a_migration_or_a_write_is_harmless(is_new
     first = {"a": None, "b": None} if is_new else format_1(live)
     live.mkdir(exist_ok=True)
 
+    files_of_code = (storage.__file__, commit_file.__file__, _files.__file__)
+
     def note(frame, *_):
-        if frame.f_code.co_filename not in (storage.__file__, commit_file.__file__):
+        if frame.f_code.co_filename not in files_of_code:
             return None
         files = tuple((each.name, each.read_bytes()) for each in sorted(live.iterdir()))
         seen[files] = len(acknowledged)

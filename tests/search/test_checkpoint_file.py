@@ -7,7 +7,7 @@ import zlib
 import pytest
 
 from happysim.errors import CheckpointError
-from happysim.search.checkpoint.file import check_writable, read_head
+from happysim.search.checkpoint.file import read_head
 from tests.support.kernels import one_kernel
 
 pytestmark = one_kernel
@@ -50,19 +50,3 @@ def test_a_damaged_file_is_rejected(tmp_path, data, text):
     with pytest.raises(CheckpointError) as caught:
         read_head(str(path))
     assert str(caught.value) == f"{path}: {text}"
-
-
-def test_trying_a_place_leaves_it_as_it_was(tmp_path):
-    (tmp_path / "old").write_text("kept")
-    check_writable(str(tmp_path / "old"))
-    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"old": "kept"}
-
-
-@pytest.mark.parametrize(
-    ("name", "text"),
-    [("a.part", "a folder has that name"), ("a", "Is a directory"), ("b/c", "there is no folder")],
-)
-def test_a_place_that_cannot_be_written_is_rejected(tmp_path, name, text):
-    (tmp_path / "a.part").mkdir()
-    with pytest.raises(CheckpointError, match=f"no checkpoint can be written there: {text}"):
-        check_writable(str(tmp_path / name))

@@ -27,7 +27,7 @@ from happysim.front.long_checks import (
     HELP_JOB,
     duration,
 )
-from happysim.front.options import EXIT_CODES, UsageError, count
+from happysim.front.options import EXIT_CODES, UsageError, count, trace_folder
 from happysim.front.policy_options import (
     PolicyOptions,
     add_budget,
@@ -74,7 +74,7 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
     )
     add(
         "--save",
-        type=Path,
+        type=trace_folder,
         metavar="FOLDER",
         help=f"save the traces of failures in FOLDER instead of {TRACE_FOLDER}, and also print and "
         "save expected failures and witnesses",

@@ -31,6 +31,7 @@ from happysim.front.reporting.rows import Row
 from happysim.front.reporting.skipped_members import skipped_text
 from happysim.front.reporting.summary import Summary
 from happysim.front.reporting.totals import Outcome
+from happysim.front.reporting.trace_commands import quoted
 from happysim.kernel.switch import kernel, slower_kernel
 from happysim.model.note import LostJob
 from happysim.search.vacuity.required import with_inconclusive
@@ -180,6 +181,7 @@ class CheckSummary:
         if never := (coverage_text if self.options.coverage else never_ran)(reports):
             reporter.write([plain(never)])
             document.notes += never.splitlines()
+        reporter.write(_resume_line(report.checkpoint) for report in reports if report.checkpoint)
         if self.results.is_slow and slower_kernel():
             log(f"\nhappysim: {slower_kernel()}")
         verdicts = (verdict for report in reports for verdict in report.verdicts.values())
@@ -243,3 +245,9 @@ def _cut_in(search: ScenarioSearch) -> list[Property]:
     if report is None:
         return []
     return [prop for prop in search.properties if is_cut_by_failure(prop, report)]
+
+
+def _resume_line(checkpoint: str) -> str:
+    """Say where the `checkpoint` of an unfinished search is, and how to resume it."""
+    option = quoted(["--resume", checkpoint])
+    return plain(f"checkpoint: {checkpoint}; continue the search with {option}")

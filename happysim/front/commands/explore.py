@@ -15,7 +15,7 @@ from rich.console import Console
 from happysim.errors import HappysimError
 from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.discovery.property_files import cases_in, import_file, parse_target
-from happysim.front.options import UsageError, positive
+from happysim.front.options import UsageError, positive, trace_folder
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.web.explorer_model import ExplorerModel, Subject, properties_over
 from happysim.sandbox.installation import install_command
@@ -50,7 +50,7 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
     )
     command.add_argument(
         "--save",
-        type=Path,
+        type=trace_folder,
         default=Path("traces"),
         metavar="FOLDER",
         help="the folder in which the page saves traces (default: traces)",

@@ -11,7 +11,7 @@ from rich.console import Console
 from happysim.conformance.check import MAX_STATES, check_log
 from happysim.content.json_form import json_form
 from happysim.front.discovery.property_files import import_file, parse_target
-from happysim.front.options import UsageError, count, positive
+from happysim.front.options import UsageError, count, positive, trace_folder
 from happysim.front.reporting.json_output import add_json, verdict_record
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.screen import Screen
@@ -31,7 +31,7 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
         metavar="LOG",
         help="JSON lines; only the order in each file and container is known",
     )
-    add("--save", type=Path, metavar="FOLDER", help="save the matched steps as a trace")
+    add("--save", type=trace_folder, metavar="FOLDER", help="save the matched steps as a trace")
     add("--max-states", type=count, default=MAX_STATES, metavar="N", help=most)
     add("--seconds", type=positive, help="the limit on wall-clock time")
     add("--memory-mib", type=positive, metavar="M", help="the limit on memory, in MiB")

@@ -20,6 +20,7 @@ from happysim.front.options import (
     positive,
     range_text,
     seconds_range,
+    trace_folder,
 )
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.trace_commands import Origin, saved_trace
@@ -148,7 +149,7 @@ def add_arguments(command: argparse.ArgumentParser) -> None:
         metavar="S",
         help="time limit for the solver (default: 60)",
     )
-    add("--save", type=Path, metavar="FOLDER", help="save the timed trace in FOLDER")
+    add("--save", type=trace_folder, metavar="FOLDER", help="save the timed trace in FOLDER")
     add_host_options(command)
     command.set_defaults(run=_realise)
 

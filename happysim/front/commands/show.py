@@ -10,6 +10,7 @@ from typing import Any
 
 from rich.console import Console
 
+from happysim._files import check_output
 from happysim.content.plain_text import unescaped
 from happysim.front.commands.hosted_traces import add_host_options, in_host
 from happysim.front.debugging.output_tap import muted
@@ -17,7 +18,7 @@ from happysim.front.reporting.counterexamples import show
 from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.replay_text import summary_of, verdict_of
 from happysim.front.reporting.screen import Screen
-from happysim.front.web.run_page import save_page
+from happysim.front.web.run_page import page_kind, save_page
 from happysim.spec.property import Sort
 from happysim.trace.changes import table
 from happysim.trace.export.itf import itf
@@ -25,7 +26,7 @@ from happysim.trace.export.mermaid import mermaid
 from happysim.trace.file.format import Trace
 from happysim.trace.file.storage import read
 from happysim.trace.render.diagram import diagram
-from happysim.trace.render.plot import plot
+from happysim.trace.render.plot import PLOT, plot
 from happysim.trace.replay import replay
 
 _FORMATS: dict[str, Any] = {"itf": itf, "quint": partial(itf, quint=True), "mermaid": mermaid}
@@ -59,6 +60,10 @@ def add_arguments(drawing: argparse.ArgumentParser) -> None:
 
 
 def _show(options: argparse.Namespace, console: Console) -> int:
+    if options.html is not None:
+        check_output(options.html, page_kind("show"))
+    if options.plot is not None:
+        check_output(options.plot, PLOT)
     return in_host(read(options.trace), options, partial(_show_trace, options, console))
 
 

@@ -14,7 +14,7 @@ from happysim.errors import HappysimError
 from happysim.front.commands.hosted_traces import add_host_options, check_options, in_host
 from happysim.front.commands.replay import announce, traces_at
 from happysim.front.debugging.output_tap import muted
-from happysim.front.options import BAD_INPUT, UsageError
+from happysim.front.options import BAD_INPUT, UsageError, trace_folder
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_text import other_failure_of, summary_of, verdict_of
 from happysim.front.reporting.reporter import Reporter
@@ -56,7 +56,7 @@ def add_arguments(shrink: argparse.ArgumentParser) -> None:
     place = shrink.add_mutually_exclusive_group()
     place.add_argument(
         "--save",
-        type=Path,
+        type=trace_folder,
         metavar="FOLDER",
         help="save the new trace in this folder (default: next to the old one)",
     )

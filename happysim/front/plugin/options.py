@@ -67,6 +67,7 @@ def add_options(parser: pytest.Parser) -> None:
     )
     group.addoption(
         "--happysim-save",
+        type=_trace_folder,
         default=TRACE_FOLDER,
         metavar="FOLDER",
         help=f"save traces of counterexamples in this folder (default: {TRACE_FOLDER})",
@@ -154,3 +155,10 @@ def lines_of(config: pytest.Config, name: str) -> list[str]:
         return [f"{key}={each!r}" for key, each in value.items()]
     lines = value if isinstance(value, list) else str(value).splitlines()
     return [str(each).strip() for each in lines if str(each).strip()]
+
+
+def _trace_folder(text: str) -> str:
+    # argparse passes the default too, and a session without properties must not load the engine.
+    if text != TRACE_FOLDER:
+        imported("happysim.front.options").trace_folder(text)
+    return text

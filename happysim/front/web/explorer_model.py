@@ -32,6 +32,7 @@ from happysim.search.liveness.lassos import follow_stall, lasso_of
 from happysim.search.run_checker import checker_of
 from happysim.search.schedule import Run, follow, follow_under, initial_world
 from happysim.search.shrinking.shrink import shrink
+from happysim.search.stages.checkpoints import without_checkpoint
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.timing.by_hand import next_steps, point_after, violation_from
 from happysim.search.timing.liveness import stuck_run
@@ -168,7 +169,7 @@ class ExplorerModel:
         report = explore(
             prop.scenario,
             prop,
-            by=policy,
+            by=without_checkpoint(policy),
             max_depth=bounds.max_depth,
             max_worlds=bounds.max_worlds,
             seconds=self.seconds,

@@ -19,11 +19,12 @@ from happysim.histories.render.lanes import marks
 def save_history_page(
     found: FileHistory, verdict: str, part: MinimalViolation | None, path: Path, *, title: str
 ) -> None:
-    """Write the history `found` to `path` as HTML. Raises `UsageError` if that fails.
+    """Write the history `found` to `path` as HTML. Raises `OutputError` if that fails.
 
     `part` is a minimal set of calls that shows the violation, or None; these calls are marked.
     """
-    write_page(path, filled("history.html", history_data(found, verdict, part, title)))
+    text = filled("history.html", history_data(found, verdict, part, title))
+    write_page(path, text, "history check")
 
 
 def history_data(

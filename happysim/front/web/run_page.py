@@ -9,16 +9,17 @@ Texts of a run reach the page as data and are never read as HTML.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import groupby
 from pathlib import Path
 from typing import Any
 
+from happysim._files import FileKind, write_output
 from happysim.content.plain_text import plain, unescaped
 from happysim.content.snapshots.snapshot import is_adopted, texts_of
 from happysim.content.value_diff import How
-from happysim.front.options import UsageError
 from happysim.front.reporting.counterexamples import drawing
 from happysim.model.latency import NS_PER_S
 from happysim.model.message_class import unwrapped
@@ -52,8 +53,8 @@ _Cell = tuple[str | None, str, str]
 
 
 def save_page(run: Run | Verdict, path: Path, *, title: str, ending: str = "broken") -> None:
-    """Write `run` to `path` as HTML. Raises `UsageError` if that fails."""
-    write_page(path, page(run, title=title, ending=ending))
+    """Write `run` to `path` as HTML. Raises `OutputError` if that fails."""
+    write_page(path, page(run, title=title, ending=ending), "show")
 
 
 def page(run: Run | Verdict, *, title: str, ending: str = "broken") -> str:
@@ -109,12 +110,20 @@ def filled(template: str, data: dict[str, Any]) -> str:
     return text.replace(_PLACE, safe, 1)
 
 
-def write_page(path: Path, text: str) -> None:
-    """Write `text` to `path`. Raises `UsageError` if that fails."""
-    try:
-        path.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise UsageError(f"{path} cannot be written: {error.strerror}") from None
+def page_kind(command: str) -> FileKind:
+    """Return the kind of the pages that `happysim COMMAND --html` writes, and may replace."""
+    mark = rf"\A<!doctype html>\s*{re.escape(_mark_of(command))}"
+    return FileKind(f"a page of `happysim {command}`", re.compile(mark.encode()))
+
+
+def write_page(path: Path, text: str, command: str) -> None:
+    """Write the page `text` to `path`, with the mark of `command`. Raises `OutputError`."""
+    doctype, rest = text.split("\n", 1)
+    write_output(path, f"{doctype}\n{_mark_of(command)}\n{rest}".encode(), page_kind(command))
+
+
+def _mark_of(command: str) -> str:
+    return f"<!-- Written by `happysim {command}`, which may replace this file. -->"
 
 
 def page_data(run: Run, title: str, ending: str, report: Any = None) -> dict[str, Any]:

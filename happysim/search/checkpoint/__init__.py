@@ -23,6 +23,7 @@ from typing import Any
 from happysim.content.snapshots.snapshot import snapshots_in
 from happysim.errors import CheckpointError
 from happysim.search import evaluation_journal
+from happysim.search.checkpoint.destination import Destination
 from happysim.search.checkpoint.file import read_head
 from happysim.search.checkpoint.findings import findings_as_data, restore_findings
 from happysim.search.checkpoint.module_digests import digests_of_modules
@@ -82,7 +83,7 @@ class SearchIdentity:
 class Checkpointer:
     """The callbacks that a kernel uses to write a checkpoint; see `contract.Checkpointer`."""
 
-    path: str
+    destination: Destination
     every: float
     search: SearchIdentity
     checker: PropertyChecker
@@ -96,6 +97,11 @@ class Checkpointer:
 
     def __post_init__(self) -> None:
         self._identity = self.search.as_data()
+
+    @property
+    def path(self) -> str:
+        """The file that the kernel writes."""
+        return str(self.destination.draft)
 
     def head(self, worlds: int) -> bytes:
         """Return the checkpoint's header as JSON, for a search that has visited `worlds` states."""
@@ -116,6 +122,7 @@ class Checkpointer:
             "crash_points": True,
             "wakes": True,
             "globals": True,
+            "last_level": True,
             "all_crashes": self.all_crashes,
             "constrained": sorted(self.tables.constrained),
             "quiescent": self.checker.quiescent_worlds,
@@ -126,6 +133,11 @@ class Checkpointer:
     def written(self, trouble: str) -> None:
         """Record the result of a write: `trouble` is the error, or empty on success."""
         self.trouble = trouble
+        try:
+            self.destination.take_draft()
+        except OSError as error:
+            self.trouble = str(error)
+            self.destination.draft.unlink(missing_ok=True)
 
 
 @dataclass(frozen=True)
@@ -195,6 +207,9 @@ class Checkpoint:
             del ours["network"]
         if theirs.keys() != ours.keys():
             raise CheckpointError("its header does not identify the search")
+        # Up to 0.11.0, a checkpoint could lack the queued states at the limit on depth.
+        if "last_level" in self.head and _is_deeper(ours["max_depth"], theirs["max_depth"]):
+            del ours["max_depth"]
         for what, value in ours.items():
             # Compare as text, because the order of the initial states matters too.
             if json.dumps(theirs[what]) != json.dumps(value):
@@ -242,6 +257,11 @@ class Checkpoint:
             evaluation_journal.restore(
                 tables, checker.journaled, head["judged"], reevaluate=changed
             )
+
+
+def _is_deeper(ours: int | None, theirs: int | None) -> bool:
+    """Return whether the limit on depth `ours` allows more than `theirs`. None is no limit."""
+    return theirs is not None and (ours is None or ours > theirs)
 
 
 def _holds_globals(tables: Tables) -> bool:

@@ -8,7 +8,6 @@ file is untrusted all the same, so each part is validated before it is used.
 from __future__ import annotations
 
 import json
-import os
 import zlib
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -22,45 +21,10 @@ _FIRST_BYTES = len(FIRST_LINES[0])
 _LENGTH_BYTES, _CHECKSUM_BYTES, _BLOCK_BYTES = 8, 4, 1 << 20
 
 
-def check_writable(path: str) -> None:
-    """Raise `CheckpointError` if no checkpoint can be written at `path`. Keep any existing one.
-
-    A search calls this before it starts, because it may write its first checkpoint hours later.
-    """
-    why, place = "", Path(path)
-    try:
-        place = place.resolve()
-        # The kernel writes this file, and renames it when it is complete.
-        part = place.with_name(f"{place.name}.part")
-        if place.exists() and not place.is_file():
-            why = "a folder has that name" if place.is_dir() else "that is not a regular file"
-        elif not place.parent.is_dir():
-            why = f"there is no folder {place.parent}"
-        elif part.exists() and not part.is_file():
-            why = f"Is a directory: {part}" if part.is_dir() else f"{part} is not a regular file"
-        else:
-            _try_to_write(part)
-    except OSError as error:
-        why = error.strerror or str(error)
-    except (RuntimeError, ValueError) as error:  # a symlink loop, or a NUL in the name
-        why = str(error)
-    if why:
-        raise CheckpointError(
-            f"{path}: no checkpoint can be written there: {why}; "
-            "name a file in an existing folder, on a disk with free space"
-        )
-
-
-def _try_to_write(part: Path) -> None:
-    """Write 1 MiB to the temporary file `part` to check that the disk has room, then delete it."""
-    try:
-        with part.open("wb") as file:
-            file.write(bytes(_BLOCK_BYTES))
-            file.flush()
-            os.fsync(file.fileno())
-    finally:
-        if part.is_file():
-            part.unlink()
+def is_checkpoint(path: Path) -> bool:
+    """Return whether the file at `path` starts like a checkpoint of any version."""
+    with path.open("rb") as file:
+        return file.read(len(_KIND)) == _KIND
 
 
 def read_head(path: str) -> tuple[dict[str, Any], int]:

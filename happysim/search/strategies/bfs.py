@@ -22,7 +22,7 @@ from happysim.search.checkpoint import (
     SearchIdentity,
     read,
 )
-from happysim.search.checkpoint.file import check_writable
+from happysim.search.checkpoint.destination import Destination, destination_for
 from happysim.search.exhaustive.search import Exhaustive, Memory, check_storage
 from happysim.search.liveness.dispatch import explore_in_jobs, has_liveness
 from happysim.spec.policy import LivenessSearch, register_policy
@@ -93,11 +93,12 @@ class Bfs(TablePolicy):
             spread = Distributed(scenario, properties, bounds, progress, self.memory, self.reduce)
             disk = self.disk and _with_disk(spread.plan(), self.disk, None).disk
             with spread.on(self.executor, disk):
-                yield spread, self._plan(spread, None)
+                yield spread, self._plan(spread, None, None)
             return
         saved = None if self.resume is None else read(self.resume)
+        destination = None
         if self.checkpoint is not None:
-            check_writable(self.checkpoint)
+            destination = destination_for(self.checkpoint, self.resume)
         if saved is not None:
             history = saved.history if bounds.history is None else bounds.history
             bounds = replace(
@@ -112,7 +113,7 @@ class Bfs(TablePolicy):
         search = Exhaustive(
             scenario, properties, bounds, progress, self.memory, self.reduce, checkpointed
         )
-        plan = self._plan(search, saved)
+        plan = self._plan(search, saved, destination)
         try:
             yield search, plan
         except BadCheckpoint:
@@ -140,7 +141,9 @@ class Bfs(TablePolicy):
         note = f"{self.resume} lacks {error}, so the search started over"
         return replace(report, held_fixed=(*report.held_fixed, note))
 
-    def _plan(self, search: Exhaustive, saved: Checkpoint | None) -> Plan:
+    def _plan(
+        self, search: Exhaustive, saved: Checkpoint | None, destination: Destination | None
+    ) -> Plan:
         """Return the plan of `search`, and restore the checkpoint `saved` if there is one."""
         plan = search.plan()
         if search.tables.joint and (self.disk or self.checkpoint or self.executor):
@@ -150,16 +153,14 @@ class Bfs(TablePolicy):
             )
         if self.disk is not None:
             plan = _with_disk(plan, self.disk, self.spill_mib)
-        checkpointer = (
-            None if self.checkpoint is None else self._checkpointer(search, self.checkpoint)
-        )
+        checkpointer = None if destination is None else self._checkpointer(search, destination)
         resume = None
         if saved is not None and checkpointer is not None:
             saved.restore(checkpointer)
             resume = saved.path, saved.start
         return replace(plan, checkpointer=checkpointer, resume=resume)
 
-    def _checkpointer(self, search: Exhaustive, path: str) -> Checkpointer:
+    def _checkpointer(self, search: Exhaustive, destination: Destination) -> Checkpointer:
         """Return the checkpoint writer for `search`. Raises `ScenarioError` if unsupported."""
         if search.symmetry is not None:
             raise ScenarioError(
@@ -179,8 +180,8 @@ class Bfs(TablePolicy):
             self.memory,
             search.history,
         )
-        path, all_crashes = str(Path(path).resolve()), search.bounds.all_crashes
-        return Checkpointer(path, self.every, of, search.checker, search.tables, all_crashes)
+        all_crashes = search.bounds.all_crashes
+        return Checkpointer(destination, self.every, of, search.checker, search.tables, all_crashes)
 
 
 def report_of(search: Exhaustive, plan: Plan, exploration: Exploration) -> Report:
@@ -249,14 +250,14 @@ def bfs(  # noqa: PLR0913 - each is a keyword that a user sets alone
             as a memory limit does. The reference kernel stays in memory and warns.
         spill_mib: The MiB of states above which they go to `disk`; by default half the memory
             limit.
-        checkpoint: A file to which the search saves its progress periodically, and when Ctrl-C or a
-            limit on time, memory or disk stops it. This needs the native kernel and no symmetry
-            reduction.
+        checkpoint: A new file to which the search saves its progress periodically, and when a limit
+            or a signal stops it; see `Report.checkpoint`. This needs the native kernel and no
+            symmetry reduction.
         every: The seconds between checkpoints.
         resume: A checkpoint to continue from, with the same verdicts, counts and schedules as an
             uninterrupted search. It is kept up to date unless `checkpoint` names another file. The
             properties, the bounds and the code's behaviour must be unchanged; limits, `disk` and
-            threads may differ.
+            threads may differ, and `max_depth` may grow.
         reduce: Whether to drop dead messages, which can never again affect their receiver, from
             states. Verdicts and counterexample lengths stay the same, often with a fifth of the
             states or fewer. It may take several searches. Properties may read fields, timers and
@@ -278,8 +279,8 @@ def bfs(  # noqa: PLR0913 - each is a keyword that a user sets alone
     Raises:
         ScenarioError: If an argument or a combination is invalid. The search raises it if `reduce`
             is used with an ordered network.
-        CheckpointError: From the search, before it starts, if the checkpoint cannot be written or
-            does not match.
+        CheckpointError: From the search, before it starts, if the checkpoint cannot be written,
+            does not match, or would replace a file other than `resume`.
         PropertyError: From the search with `reduce`, if a property reads messages in flight or the
             remaining fault budget, or is a `step_always` while messages may be dropped or
             duplicated.

@@ -11,6 +11,7 @@ from dataclasses import replace
 from itertools import takewhile
 from pathlib import Path
 
+from happysim._files import write_file
 from happysim.content.input_files import FILE_MAX, BadInput, check_size, decoded, read_bytes
 from happysim.trace.file.format import (
     HEADER,
@@ -201,15 +202,11 @@ def _make_ignored_folder(folder: Path) -> None:
     A folder with files but no `.gitignore` is left alone, because the user has deleted that.
     """
     folder.mkdir(parents=True, exist_ok=True)
-    rules = folder / ".gitignore"
-    is_cut_short = rules.exists() and rules.stat().st_size == 0
-    if is_cut_short or not any(folder.iterdir()):
-        rules.write_bytes(b"*\n")
+    if not any(folder.iterdir()):
+        write_file(folder / ".gitignore", [b"*\n"])
 
 
 def _write(path: Path, text: str, may_replace: bool) -> Path:
-    # Write a temporary file and rename it, so that an interruption leaves no partial trace.
-    part = path.with_name(f"{path.name}.{os.getpid()}.part")
     try:
         for folder in reversed(path.parents):
             if folder.name == _IGNORED:
@@ -219,11 +216,7 @@ def _write(path: Path, text: str, may_replace: bool) -> Path:
             if _text_of(path) == text:
                 return path
             raise TraceError(f"{path} was edited after it was saved; move or delete it")
-        try:
-            part.write_bytes(text.encode())
-            part.replace(path)
-        finally:
-            part.unlink(missing_ok=True)
+        write_file(path, [text.encode()])
     except OSError as error:
         raise TraceError(f"{path}: cannot be written: {error}") from None
     return path

@@ -8,11 +8,14 @@ the property, and the reason is below the title. Overlapping labels are omitted.
 
 from __future__ import annotations
 
+import io
+import re
 from collections.abc import Iterable
 from math import nan
 from pathlib import Path
 from typing import Any
 
+from happysim._files import FileKind, write_output
 from happysim.content.plain_text import plain, unescaped
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
@@ -54,6 +57,23 @@ _SPANS = {
     "paused": ("paused", "tab:purple", 5),
 }
 
+# The metadata by which a plot is recognized. A file in another format is never replaced.
+_CREATOR = "happysim show"
+_METADATA: dict[str, dict[str, str | None]] = {
+    "png": {"Software": _CREATOR},
+    "svg": {"Creator": _CREATOR, "Date": None},
+    "pdf": {"Creator": _CREATOR},
+}
+_SIGNATURES = (
+    rf"\A.PNG.*tEXtSoftware\x00{_CREATOR}",
+    rf"\A<\?xml.*<dc:title>{_CREATOR}</dc:title>",
+    rf"\A%PDF.*/Creator \({_CREATOR}\)",
+)
+PLOT = FileKind(
+    "a PNG, SVG or PDF plot of `happysim show`",
+    re.compile("|".join(_SIGNATURES).encode(), re.DOTALL),
+)
+
 
 class PlotError(HappysimError):
     """A plot cannot be made. The message says why, and what to do."""
@@ -63,7 +83,7 @@ def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> No
     """Plot `run` to `path`, whose suffix selects the format (`.png`, `.svg`, `.pdf`).
 
     `ending` labels the last step, as in a diagram. Raises `PlotError` if matplotlib is missing or
-    the file cannot be written.
+    lacks the format, and `OutputError` if the file cannot be written or holds something else.
     """
     try:
         import matplotlib  # noqa: PLC0415 - optional
@@ -72,6 +92,8 @@ def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> No
         from matplotlib import pyplot  # noqa: PLC0415 - optional
     except ImportError:
         raise PlotError(f"a plot needs matplotlib: {install_command('matplotlib')}") from None
+    image = io.BytesIO()
+    image_format = path.suffix.removeprefix(".").lower() or "png"
     axis = axis_of(run)
     made = timeline(run, axis.place)
     height = _INCHES_AROUND + _INCHES_A_LANE * (len(made.lanes) + _ROW * _rows(made))
@@ -89,12 +111,12 @@ def plot(run: Run, path: Path, *, title: str = "", ending: str = "broken") -> No
                 figure.legend(
                     handles, labels, loc="outside lower center", ncols=9, fontsize=8, frameon=False
                 )
-            metadata = {"Date": None} if path.suffix == ".svg" else {}
-            figure.savefig(path, metadata=metadata)
+            figure.savefig(image, format=image_format, metadata=_METADATA.get(image_format))
         except (OSError, ValueError) as error:
             raise PlotError(f"{path}: cannot be drawn: {error}") from None
         finally:
             pyplot.close(figure)
+    write_output(path, image.getvalue(), PLOT)
 
 
 def _draw_axis(axes: Any, axis: TimeAxis) -> None:

@@ -115,7 +115,7 @@ def test_texts_of_a_run_are_data_and_never_markup(run: Run) -> None:
 def test_an_unwritable_page_is_reported(lock: Project) -> None:
     said = lock.run("show", str(lock.trace()), "--html", "nowhere/run.html")
     assert said.code == 2
-    assert "nowhere/run.html cannot be written: No such file or directory" in said.err
+    assert "nowhere/run.html cannot be written: there is no folder" in said.err
 
 
 class Cluster(Node):

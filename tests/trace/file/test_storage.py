@@ -6,7 +6,6 @@ import errno
 import os
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -58,18 +57,15 @@ def test_only_the_default_folder_ignores_itself_in_git(tmp_path: Path) -> None:
     assert found == {TRACE_FOLDER: "*\n"}
 
 
-@pytest.mark.parametrize("creates_file", [False, True])
 def test_the_default_folder_ignores_itself_after_a_full_disk(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, creates_file: bool
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def write_to_full_disk(path: Path, data: bytes) -> int:
-        if creates_file:
-            path.touch()
+    def write_to_full_disk(*_: object) -> None:
         raise OSError(errno.ENOSPC, "No space left on device")
 
     folder = tmp_path / TRACE_FOLDER
     with monkeypatch.context() as patches:
-        patches.setattr(Path, "write_bytes", write_to_full_disk)
+        patches.setattr(Path, "replace", write_to_full_disk)
         with pytest.raises(TraceError, match="No space left"):
             save(loads(TEXT), folder)
     save(loads(TEXT), folder)
@@ -106,19 +102,14 @@ def test_saving_again_changes_nothing_and_an_edited_file_is_kept(tmp_path: Path)
     assert path.read_text() == "by hand"
 
 
-@pytest.mark.parametrize("method", ["write_bytes", "replace"])
 @pytest.mark.parametrize("error", [KeyboardInterrupt, OSError(28, "No space left on device")])
 def test_an_interrupted_save_leaves_nothing_behind(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, method: str, error: BaseException
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: BaseException
 ) -> None:
-    write = Path.write_bytes
-
-    def interrupted(path: Path, content: Any) -> None:
-        if method == "write_bytes":
-            write(path, content[: len(content) // 2])
+    def interrupted(*_: object) -> None:
         raise error
 
-    monkeypatch.setattr(Path, method, interrupted)
+    monkeypatch.setattr(Path, "replace", interrupted)
     with pytest.raises((KeyboardInterrupt, TraceError)):
         save(loads(TEXT), tmp_path)
     assert not list((tmp_path / "lock").iterdir())

@@ -144,7 +144,10 @@ def test_the_end_is_a_ring_on_its_lane_or_a_shaded_cycle():
 
 
 @pytest.mark.parametrize(("name", "handles"), [("p.svg", ["a mark"]), ("p.png", [])])
-def test_a_figure_is_titled_saved_without_a_date_and_always_closed(monkeypatch, name, handles):
+def test_a_figure_is_titled_saved_without_a_date_and_always_closed(
+    monkeypatch, tmp_path, name, handles
+):
+    monkeypatch.chdir(tmp_path)
     matplotlib, figure, axes = MagicMock(), Mock(), Mock()
     monkeypatch.setitem(sys.modules, "matplotlib", matplotlib)
     matplotlib.pyplot.subplots.return_value = figure, axes
@@ -158,7 +161,7 @@ def test_a_figure_is_titled_saved_without_a_date_and_always_closed(monkeypatch, 
     assert calls(axes.set_xticks) == [((0, 1), ("0", "1"))]
     assert calls(axes.set_xlabel) == [("steps",)]
     assert (axes.hlines.call_count, figure.legend.called) == (2, bool(handles))
-    assert calls(figure.savefig, "metadata") == [(Path(name), {"Date": None} if handles else {})]
+    assert figure.savefig.call_args.kwargs["metadata"].get("Date", "") == (None if handles else "")
     figure.savefig.side_effect = OSError("no room")
     with pytest.raises(PlotError, match=f"^{name}: cannot be drawn: no room$"):
         plot(run, Path(name))

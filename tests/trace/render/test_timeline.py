@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 
 from happysim import Clog, Crash, Partition, Pause, Simulation, Swizzle, at, randomly
+from happysim._files import OutputError
 from happysim.model.choice import Kind
 from happysim.search.schedule import Run, follow
 from happysim.spec.scenario import scenario_of
@@ -111,7 +112,7 @@ def test_a_plot_that_cannot_be_drawn_says_why(
         plot(run(), tmp_path / "p.png")
     monkeypatch.undo()
     pytest.importorskip("matplotlib", reason="matplotlib is not installed")
-    with pytest.raises(PlotError, match="cannot be drawn"):
+    with pytest.raises(OutputError, match="there is no folder"):
         plot(run(), tmp_path / "no" / "p.png")
     with pytest.raises(PlotError, match="cannot be drawn"):
         plot(run(), tmp_path / "p.unknown")

@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from rich.console import Console
 
+from happysim._files import check_output
 from happysim.content.input_files import FILE_MAX, NESTING_MAX
 from happysim.content.plain_text import plain
 from happysim.errors import HappysimError
@@ -29,6 +30,7 @@ from happysim.front.reporting.json_output import add_json, verdict_record
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.screen import Screen
 from happysim.front.web.history_page import save_history_page
+from happysim.front.web.run_page import page_kind
 from happysim.histories.calls.cells import value_of
 from happysim.histories.fields.columns import FIELDS
 from happysim.histories.files import Contents, in_file, read_table
@@ -210,6 +212,8 @@ def _amount(text: str) -> Any:
 def _check(options: argparse.Namespace, console: Console) -> int:
     if options.html is not None and len(options.files) > 1:
         raise UsageError("--html draws one history; name one file")
+    if options.html is not None:
+        check_output(options.html, page_kind("history check"))
     own = None if options.model is None or options.model in NAMES else own_model(options.model)
     if own is not None and options.initial is not None:
         raise UsageError("--initial is for the built-in models; set `initial` in your own")

@@ -15,6 +15,7 @@ from happysim.runner.samples import as_sample
 from happysim.runner.worker_searches import Search
 from happysim.search.check import preflight
 from happysim.search.explore import explore
+from happysim.search.stages.checkpoints import without_checkpoint
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.budget import SECONDS, Budget
 from happysim.spec.policy import capabilities
@@ -130,7 +131,7 @@ def has_default_budget(scenario: Scenario) -> bool:
 
 def search(scenario: Scenario, properties: Sequence[Property], limits: Limits) -> Searched:
     """Check `properties` over `scenario` in this process. Raises `Violated` at a violation."""
-    policy = scenario.bounds.by or Portfolio()
+    policy = without_checkpoint(scenario.bounds.by or Portfolio())
     if in_one_process := capabilities(policy).in_one_process:
         policy = in_one_process()
     # With `must_yield`, a search never goes on after its budget.

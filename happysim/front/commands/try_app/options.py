@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from happysim.front.discovery.source_files import TRACE_FOLDER
-from happysim.front.options import EXIT_CODES
+from happysim.front.options import EXIT_CODES, trace_folder
 from happysim.front.reporting.json_output import add_json
 
 
@@ -84,7 +84,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add(
         "--save",
-        type=Path,
+        type=trace_folder,
         default=Path(TRACE_FOLDER),
         metavar="FOLDER",
         help="save the traces of failures in FOLDER (default: %(default)s)",

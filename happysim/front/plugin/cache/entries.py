@@ -9,7 +9,6 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -19,6 +18,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from happysim._files import write_file
 from happysim.sandbox.outside_reads import FirstRead, Keyed, ReadObserver
 from happysim.search.search_key import CannotKey, SearchKey
 from happysim.search.search_key.code_files import Stamp, loaded_extensions, stamp_of
@@ -186,13 +186,7 @@ class Entries:
         text = json.dumps({"checksum": _digest([_FORMAT, name, entry]), **entry})
         self._has_written = True
         with suppress(OSError):
-            descriptor, temporary = tempfile.mkstemp(".tmp", dir=self._folder)
-            try:
-                with os.fdopen(descriptor, "w", encoding="ascii") as file:
-                    file.write(text)
-                Path(temporary).replace(self._path(name))
-            finally:
-                Path(temporary).unlink(missing_ok=True)
+            write_file(self._path(name), [text.encode()])
 
 
 def _digest(value: Any) -> str:

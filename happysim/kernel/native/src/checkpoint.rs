@@ -276,6 +276,9 @@ impl Saved {
         if store.met() != count || waiting != Some(store.queue.len()) || !level.contains(&search.level_end) {
             return Err(damaged());
         }
+        if search.plan.worlds.is_some_and(|most| count > most) {
+            search.stopped = Some("worlds");
+        }
         Ok(())
     }
 

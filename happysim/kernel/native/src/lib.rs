@@ -237,6 +237,7 @@ fn drive(search: &mut Search, context: &mut Context, mut worlds: Worlds) -> (Wor
 fn refusal(stop: Stop) -> PyErr {
     match stop {
         Stop::Python(error) => error,
+        Stop::Worlds => unreachable!("only an expansion stops in this way"),
         Stop::Memory => PyMemoryError::new_err("no memory to begin a search"),
         // A file that ends too early is not what its checksum says.
         Stop::Disk(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => checkpoint::bad_checkpoint(),

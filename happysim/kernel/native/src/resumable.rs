@@ -110,7 +110,7 @@ impl State {
                 search.end_early(py, stop)?;
             }
             search.report(py, search.waiting(store))?;
-            if matches!(search.stopped, Some("interrupt" | "seconds" | "memory" | "disk full" | "disk")) {
+            if matches!(search.stopped, Some("interrupt" | "worlds" | "seconds" | "memory" | "disk full" | "disk")) {
                 search.write_checkpoint(&context, store, true)?;
             }
             store.bytes() + search.sleep_sets.bytes_max()

@@ -46,6 +46,8 @@ const SUCCESSORS_A_BATCH: usize = 512;
 
 /// Why a part of the search could not be done.
 pub enum Stop {
+    /// The limit on states was reached in the middle of an expansion, which a checkpoint can resume.
+    Worlds,
     Python(PyErr),
     Memory,
     Disk(io::Error),
@@ -212,6 +214,9 @@ impl Search {
             self.write_checkpoint(context, store, false)?;
             let depth = self.next_depth(store);
             if Some(depth) == self.plan.depth {
+                // The last checkpoint still has this whole level queued, so a deeper search can resume it.
+                self.write_checkpoint(context, store, true)?;
+                self.plan.checkpointer = None;
                 if !self.judge_at_limit(context, store)? {
                     return Ok(Exit::Outgrown);
                 }

@@ -114,6 +114,7 @@ impl Search {
                 self.stopped = Some("interrupt");
             }
             Stop::Python(error) => return Err(error),
+            Stop::Worlds => self.stopped = Some("worlds"),
             Stop::Memory => self.stopped = Some("memory"),
             Stop::Disk(error) => {
                 self.found.bind(py).setattr(intern!(py, "trouble"), error.to_string())?;

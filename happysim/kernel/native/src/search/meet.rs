@@ -11,12 +11,17 @@ impl Search {
         store: &mut Store<W, E>,
         starts: &[Vec<u32>],
     ) -> Result<(), Stop> {
+        // A checkpoint cannot say that initial states are missing.
+        let checkpointer = self.plan.checkpointer.take();
         for (step, start) in starts.iter().enumerate() {
             let key = context.layout.pack(start);
             let (_, hash) = context.entry::<W, E>(start);
             let next =
                 Successor { key, hash, step: step as u32, event: STEP, asleep: NOBODY, fine: false, ignored: false };
             self.arrive(context, store, step, &next, NO_PARENT, 1)?;
+        }
+        if self.stopped.is_none() {
+            self.plan.checkpointer = checkpointer;
         }
         self.level_end = self.parents.count;
         Ok(())
@@ -98,6 +103,10 @@ impl Search {
             }
         }
         if Some(self.parents.count as u64) == self.plan.worlds {
+            if self.plan.checkpointer.is_some() && self.stopped.is_none() {
+                // Finishing the expansion would drop this state for good.
+                return Err(Stop::Worlds);
+            }
             self.stopped.get_or_insert("worlds");
             return Ok(false);
         }
