@@ -74,6 +74,7 @@ def test_it_starts_over_even_if_the_steps_look_the_same(tmp_path, monkeypatch):
 
     def resumed_notes():
         prop = always(lambda: World.of(Sleeper("a")))(lambda world: True)
+        path.unlink(missing_ok=True)
         check(prop, by=bfs(checkpoint=path, every=1e-9), workers=1)
         return check(prop, by=bfs(resume=path), workers=1).notes
 

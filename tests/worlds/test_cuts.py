@@ -213,6 +213,7 @@ def test_a_resumed_checkpoint_keeps_its_cut_links(
     monkeypatch.setenv("HAPPYSIM_KERNEL", "native")
     by = bfs(checkpoint=tmp_path / "saved")
     assert explore(greeters(2, 1), by=by, max_worlds=300).worlds < 1000
+    by = bfs(resume=tmp_path / "saved")
     assert explore(greeters(2, 1), by=by).worlds == len(naive(2, 1, 0)[0])
 
 
