@@ -153,7 +153,7 @@ function showChoices() {
 
 function button(step) {
   const each = { notes: [], sends: [], breaks: [], ...step };
-  const made = make("button", { class: "choice", type: "button" }, each.choice);
+  const made = make("button", { class: "choice", type: "button" }, each.label);
   const add = (text, style = "") => text && made.append(make("small", { class: style }, text));
   add(each.notes.join(", "));
   add(each.sends.length ? `sends ${each.sends.join(", ")}` : "");

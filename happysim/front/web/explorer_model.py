@@ -21,7 +21,7 @@ from happysim.content.plain_text import count_of, plain
 from happysim.errors import HappysimError, NoClock, ScheduleError
 from happysim.front.reporting.aftermath import with_aftermath
 from happysim.front.web.explorer_traces import save_finding
-from happysim.front.web.run_page import lasso_data, page_data, reported
+from happysim.front.web.run_page import lasso_data, legible, page_data, reported
 from happysim.front.web.simulated_steps import steps_after
 from happysim.model.choice import Choice, Kind
 from happysim.model.latency import NS_PER_S
@@ -106,12 +106,12 @@ class ExplorerModel:
         run, view = self._view(start, tuple(path))
         at = min(max(at, 0), len(run.schedule))
         choices, ended = self._next(run, at)
-        return {**view, "at": at, "choices": choices, "ended": plain(ended)}
+        return {**view, "at": at, "choices": choices, "ended": legible(ended)}
 
     def _viewed(self, start: str, path: Sequence[str]) -> tuple[Run, dict[str, Any]]:
         """Return the run along `path`, and the page's data that is the same at each step."""
         run = self._follow(start, path)
-        shown = [_shown(e, self._verdict(e, start, run)) for e in self.properties.values()]
+        shown = [_property_data(e, self._verdict(e, start, run)) for e in self.properties.values()]
         first = next((each for each in shown if each["report"]), {})
         judged = replace(run, judged=self.properties.get(first.get("name", "")))
         data = page_data(judged, str(self.scenario), "broken", first.get("report"))
@@ -187,7 +187,7 @@ class ExplorerModel:
             verdict = shrink(verdict)
         if not isinstance(verdict, Broken | Holds) or verdict.schedule is None:
             origin = ", from this state" if run.schedule else ""
-            return {"said": plain(f"{name}{origin}: {verdict}")}
+            return {"said": legible(f"{name}{origin}: {verdict}")}
         start, schedule = start if run.schedule else verdict.start, run.schedule + verdict.schedule
         if verdict.of.is_of_liveness:
             whole = replace(verdict, of=self._property(name), start=start, schedule=schedule)
@@ -294,22 +294,24 @@ class ExplorerModel:
                 continue
             shown: dict[str, Any] = {
                 "choice": _text(choice),
+                "label": legible(_text(choice)),
                 "kind": choice.kind.value,
                 "fault": choice.is_fault or choice.kind in (Kind.CLOCK, Kind.PAUSE),
                 "raises": "",
             }
             if isinstance(move, Move) and move.raised is not None:
-                yield {**shown, "raises": plain(str(move.raised))}
+                yield {**shown, "raises": legible(str(move.raised))}
                 continue
             after = world
             if move is not None:
                 after = at_time(world.take(choice, slot, move), choice.at, world)
             run = Run((replace(choice, at=None),), (world, after), kind=RunKind.UNTIMED)
             (caption,) = captions(run, world.tables.names, Look(detail=Detail.STATES))
+            sends = [] if move is None else _sent(world, after, choice, slot)
             yield {
                 **shown,
                 "notes": list(caption.notes),
-                "sends": [] if move is None else _sent(world, after, choice, slot),
+                "sends": [legible(text) for text in sends],
                 "breaks": list(self._broken_by(world, choice, after)),
             }
 
@@ -321,7 +323,7 @@ class ExplorerModel:
             said = checker_of(prop).step(before, choice, after)
             if said is not None:
                 is_wanted = prop.sort is Sort.REACHABLE
-                yield {"name": name, "is_wanted": is_wanted, "reason": plain(said)}
+                yield {"name": name, "is_wanted": is_wanted, "reason": legible(said)}
 
 
 def properties_over(scenario: Scenario, stated: Sequence[Property]) -> list[Property]:
@@ -358,7 +360,7 @@ def _timed_choice(text: str) -> Choice:
     return choice
 
 
-def _shown(prop: Property, verdict: Broken | Holds | None) -> dict[str, Any]:
+def _property_data(prop: Property, verdict: Broken | Holds | None) -> dict[str, Any]:
     """Return the page's data for `prop`. `verdict` says where it was violated or reached."""
     run, report = (None, None) if verdict is None else reported(verdict)
     return {
@@ -366,7 +368,7 @@ def _shown(prop: Property, verdict: Broken | Holds | None) -> dict[str, Any]:
         "is_wanted": prop.sort is Sort.REACHABLE,
         "promise": plain((prop.__doc__ or "").strip().partition("\n")[0]),
         "at": report and report["at"],
-        "reason": plain((run and run.wrong) or ""),
+        "reason": legible((run and run.wrong) or ""),
         "lasso": run and lasso_data(run, report),
         "report": report,
     }

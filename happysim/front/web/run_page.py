@@ -89,13 +89,13 @@ def reported(verdict: Verdict) -> tuple[Run, dict[str, Any]]:
     notes += [f"note: {facts.assumptions}"] if facts and facts.assumptions else []
     summary = (lambda _: "") if run.world.tables.has_programs else summary_of
     return run, {
-        "folds": [(e[0], e[-1], _shown(summary(run.schedule[e[0] - 1 : e[-1]]))) for e in folds],
-        "below": {number: [*map(_shown, lines)] for number, lines in look["below"].items()},
-        "notes": [*map(_shown, notes)],
+        "folds": [(e[0], e[-1], legible(summary(run.schedule[e[0] - 1 : e[-1]]))) for e in folds],
+        "below": {number: [*map(legible, lines)] for number, lines in look["below"].items()},
+        "notes": [*map(legible, notes)],
         "is_brief": "brief" in look and bool(cluster_of(run) or not run.world.tables.has_programs),
         "fields": sorted(outline_of(run, verdict.of, look["dead"]).fields),
         "at": look["dead"],
-        "explanation": [*map(_shown, explanation_lines(look["explanation"], run))],
+        "explanation": [*map(legible, explanation_lines(look["explanation"], run))],
         "needed": sorted(named_steps(look["explanation"], run)),
     }
 
@@ -165,19 +165,19 @@ def page_data(run: Run, title: str, ending: str, report: Any = None) -> dict[str
     error = raised(run)
     is_wrong = error is not None or (run.wrong is not None and ending != "reached")
     return {
-        "title": _shown(title),
+        "title": legible(title),
         "columns": columns,
         "states": states_of(run.worlds[0], columns),
         "steps": steps,
         "worlds": worlds,
-        "cells": [(node, _shown(name), _shown(short(value))) for node, name, value in cells],
-        "read": sorted({_shown(name) for _, name in read}),
+        "cells": [(node, legible(name), legible(short(value))) for node, name, value in cells],
+        "read": sorted({legible(name) for _, name in read}),
         "classes": _classes(run.worlds[0]),
         "wrong": [report["at"] if report else len(steps)] if is_wrong and not run.cycle else [],
         "lasso": lasso_data(run, report),
         "ending": ending if run.wrong is not None else "raised" if error is not None else "",
-        "waiting": [*map(_shown, still_waiting_lines(run, ending))],
-        "reason": _shown(error or "" if run.wrong is None else run.wrong),
+        "waiting": [*map(legible, still_waiting_lines(run, ending))],
+        "reason": legible(error or "" if run.wrong is None else run.wrong),
     }
 
 
@@ -190,11 +190,11 @@ def lasso_data(run: Run, report: Any) -> dict[str, Any] | None:
     """
     if run.stall is not None:
         lines = run.stall.lines(report["fields"] if report else ())
-        return {"cycle": 0, "hot": run.stall.steps, "stall": [*map(_shown, lines)]}
+        return {"cycle": 0, "hot": run.stall.steps, "stall": [*map(legible, lines)]}
     return None if run.cycle is None else {"cycle": run.cycle, "hot": run.hot}
 
 
-def _shown(text: str) -> str:
+def legible(text: str) -> str:
     """Return `text` with its values as their author wrote them, and no control characters."""
     return plain(unescaped(text))
 
@@ -234,7 +234,7 @@ def _edits(run: Run, number: int) -> list[_Cell]:
     if number == len(run.worlds):
         return []
     return [
-        (node, _shown(field), plain(edit.text("→", "…")))
+        (node, legible(field), plain(edit.text("→", "…")))
         for node, field, edit in field_edits(*run.worlds[number - 1 : number + 1])
         if edit.path != field or edit.how is not How.REPLACED
     ]

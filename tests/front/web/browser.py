@@ -44,7 +44,7 @@ def town():
 
 @always(town)
 def the_last_is_modest(world):
-    return world[NAMES[-1]].voted_for != NAMES[-1]
+    return world[NAMES[-1]].voted_for != NAMES[-1] or f"it chose {{NAMES[-1]!r}}"
 """
 
 

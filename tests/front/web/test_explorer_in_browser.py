@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from happysim.trace.file.storage import read
-from tests.front.web.browser import check_focus_after_unfolding
+from tests.front.web.browser import NAMES, TOWN, check_focus_after_unfolding
 from tests.support.project import LOCK, Project
 
 pytestmark = pytest.mark.slow
@@ -233,6 +233,25 @@ def test_a_file_with_one_scenario_opens_without_a_name(project: Project, page: A
         open_explorer(page, url)
         names = page.locator("#property option").all_inner_texts()
         assert names == ["is_not_negative", "is_never_eight", "no_handler_raises"]
+
+
+def test_every_name_of_a_node_can_be_stepped_through_and_saved(project: Project, page: Any) -> None:
+    project.write("town.py", TOWN)
+    with explorer(project.root, "town.py::town") as url:
+        open_explorer(page, url)
+        for number, name in enumerate(NAMES, 1):
+            assert f"choosing {name!r}" in page.inner_text("#choices")
+            assert "\\u" not in page.inner_text("body")
+            page.locator("#choices button").filter(has_not_text="'nobody'").click()
+            page.wait_for_selector(f"#state >> text=State after step {number}")
+            assert page.inner_text("table:has(.new) thead th") == name
+            assert page.inner_text(".new") == repr(name)
+        page.reload()
+        page.wait_for_selector(f"#verdict >> text=violated at step {len(NAMES)}")
+        assert page.locator("#names span").all_inner_texts() == NAMES
+        assert "\\u" not in page.inner_text("body")
+        save(page)
+    check_fails_as_recorded(project, "the_last_is_modest", len(NAMES))
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from happysim import Host, Node, World, action, check
 from happysim.front.web.run_page import save_page
 from happysim.search.schedule import follow
 from happysim.search.verdict_run import run_of
-from tests.front.web.browser import check_focus_after_unfolding
+from tests.front.web.browser import NAMES, TOWN, check_focus_after_unfolding
 from tests.front.web.test_explorer import gets_to_three
 from tests.front.web.test_run_page import HOSTILE, elected, long_run
 from tests.support.project import Project
@@ -140,3 +140,15 @@ def test_the_focus_stays_on_a_fold_that_is_opened(tmp_path: Path, page: Any) -> 
     save_page(long_run(), tmp_path / "run.html", title="")
     page.goto((tmp_path / "run.html").as_uri())
     check_focus_after_unfolding(page)
+
+
+def test_letters_stay_letters_in_a_page(project: Project, page: Any) -> None:
+    project.write("town.py", TOWN)
+    assert project.run("check", "town.py", "--save", "traces").code == 1
+    (trace,) = project.root.glob("traces/*/*.trace")
+    assert project.run("show", str(trace), "--html", "run.html").code == 0
+    page.goto(Path("run.html").resolve().as_uri())
+    assert page.inner_text(".new") == "'Москва'"
+    assert page.locator("#names span").all_inner_texts() == NAMES
+    assert "\\u" not in page.inner_text("body")
+    assert page.evaluate(CUT_OFF) == []
