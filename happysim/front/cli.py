@@ -62,7 +62,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return _cannot_write("it is closed")
     stdout = WatchedOutput(sys.stdout)
     try:
-        code = _after_flushing(_main(arguments), stdout, stderr)
+        code = _after_flushing(_main(arguments, stdout), stdout, stderr)
     except SystemExit:  # argparse has printed the help, the version or an error.
         if _after_flushing(0, stdout, stderr):
             return BAD_INPUT
@@ -102,7 +102,7 @@ def _expanded(word: str) -> list[str]:
     return sorted(glob.glob(pattern)) or [word]  # noqa: PTH207 - the pattern may be absolute
 
 
-def _main(arguments: Sequence[str] | None) -> int:
+def _main(arguments: Sequence[str] | None, stdout: WatchedOutput) -> int:
     words = sys.argv[1:] if arguments is None else list(arguments)
     if sys.platform == "win32":
         words = [path for word in words for path in _expanded(word)]
@@ -124,6 +124,7 @@ def _main(arguments: Sequence[str] | None) -> int:
         faulthandler.enable(sys.__stderr__, all_threads=False)  # Checked code may crash Python.
     if arguments is None:
         atexit.register(gc.freeze)  # Python's last collection would take a tenth of a short check.
+    options.watched_stdout = stdout
     document = options.document = Document(getattr(options, "documented", ""))
     is_json = getattr(options, "json", False)
     if not (is_json or getattr(options, "exports", False)):

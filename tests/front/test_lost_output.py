@@ -48,6 +48,7 @@ def run(command: str, **environment: str) -> subprocess.CompletedProcess[str]:
         capture_output=True,
         text=True,
         check=False,
+        timeout=300,
     )
 
 
@@ -61,6 +62,7 @@ def run(command: str, **environment: str) -> subprocess.CompletedProcess[str]:
         slow_case("list c.py"),
         slow_case("check c.py::tiny --json"),
         slow_case("graph c.py::tiny"),
+        slow_case("explore c.py::counting --port 0"),
     ],
 )
 def test_a_full_stdout_is_one_line(project: Project, command: str) -> None:

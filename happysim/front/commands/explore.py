@@ -95,6 +95,8 @@ def _serve(options: argparse.Namespace, console: Console, bound: Trace | None) -
         console.out(
             f"{subject.scenario}: open {address}\nPress Ctrl-C to stop the server.", highlight=False
         )
+        if options.watched_stdout.error is not None:
+            raise UsageError("the explorer was not started, because its address cannot be shown")
 
     with suppress(KeyboardInterrupt):  # The normal way to stop the server.
         serve(explored, options.port, announce)
