@@ -67,7 +67,9 @@ class Names:
 
     def check_entry(self, entry: Entry) -> None:
         """Raise `LogError` if `entry` or a remark on it has an unknown step, argument or key."""
-        stale = [stale_name(entry.event.choice or "", each) for each in self._worlds]
+        stale = [
+            stale_name(entry.event.choice or "", each, with_fields=True) for each in self._worlds
+        ]
         if all(stale):
             raise LogError(f"{entry.place}: {stale[0]}")
         self._check_step(entry.names, entry.event.arguments, entry.place)

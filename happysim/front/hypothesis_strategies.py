@@ -72,8 +72,8 @@ class DrawnRun(Run):
     # The call of `runs`, as it read before the scenario could change its arguments.
     _call: str = ""
     _scenario: Any = field(default=None, compare=False)
-    # The names of the drawn arguments, or None if the run was written by hand.
-    _drawn: tuple[str, ...] | None = field(default=None, compare=False)
+    # The strategies of the drawn arguments by name, or None if the run was written by hand.
+    _drawn: dict[str, Any] | None = field(default=None, compare=False)
 
     def __repr__(self) -> str:
         steps = [repr(str(e) if e.at is None else (str(e), e.at)) for e in self.schedule]
@@ -122,7 +122,7 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> Runs:
 
     if not isinstance(steps, int) or steps < 0:
         raise ScenarioError(f"runs(steps={steps!r}): steps must be an integer, 0 or more")
-    drawn = tuple(name for name, each in arguments.items() if isinstance(each, st.SearchStrategy))
+    drawn = {name: each for name, each in arguments.items() if isinstance(each, st.SearchStrategy)}
     # Hypothesis mutates an example by copying one part over another. So all parts have one size,
     # and the seed has several, to be changed often.
     pairs = st.binary(min_size=2, max_size=2)
@@ -176,7 +176,9 @@ def runs(scenario: Any, *, steps: int = 50, **arguments: Any) -> Runs:
 
     def after(*schedule: str | tuple[str, int], start: str = "") -> DrawnRun:
         if drawn:
-            raise ScenarioError(f"runs(...).after: give {drawn[0]}= a value, not a strategy")
+            raise ScenarioError(
+                f"runs(...).after: give {next(iter(drawn))}= a value, not a strategy"
+            )
         return run_after(scenario, arguments, schedule, start)
 
     strategy: Any = run()

@@ -16,10 +16,11 @@ from tests.external.support import COMMAND
 MODULE = f"""
 from happysim import World, always, external
 
-def bell(program={COMMAND[0]!r}, limit="9", name="n"):
-    return World.of(external(name, [program, *{COMMAND[1:]!r}, "bell", limit, "whole"]))
+def bell(program={COMMAND[0]!r}, limit=9, number=1):
+    name = "n" if number == 1 else "m"
+    return World.of(external(name, [program, *{COMMAND[1:]!r}, "bell", str(limit), "whole"]))
 
-@always(bell, limit="2")
+@always(bell, limit=2)
 def is_quiet(world):
     return not world.nodes()[0].view["alarm"]
 """
@@ -36,7 +37,7 @@ def trace(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
 
 
 @pytest.mark.slow
-def test_a_trace_replays_with_any_arguments_that_keep_the_command(
+def test_a_trace_replays_with_any_numbers_that_keep_the_command(
     trace: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     text = trace.read_text()
@@ -45,7 +46,7 @@ def test_a_trace_replays_with_any_arguments_that_keep_the_command(
     assert "as recorded" in capsys.readouterr().out
 
     renamed = text.replace(" n ", " m ").replace(" n.", " m.")
-    trace.write_text(renamed.replace("limit = '2'", "limit = '2'\nargument: name = 'm'"))
+    trace.write_text(renamed.replace("limit = 2", "limit = 2\nargument: number = 2"))
     assert main(["replay", str(trace)]) == 1
 
 
@@ -55,10 +56,13 @@ def test_a_trace_cannot_choose_the_command(
     other, text = tmp_path / "other", trace.read_text()
     other.write_text("#!/bin/sh\ntouch ran\n")
     other.chmod(0o755)
-    for arguments in (f"limit = '2'\nargument: program = {str(other)!r}", "limit = '3'"):
-        trace.write_text(text.replace("limit = '2'", arguments))
+    for arguments, error in (
+        (f"limit = 2\nargument: program = {str(other)!r}", "bell was not called"),
+        ("limit = 3", "a trace cannot choose a command"),
+    ):
+        trace.write_text(text.replace("limit = 2", arguments))
         assert main(["replay", str(trace)]) == 2
-        assert "a trace cannot choose a command" in " ".join("".join(capsys.readouterr()).split())
+        assert error in " ".join("".join(capsys.readouterr()).split())
     assert not (tmp_path / "ran").exists()
 
 

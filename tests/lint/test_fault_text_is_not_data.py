@@ -29,7 +29,8 @@ REGEX_METHODS = {"match", "fullmatch", "search", "findall", "finditer", "sub"}
 OF_OTHER_STEPS = {
     "conformance/check.py:_guard_text",
     "conformance/matching.py:_names_of",
-    "model/choice.py:parse",
+    "model/choice.py:_parts_of",
+    "model/choice.py:_text",
     "search/liveness/hot_runs.py:only_suspected",
     "search/liveness/renamed_calls.py:of_step",
     "search/timing/plans.py:_timer",
@@ -47,6 +48,7 @@ OF_OTHER_STEPS = {
     "trace/render/dependencies.py:frequencies",
     "trace/render/dependencies.py:turning_points",
     "worlds/omitted_wakes.py:_has_step",
+    "worlds/step_lookup.py:_starts_with",
 }
 
 

@@ -93,10 +93,10 @@ def _replayed(prop: Property, root: Path) -> str:
     packages = home.partition(":")[0].split(".")[:-1]
     folders = [root.joinpath(*packages[:depth], TRACES) for depth in range(len(packages) + 1)]
     for path in (path for folder in folders for path in saved(home, folder)):
-        trace = read(path)
-        if renamed(trace, root).prop != home:
-            continue
         try:
+            trace = read(path)
+            if renamed(trace, root).prop != home:
+                continue
             replayed = replay(trace, root)
         except HappysimError as error:
             return f"fails: {error}"

@@ -22,8 +22,9 @@ from happysim.front.commands.hosted_traces import (
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import StepNotes, notes_on
 from happysim.front.discovery.source_files import trace_files
-from happysim.front.options import Range, UsageError, add_timers, check_timers
+from happysim.front.options import BAD_INPUT, Range, UsageError, add_timers, check_timers
 from happysim.front.reporting.counterexamples import show
+from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import (
     Fields,
     add_json,
@@ -48,6 +49,7 @@ from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.trace_commands import Origin, is_long
 from happysim.model.note import Note, NoteKind
+from happysim.sandbox.debugger import DebuggerQuit
 from happysim.search.schedule import Run, follow_under
 from happysim.search.verdict_run import run_of
 from happysim.spec.policy import capabilities
@@ -77,7 +79,8 @@ _RESULTS = (
     "schedule of the scenario, which may be a different bug. It is also 1 if a handler raises or a "
     "program deadlocks, which may hide the saved bug. It is 2 if the file is damaged, or names "
     "something that no longer exists and no violation was found, and 3 if a witness no longer "
-    "reaches its goal. Otherwise it is 0: `exhaustive` means that no state within the named bounds "
+    "reaches its goal. Each of several traces gets its result, and 1 comes before 2, and 2 before "
+    "3. Otherwise it is 0: `exhaustive` means that no state within the named bounds "
     "violates the property; `not exhaustive` is evidence, not proof. A pass that differs from "
     "the saved run has a warning if it searched less than the check that found the bug, or if the "
     "scenario has changed, unless the trace has a line such as `accept: 10 steps`. Budgets count "
@@ -198,27 +201,62 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     shared = SharedSearch(Path.cwd(), paths)
     reporter = Reporter(Screen.of(console), is_verbose=options.verbose, is_full=options.full)
     groups = ReplayGroups()
-    outcomes, warned = [], 0
+    outcomes, warned, errors = [], 0, 0
     for path in paths:
-        if (trace := read(path)).scenario == TRIAL:
-            outcomes.append(replay_trial(trace, options, reporter))
-            continue
-        # With other fixtures, the same scenario may behave differently.
-        own = SharedSearch(Path.cwd()) if trace.test else shared
-        use = partial(_replay_one, path, options, reporter, own, groups)
         try:
-            result = in_host(trace, options, use)
-        except TraceSkipped as why:
-            reporter.write([f"{path}: {why}"])
-            outcomes.append(Outcome.INCONCLUSIVE)
+            outcome, has_warning = _replay_file(path, options, reporter, shared, groups)
+        except BaseException as error:
+            if len(paths) == 1 or not is_error_of_trace(error):
+                raise
+            _report_error(path, error, options)
+            errors += 1
         else:
-            outcomes.append(result.outcome)
-            warned += bool(result.warning)
-    reporter.totals(outcomes, f"{warned} with a warning" if warned else "")
+            outcomes.append(outcome)
+            warned += has_warning
+    reporter.totals(
+        outcomes,
+        f"{warned} with a warning" if warned else "",
+        count_of(errors, "error") if errors else "",
+    )
     if Outcome.FAILED in outcomes:
         return ResultStatus.FAILED.value
+    if errors:
+        return BAD_INPUT
     is_decided = Outcome.INCONCLUSIVE not in outcomes
     return ResultStatus.PASSED.value if is_decided else ResultStatus.UNDECIDED.value
+
+
+def _replay_file(
+    path: Path,
+    options: argparse.Namespace,
+    reporter: Reporter,
+    shared: SharedSearch,
+    groups: ReplayGroups,
+) -> tuple[Outcome, bool]:
+    """Replay and report the trace at `path`. Return its outcome, and whether it has a warning."""
+    if (trace := read(path)).scenario == TRIAL:
+        return replay_trial(trace, options, reporter), False
+    # With other fixtures, the same scenario may behave differently.
+    own = SharedSearch(Path.cwd()) if trace.test else shared
+    try:
+        result = in_host(trace, options, partial(_replay_one, path, options, reporter, own, groups))
+    except TraceSkipped as why:
+        reporter.write([f"{path}: {why}"])
+        return Outcome.INCONCLUSIVE, False
+    return result.outcome, bool(result.warning)
+
+
+def is_error_of_trace(error: BaseException) -> bool:
+    """Return whether `error` concerns only one trace, so that a command can go on with others."""
+    return not isinstance(error, KeyboardInterrupt | DebuggerQuit | MemoryError)
+
+
+def _report_error(path: Path, error: BaseException, options: argparse.Namespace) -> None:
+    text = error_as_text(error)
+    has_path = text.startswith(str(path))
+    announce(f"happysim: {text}" if has_path else f"happysim: {path}: {text}")
+    options.document.add(path.name, "error", text, file=path, trace=path)
+    options.document.error(text, path)
 
 
 def traces_at(path: Path) -> list[Path]:

@@ -10,9 +10,8 @@ from pathlib import Path
 from rich.console import Console
 
 from happysim.content.plain_text import count_of, plain
-from happysim.errors import HappysimError
 from happysim.front.commands.hosted_traces import add_host_options, check_options, in_host
-from happysim.front.commands.replay import announce, traces_at
+from happysim.front.commands.replay import announce, is_error_of_trace, traces_at
 from happysim.front.debugging.output_tap import muted
 from happysim.front.options import BAD_INPUT, UsageError, trace_folder
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
@@ -93,7 +92,9 @@ def _update_all(options: argparse.Namespace, console: Console) -> int:
             updated = _update_file(path, options, shared)
         except TraceSkipped as skipped:
             updated = Updated(str(skipped))
-        except HappysimError as error:
+        except BaseException as error:
+            if not is_error_of_trace(error):
+                raise
             updated, errors = Updated(f"not updated: {error_as_text(error)}"), errors + 1
         changed += updated.path is not None
         console.out(plain(f"{short_path(path)}: {updated.text}"), highlight=False)

@@ -23,6 +23,7 @@ from hypothesis.errors import HypothesisException
 from happysim.content.as_code import given_fields
 from happysim.errors import HappysimError
 from happysim.front.hypothesis_strategies import DrawnRun, run_after
+from happysim.front.plugin.drawn_arguments import may_draw
 from happysim.front.plugin.every_order.replay_host import ReplayHost
 from happysim.front.plugin.every_order.traces import Traces, id_of
 from happysim.front.reporting.counterexamples import show
@@ -30,7 +31,7 @@ from happysim.model.faults import Faults
 from happysim.sandbox.annotations import signature
 from happysim.spec.property import no_handler_raises
 from happysim.spec.verdict import Course
-from happysim.trace.file.declared_arguments import name_undeclared_texts
+from happysim.trace.file.declared_arguments import argument_code
 from happysim.trace.file.external_commands import check_commands
 from happysim.trace.file.format import TraceError
 from happysim.trace.file.hosted import DRAWN, property_name
@@ -109,13 +110,21 @@ class RunHost(ReplayHost):
         """Return the run of the trace, in the scenario of `like` and with its fixed arguments."""
         saved, function = self._argument("arguments", dict) or {}, like._scenario.function
         arguments = dict(like._scenario.arguments)
+        strategies = {key: each for key, each in (like._drawn or {}).items() if key in saved}
+        for key, strategy in strategies.items():
+            if not may_draw(strategy, saved[key]):
+                given = argument_code(key, saved[key])
+                raise TraceError(
+                    f"{self.trace.where('argument arguments')}: {function.__name__} was not called "
+                    f"with {given}, because its strategy does not generate that. If you trust the "
+                    f"trace, add `| st.just(...)` with that value to the strategy of {key}"
+                )
         try:
-            for key in saved.keys() & {*(like._drawn or ())}:
+            for key in strategies:
                 is_budget = isinstance(arguments[key], Faults)
                 arguments[key] = Faults(**saved[key]) if is_budget else saved[key]
             module = sys.modules[function.__module__]
             prop = no_handler_raises(like._scenario)
-            name_undeclared_texts(self.trace, module, prop, arguments)
             check_commands(self.trace, module, prop, arguments)
             first = run_after(function, arguments, (), self.trace.start)
             steps = followed_run(self.trace, first.world).schedule

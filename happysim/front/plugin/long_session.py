@@ -15,7 +15,6 @@ import pytest
 
 from happysim.front.findings import Findings, Source
 from happysim.front.long_checks import add_jobs, common_name, repeat_line, shrinking_seconds
-from happysim.front.plugin.argument_warnings import showing_argument_warnings
 from happysim.front.plugin.failure_reports import FailureReports, key_of
 from happysim.front.plugin.keys import BEGAN, LONG_PARTS
 from happysim.front.plugin.property_host import origin_of
@@ -78,8 +77,7 @@ class LongSession:
         findings = self._findings = Findings(reporter_of(config), knows_saved)
         if knows_saved:
             groups = [(each.search, key_of(each.items[0])) for each in queue]
-            with showing_argument_warnings(config):
-                findings.known.replay_saved(self._saved_runs, groups, long.seconds_left)
+            findings.known.replay_saved(self._saved_runs, groups, long.seconds_left)
         limit = self._failures.seconds
         runner.series = []
         if long.goes_on:

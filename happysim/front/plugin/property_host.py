@@ -31,6 +31,7 @@ from happysim.front.reporting.trace_commands import Origin
 from happysim.sandbox.ownership import is_installed
 from happysim.spec.property import Property
 from happysim.trace.file.apply_renames import renamed
+from happysim.trace.file.declared_arguments import first_undeclared
 from happysim.trace.file.format import MODULE, Step, Trace, TraceError, TraceSkipped
 from happysim.trace.file.record import can_store, home_of
 from happysim.trace.file.resolve import folder_to_replay
@@ -104,7 +105,17 @@ def _needs_pytest(item: Any) -> bool:
         or config.invocation_params.dir != root
         or not all(can_store(*each) for each in prop.scenario.arguments)
         or not _is_found(prop, root)
+        or not _has_declared_arguments(prop)
     )
+
+
+def _has_declared_arguments(prop: Property) -> bool:
+    """Return whether the module of `prop` has its arguments, which a hook may have made instead."""
+    module = sys.modules[home_of(prop).partition(":")[0]]
+    original = prop
+    while original.case_of is not None:
+        original = original.case_of
+    return first_undeclared(module, original, dict(prop.scenario.arguments)) is None
 
 
 def _own_plugins(item: pytest.Item) -> Iterator[Path]:

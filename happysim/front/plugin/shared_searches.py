@@ -13,7 +13,6 @@ import pytest
 from happysim.content.plain_text import plain
 from happysim.errors import ExternalError
 from happysim.front.plugin.announcements import Announcements
-from happysim.front.plugin.argument_warnings import showing_argument_warnings
 from happysim.front.plugin.cache.replays import replay_with_cache
 from happysim.front.plugin.cache.switch import entries_of
 from happysim.front.plugin.coverage_tools import has_coverage_by_test
@@ -315,9 +314,8 @@ class SharedSearches(Observer):
 
     def known_verdicts(self, queued: TestsSearch) -> dict[Property, Verdict]:
         """Return the verdicts of the saved traces; see `Observer`."""
-        with showing_argument_warnings(self.session.config):
-            known = self._saved.on_saved_steps(queued.search, self.runner.seconds_left)
-            return known | self._saved.near_recent_runs(queued.search, known)
+        known = self._saved.on_saved_steps(queued.search, self.runner.seconds_left)
+        return known | self._saved.near_recent_runs(queued.search, known)
 
     def report_of_turn(self, queued: TestsSearch, take_turn: Callable[[], Report]) -> Report:
         """See `Observer`."""

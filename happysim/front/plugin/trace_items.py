@@ -19,7 +19,6 @@ import pytest
 from happysim.errors import HappysimError
 from happysim.front.debugging.output_tap import OutputTap
 from happysim.front.debugging.step_notes import notes_on
-from happysim.front.plugin.argument_warnings import show_argument_warning, showing_argument_warnings
 from happysim.front.plugin.cache.replays import replay_with_cache
 from happysim.front.plugin.cache.switch import entries_of, note_why_searched
 from happysim.front.plugin.coverage_tools import has_coverage_by_test, python_for_test
@@ -52,7 +51,6 @@ from happysim.search.verdict_run import run_of
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken
 from happysim.trace.bug_search import Effort
-from happysim.trace.file.declared_arguments import WARNING_PREFIX
 from happysim.trace.file.format import Trace
 from happysim.trace.file.hosted import TRIAL, is_hosted
 from happysim.trace.file.resolve import resolve
@@ -97,10 +95,6 @@ class TraceItem(pytest.Item):
 
     def runtest(self) -> None:
         """Replay the trace, and compare the result with the expected one."""
-        with showing_argument_warnings(self.config):
-            self._replay()
-
-    def _replay(self) -> None:
         self.stash[FAILURE] = None
         trace, root = self._read(), self.config.rootpath
         self._origin = self._origin_of(trace)
@@ -235,7 +229,6 @@ class TraceItem(pytest.Item):
         """Run `happysim WORDS` on the trace. Only with `--json` is its stderr kept apart."""
         origin = self._origin
         file = origin._replace(here=origin.folder).shown(self.file)
-        lines = []
         with (
             python_for_test(self.config) as python,
             tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace") as document,
@@ -251,19 +244,14 @@ class TraceItem(pytest.Item):
             ) as process,
         ):
             try:
-                for line in process.stderr or process.stdout or ():
-                    lines.append(line)
-                    if line.startswith(WARNING_PREFIX):
-                        show_argument_warning(
-                            self.config, line.removeprefix(WARNING_PREFIX).strip()
-                        )
+                said = "".join(process.stderr or process.stdout or ())
                 code = process.wait()
             finally:
                 process.kill()  # It is still running after Ctrl-C or a timeout.
             document.seek(0)
             if "--json" in words:
-                return subprocess.CompletedProcess(words, code, document.read(), "".join(lines))
-        return subprocess.CompletedProcess(words, code, "".join(lines))
+                return subprocess.CompletedProcess(words, code, document.read(), said)
+        return subprocess.CompletedProcess(words, code, said)
 
     @property
     def _replay_line(self) -> str:

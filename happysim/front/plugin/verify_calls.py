@@ -66,7 +66,7 @@ def verify_in_test(
     members = [_member(test, prop, running.counts) for prop in properties]
     if isinstance(host := host_of(test.config), VerifyHost):
         for member in members:
-            host.replay_if_saved(member.call, member.prop)
+            host.replay_if_saved(member.call, member.prop, options.get("by"))
         if host.skips_search():
             return Verified([placeholder(prop) for prop in properties])
     searches = SharedSearches(test.session, members, options)

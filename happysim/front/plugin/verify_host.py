@@ -14,6 +14,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
+from happysim.front.discovery.property_cases import with_arguments
 from happysim.front.plugin.every_order.traces import id_of
 from happysim.front.plugin.property_host import PropertyHost
 from happysim.spec.property import Property
@@ -71,11 +72,16 @@ class VerifyHost(PropertyHost):
         self._may_skip = False
         return super().run(options)
 
-    def replay_if_saved(self, call: Call, prop: Property) -> None:
-        """If the trace is of `call`, replay it on its property `prop`, and end the test."""
+    def replay_if_saved(self, call: Call, prop: Property, by: object) -> None:
+        """If the trace is of `call`, replay it on its property `prop`, and end the test.
+
+        `by` is the strategy of the call, which may draw arguments of the scenario.
+        """
         if call == self._call:
+            choices = dict(getattr(by, "arguments", None) or ())
+            drawn = {key: e for key, e in self.trace.arguments if e in choices.get(key, ())}
             with self.replaying():
-                self.replay(prop)
+                self.replay(with_arguments(prop, drawn) if drawn else prop)
             pytest.skip("replayed")
 
     def skips_search(self) -> bool:

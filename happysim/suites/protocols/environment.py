@@ -80,6 +80,11 @@ class _CyclingRuns(Simulated):
     # If not 0, only a start of more seconds is waited for. The scenario then gets it as `start`.
     expected_start: float = 0.0
 
+    @property
+    def drawn_words(self) -> tuple[Any, ...]:
+        """The values of the arguments that its runs get, whose texts a trace may therefore pass."""
+        return tuple(value for arguments in self.combinations for _, value in arguments)
+
     def within_steps(self, steps: int) -> _CyclingRuns:
         """Return a copy whose runs together take about `steps` steps at most."""
         return replace(self, steps_max=steps, run_steps=steps)

@@ -1,4 +1,4 @@
-"""Detects steps that name a node, message, field, timer or action that no longer exists.
+"""Detects steps that name a node, message, timer or action that no longer exists.
 
 Such a step can never be enabled again, so its trace would pass whatever the code does.
 """
@@ -26,8 +26,12 @@ from happysim.worlds.step_lookup import is_skipped
 from happysim.worlds.world import World
 
 
-def stale_name(text: str, world: World) -> str:
-    """Describe a name in the choice `text` that the code no longer has, or return ""."""
+def stale_name(text: str, world: World, with_fields: bool = False) -> str:
+    """Describe a name in the choice `text` that the code no longer has, or return "".
+
+    The fields of a message count only `with_fields`. A replay finds a message by its class, its
+    link and its cause, so a fix may change them.
+    """
     choice = Choice.parse(text)
     if choice is None or is_skipped(choice, world):
         return ""
@@ -44,7 +48,8 @@ def stale_name(text: str, world: World) -> str:
         is_notice = declared_class(message) in NOTICE_NAMES
         if is_notice and world.tables.network.has_connections:  # It needs no handler.
             return ""
-        return _message(target, re.sub(r" as call \d+( of \S+)?$", "", message), handlers)
+        message = re.sub(r" as call \d+( of \S+)?$", "", message)
+        return _message(target, message, handlers, with_fields)
     names = {
         Kind.FIRE: ("timer", [name for each in handlers for name in each.timers]),
         Kind.ACT: ("action", [name for each in handlers for name in each.actions]),
@@ -93,7 +98,7 @@ def handlers_of(world: World, name: str) -> Iterator[Handlers]:
             yield each.kind.happysim_handlers
 
 
-def _message(target: str, text: str, handlers: Sequence[Handlers]) -> str:
+def _message(target: str, text: str, handlers: Sequence[Handlers], with_fields: bool) -> str:
     kinds = dict.fromkeys(kind for each in handlers for kind in each.receives)
     name = declared_class(text)
     if is_answer_name(name) and any(map(is_answer, kinds)):
@@ -102,7 +107,7 @@ def _message(target: str, text: str, handlers: Sequence[Handlers]) -> str:
     if not fields:
         declared = [known for each in handlers for known in each.message_names]
         return f"{target} no longer handles {name}; it handles {_listed(declared)}"
-    named = _fields_in(text)
+    named = _fields_in(text) if with_fields else None
     # A message that has only gained fields can still be matched.
     if named is None or any(set(named) <= set(each) for each in fields):
         return ""

@@ -1,94 +1,112 @@
-"""Names the text arguments of a trace that its module does not declare, before a scenario runs.
+"""Keeps the arguments of a trace from user code, unless the property's module declares them.
 
 A replay calls the scenario with the trace's arguments, and a text may be the path of a file that
-the scenario writes. A value is declared if the property's module has it: as a default, in a
-property, a `parametrize` mark or a swarm, or as a literal in a call of `over`.
+the scenario writes. A value is declared if the module has it: as a default, in a property, a
+`parametrize` mark or a swarm, or as a literal in a call of `over`. A trace may differ from such a
+value only in its numbers, because a fix often changes a size or a timeout.
 """
 
 from __future__ import annotations
 
 import ast
 import inspect
-import sys
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from types import ModuleType
-from typing import Any, TextIO
+from typing import Any
 
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.source_files import nodes_in, source_of
 from happysim.spec.declarations.discovery import stated_in
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.suite import IDLE, is_of_suite
-from happysim.trace.file.format import Trace
+from happysim.trace.file.format import Trace, TraceError
 
-WARNING_PREFIX = "happysim: warning: "
-# The most characters of one text in a warning. Its middle is left out, since a path ends in a name.
+# The most characters of a value in an error. Its middle is left out, since a path ends in a name.
 _TEXT_MAX = 200
 
 
-def print_warning(text: str, stream: TextIO | None = None) -> None:
-    """Write the warning `text` at once to `stream`, by default the standard error."""
-    stream = stream or sys.stderr
-    stream.write(f"{WARNING_PREFIX}{text}\n")
-    stream.flush()
-
-
-# The functions that show a warning, the innermost last, each with the warnings that it has shown.
-_WRITERS: list[tuple[Callable[[str], None], set[str]]] = [(print_warning, set())]
-
-
-@contextmanager
-def argument_warnings(write: Callable[[str], None]) -> Iterator[None]:
-    """Pass each warning of this block once to `write`, which must show it at once."""
-    _WRITERS.append((write, set()))
-    try:
-        yield
-    finally:
-        _WRITERS.pop()
-
-
-def name_undeclared_texts(
+def require_declared(
     trace: Trace, module: ModuleType, prop: Property, arguments: Mapping[str, Any]
 ) -> None:
-    """Warn of each of the `arguments` for `prop` that has a text, unless `module` declares it."""
+    """Raise `TraceError` unless `module` declares the `arguments` that `trace` gives to `prop`."""
+    if (key := first_undeclared(module, prop, arguments, trace.bound)) is None:
+        return
+    function = prop.scenario.function.__name__
+    given = argument_code(key, arguments[key])
+    if is_of_suite(prop.scenario):
+        remedy = "give that value to its suite"
+    else:
+        remedy = f"write in {module.__name__}: variant = {_call_of_over(prop, arguments)}"
+    raise TraceError(
+        f"{trace.where(f'argument {key}')}: {function} was not called with {given}, because no "
+        f"property of {module.__name__} declares that. Correct this line, or if you trust it, "
+        f"{remedy}"
+    )
+
+
+def _call_of_over(prop: Property, arguments: Mapping[str, Any]) -> str:
+    """Return the code of a property that is like `prop`, and has the `arguments`."""
+    is_variable = prop.name.isidentifier() and prop.sort is not Sort.NO_RAISE
+    words = [prop.scenario.function.__name__]
+    words += [argument_code(key, value) for key, value in arguments.items()]
+    return f"{prop.name if is_variable else 'PROPERTY'}.over({', '.join(words)})"
+
+
+def first_undeclared(
+    module: ModuleType, prop: Property, arguments: Mapping[str, Any], bound: Property | None = None
+) -> str | None:
+    """Return the name of the first of `arguments` that `module` does not declare for `prop`.
+
+    `bound` is the property as a running check or test has set it up, which declares values too.
+    """
+    parameters = signature(prop.scenario.function).parameters
+    # The simulations of a suite combine these freely.
+    drawn_texts = texts_in(getattr(prop.scenario.bounds.by, "drawn_words", ()))
     for key, value in arguments.items():
         if key == IDLE and is_of_suite(prop.scenario):  # These are the names of its clients.
             continue
-        if _texts_in(value) and not is_among(value, [*declared_values(key, module, prop)]):
-            why = f"which no property of {module.__name__} declares"
-            warn_of_texts(trace, prop.scenario.function.__name__, key, value, why)
+        if drawn_texts and key in parameters and texts_in(value) <= drawn_texts:
+            continue
+        declared = [*declared_values(key, module, prop)]
+        if bound is not None:
+            declared += _own_values(key, bound)
+        if not declared and key in parameters and not texts_in(value):
+            continue
+        if _texts_of(value) not in map(_texts_of, declared):
+            return key
+    return None
 
 
-def warn_of_texts(trace: Trace, function: str, key: str, value: Any, why: str) -> None:
-    """Warn that `trace` passes `value` to `function` as `key`, if it has a text, and say `why`."""
-    texts = ", ".join(map(_clipped, dict.fromkeys(_texts_in(value))))
-    if not texts:
-        return
-    given = f"{key} = {texts}" if isinstance(value, str | bytes) else f"{texts} in {key}"
-    text = f"{trace.where(f'argument {key}')}: the trace calls {function} with {given}, {why}"
-    write, shown = _WRITERS[-1]
-    if text not in shown:
-        shown.add(text)
-        write(text)
-
-
-def _texts_in(value: Any) -> list[str]:
-    """Return the strings and bytes in `value`, each as a literal without control characters."""
-    if isinstance(value, str | bytes):
-        return [ascii(value)]
-    if isinstance(value, Mapping):
-        return _texts_in([*value.items()])
-    if isinstance(value, set | frozenset):
-        return sorted(_texts_in([*value]))
-    if isinstance(value, tuple | list):
-        return [text for item in value for text in _texts_in(item)]
-    return []
-
-
-def _clipped(text: str) -> str:
+def argument_code(key: str, value: Any) -> str:
+    """Return `key=value` as code, for an error."""
+    text = value.__name__ if isinstance(value, type) else repr(value)
     half = _TEXT_MAX // 2
-    return text if len(text) <= _TEXT_MAX else f"{text[:half]}...{text[-half:]}"
+    return f"{key}={text if len(text) <= _TEXT_MAX else f'{text[:half]}...{text[-half:]}'}"
+
+
+def texts_in(value: Any) -> set[str | bytes]:
+    """Return the strings and bytes in `value`, at any depth."""
+    if isinstance(value, str | bytes):
+        return {value}
+    if isinstance(value, Mapping):
+        return texts_in([*value.items()])
+    if isinstance(value, tuple | list | set | frozenset):
+        return {text for item in value for text in texts_in(item)}
+    return set()
+
+
+def _texts_of(value: Any) -> object:
+    """Return the texts of `value` in their places, with None for each part that has none."""
+    if not texts_in(value):
+        return None
+    if isinstance(value, Mapping):
+        return frozenset(map(_texts_of, value.items()))
+    if isinstance(value, set | frozenset):
+        return frozenset(map(_texts_of, value))
+    if isinstance(value, tuple | list):
+        return tuple(map(_texts_of, value))
+    return value
 
 
 def is_among(value: Any, values: list[Any]) -> bool:
@@ -101,20 +119,24 @@ def declared_values(key: str, module: ModuleType, prop: Property) -> Iterator[An
     function = prop.scenario.function
     parameter = signature(function).parameters.get(key)
     default = [] if parameter is None else [parameter.default]
-    yield from (value for name, value in prop.scenario.arguments if name == key)
+    yield from _own_values(key, prop)
     yield from (each for each in default if each is not inspect.Parameter.empty)
-    yield from dict(getattr(prop.scenario.bounds.by, "arguments", ())).get(key, ())
     shared = vars(module).get("pytestmark", [])
     marks = list(shared) if isinstance(shared, list) else [shared]
     for _, each in stated_in(module):
         if each.scenario.function is function:
-            yield from (value for name, value in each.scenario.arguments if name == key)
-            yield from dict(getattr(each.scenario.bounds.by, "arguments", ())).get(key, ())
+            yield from _own_values(key, each)
             marks += each.pytestmark
     for mark in marks:
         if getattr(mark, "name", "") == "parametrize":
             yield from _parametrized(key, *mark.args, **mark.kwargs)
     yield from _literals(key, module)
+
+
+def _own_values(key: str, prop: Property) -> Iterator[Any]:
+    """Yield the value that `prop` gives the argument `key`, and those that its swarm draws."""
+    yield from (value for name, value in prop.scenario.arguments if name == key)
+    yield from dict(getattr(prop.scenario.bounds.by, "arguments", ())).get(key, ())
 
 
 def _parametrized(key: str, argnames: Any, argvalues: Any, *_: Any, **__: Any) -> Iterator[Any]:

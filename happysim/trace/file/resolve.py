@@ -22,7 +22,7 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
 from happysim.trace.file.apply_renames import renamed
 from happysim.trace.file.class_arguments import class_of
-from happysim.trace.file.declared_arguments import name_undeclared_texts
+from happysim.trace.file.declared_arguments import require_declared
 from happysim.trace.file.external_commands import check_commands
 from happysim.trace.file.format import ClassName, Trace, TraceError
 from happysim.trace.file.hosted import is_hosted
@@ -74,7 +74,7 @@ def resolve(trace: Trace, root: Path) -> Property:
             f"{trace.where('scenario')}: the arguments do not match the scenario "
             f"{trace.scenario}: {error}"
         ) from None
-    name_undeclared_texts(trace, module, prop, dict(trace.arguments))
+    require_declared(trace, module, prop, {key: arguments[key] for key, _ in trace.arguments})
     check_commands(trace, module, prop, arguments)
     pairs = tuple(arguments.items())
     scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)

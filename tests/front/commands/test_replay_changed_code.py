@@ -119,7 +119,7 @@ def test_a_message_that_gained_a_field_still_matches(project: Project) -> None:
     assert "the schedule was followed with small changes;" in said.flat
 
 
-PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "amount", "wake", "server"]
+PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "wake", "server"]
 
 
 @pytest.mark.parametrize(

@@ -69,5 +69,5 @@ WORLD = World.of(
     ],
 )
 def test_a_name_that_no_longer_exists_is_reported(choice: str, says: str) -> None:
-    assert stale_name(choice, WORLD).startswith(says)
-    assert bool(stale_name(choice, WORLD)) is bool(says)
+    assert stale_name(choice, WORLD, with_fields=True).startswith(says)
+    assert bool(stale_name(choice, WORLD, with_fields=True)) is bool(says)

@@ -11,16 +11,16 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from dataclasses import replace
-from functools import partial
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from happysim.front.options import UsageError
+from happysim.front.plugin.drawn_arguments import is_example_of
 from happysim.front.plugin.every_order.traces import root_of
 from happysim.spec.property import Property
-from happysim.trace.file.declared_arguments import argument_warnings, print_warning, warn_of_texts
+from happysim.trace.file.declared_arguments import argument_code
 from happysim.trace.file.format import Trace, TraceError
 
 _HOST = pytest.StashKey["ReplayHost"]()
@@ -48,12 +48,20 @@ class ReplayHost:
         self._results: list[Any] = []
         self._error: BaseException | None = None
 
-    @property
-    def example(self) -> dict[str, Any]:
-        """The test's arguments that Hypothesis had generated for the saved run; empty if none."""
+    def example_for(self, test: Callable[..., Any]) -> dict[str, Any]:
+        """Return the arguments that Hypothesis had generated for the saved run of `test`, if any.
+
+        Raises `TraceError` if it could not have generated them.
+        """
         example = dict(self._argument("example", dict) or {})
         for name, value in example.items():
-            warn_of_texts(self.trace, "its test", str(name), value, "which only the trace declares")
+            if not is_example_of(test, name, value):
+                given = argument_code(str(name), value)
+                raise TraceError(
+                    f"{self.trace.where('argument example')}: the test was not called with "
+                    f"{given}, because Hypothesis does not generate that for it. If you trust the "
+                    f"trace, add an @example with {given} to the test"
+                )
         return example
 
     @pytest.hookimpl(tryfirst=True)
@@ -73,7 +81,6 @@ class ReplayHost:
         if str(Path.cwd()) not in sys.path:  # As `python -m pytest` does.
             sys.path.insert(0, str(Path.cwd()))
         with (
-            argument_warnings(partial(print_warning, stream=self._streams[1])),
             redirect_stdout(io.StringIO()) as output,
             redirect_stderr(output),
         ):

@@ -53,7 +53,7 @@ def check_test(item: pytest.Function) -> None:
         test = CheckedTest(item, {**options, "by": policy}, is_marked=True)
     if host := host_of(item.config):
         with host.replaying():
-            _call(test, host.example, lambda search: host.replay(search.prop))
+            _call(test, host.example_for(item.obj), lambda search: host.replay(search.prop))
         return
     error = None
     try:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -148,7 +149,9 @@ def root_of(test: str, trace: Path, here: Path) -> Path | None:
     if file.anchor or ".." in file.parts:
         return None
     below = [each for each in trace.resolve().parents if each.is_relative_to(here)]
-    return next((each for each in (*below, here, *here.parents) if (each / file).is_file()), None)
+    folders = (*below, here, *here.parents)
+    # `Path.is_file` raises if a name is too long.
+    return next((each for each in folders if os.path.isfile(each / file)), None)  # noqa: PTH113
 
 
 def replay_options(config: pytest.Config) -> list[str]:

@@ -212,6 +212,8 @@ class DrawnRuns(Swarm):
     """A swarm testing policy in which `draw(random, seed)` gives each run's configuration."""
 
     draw: Callable[[Random, int], Knobs] = field(kw_only=True)
+    # The texts in the scenario arguments that `draw` may give, which a trace may therefore pass.
+    drawn_words: tuple[str, ...] = field(default=(), kw_only=True, repr=False, compare=False)
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """Return a function from a run's number to its seed, faults, links and arguments."""

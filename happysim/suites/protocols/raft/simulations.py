@@ -73,6 +73,8 @@ _RULES = (
 
 
 _NO_STORM = checks_of(monitor, no_message_storm=liveness.NoMessageStorm)
+# What a run may draw as its `features`, or as its `extra`.
+_FEATURES = ("reads", "transfers", "changes", "removal", "transfer", "")
 _SAFETY: dict[str, Check] = {
     "single_leader_per_term": single_leader_per_term,
     **checks_of(
@@ -110,7 +112,8 @@ def simulated_cases(subject: RaftUnderTest, seed: int, scale: float) -> Iterator
     recovery = _RECOVERY if has_heartbeats and all_end else {}
 
     def case(name: str, runs: int, family: Any, checks: dict[str, Check]) -> Case:
-        by = DrawnRuns(seed, max(1, round(runs * scale)), workers=1, draw=family.draw)
+        count = max(1, round(runs * scale))
+        by = DrawnRuns(seed, count, workers=1, draw=family.draw, drawn_words=(*_FEATURES, *options))
         return Case(name, family.world, checks, by)
 
     yield case("random_faults", 70, _Churn(subject), _SAFETY | recovery)
