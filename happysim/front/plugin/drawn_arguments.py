@@ -73,7 +73,7 @@ def _draws_texts(strategy: Any, value: Any) -> bool:
 
     # This may run inside a test of Hypothesis, which rejects a nested one.
     with suppress(_AllSeen), _current_build_context.with_value(None):
-        quiet(given(strategy)(look_at))()
+        quiet(given(strategy)(look_at))()  # type: ignore[no-untyped-call]
     return not unseen
 
 
