@@ -75,7 +75,7 @@ impl<K: Ord + Copy, V: Copy> Few<K, V> {
     }
 }
 
-/// Choices that PCT gives one priority; as `happysim.search.pct.strand`.
+/// Choices that PCT gives one priority; as `happysim.search.strategies.pct.strand`.
 type Strand = (u32, u32, u32);
 
 fn strand(step: &Step) -> Strand {
