@@ -11,26 +11,24 @@ from happysim.spec.injected_faults import InjectedFaults
 from happysim.spec.verdict import Broken
 from happysim.trace.explanation.explain import faults_of_failure
 from happysim.trace.replayed import Replayed
-from happysim.trace.timed.shrink import shrink_in_time
 
 
 def faults_of_trace(replayed: Replayed, verdict: Broken) -> InjectedFaults:
     """Return the faults that a trace needed when it was saved. `verdict` is that of its replay.
 
-    They come from the file, because another bug may now end its run before the first fault.
+    They come from the file, because another bug may now end its run before the first fault, or
+    let it fail without one.
     """
     trace = replayed.trace
     steps = (Choice.parse(step.choice, step.at) for step in trace.steps)
     saved = InjectedFaults.of_steps(filter(None, steps), trace.is_timed)
-    if not saved.total or replayed.is_minimal or not replayed.as_recorded:
+    # A check has shrunk a timed run too, although its trace makes no claim.
+    was_shrunk = trace.found in ("shortest", "1-minimal") or verdict.rules.kind.has_times
+    if not saved.total or was_shrunk or not replayed.as_recorded:
         return saved
-    # The trace may not have been shrunk. A search for a shorter run could find another bug.
+    # A search for a shorter run could find another bug.
     verdict = replace(verdict, shortest=False, minimal=False)
-    if not verdict.rules.kind.has_times:
-        return InjectedFaults.of(shrink(verdict, prove_worlds=0, quick=True))
-    if verdict.of.scenario.tables.has_programs:  # That could take all the time for the replays.
-        return saved
-    return InjectedFaults.of(shrink_in_time(verdict, quick=True))
+    return InjectedFaults.of(shrink(verdict, prove_worlds=0, quick=True))
 
 
 def needs_other_faults(shrunk: Broken, known: InjectedFaults) -> bool:

@@ -166,3 +166,43 @@ def test_the_summary_says_that_a_built_in_property_has_no_further_kinds(project)
     assert said.code == 0
     assert "rising cannot distinguish its bugs any further" in said.flat
     assert "counted cannot" not in said.flat
+
+
+GOSSIP = """
+from happysim import *
+from happysim.invariants import converges
+
+@message
+class Mark:
+    node: str
+
+class Peer(Node):
+    marks: set[str] = set()
+
+    @action(when=lambda self: not self.marks)
+    def mark(self, host):
+        self.marks.add(self.name)
+        host.broadcast(Mark(self.name))
+
+    @on(Mark)
+    def marked(self, host, sender, mark):
+        self.marks.add(mark.node)
+
+def peers():
+    return World.of(Peer("x"), Peer("y"), faults=Faults(drops=1))
+
+same = converges(peers, value="marks", updates="mark")
+"""
+
+
+def test_a_bug_that_needs_only_a_part_of_the_saved_run_is_new(project):
+    words = "check", "model.py", "--for=1h", "--new-only", "--seed=1"
+    project.write("model.py", GOSSIP)
+    assert project.run("check", "model.py", "--save", "traces").code == 1
+    assert project.run(*words).code == 0
+
+    # The saved run loses the message, so it still fails as recorded.
+    project.write("model.py", GOSSIP.replace("add(mark.node)", "add(self.name)"))
+    said = project.run(*words)
+    assert said.code == 1
+    assert "same fails with no faults, but its saved trace needs drops=1" in said.flat
