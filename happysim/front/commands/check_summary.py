@@ -106,8 +106,8 @@ class CheckSummary:
         self._report_rest(summary.rows, reports, interrupted, len(missed))
         if self.results.errors or self.results.traced_errors:
             codes.add(BAD_INPUT)
-        is_partial = not reports or any(self.results.expected[prop].is_strict for prop in skipped)
-        if interrupted or (self.options.strict and is_partial):
+        has_unchecked = any(self.results.expected[prop].is_strict for prop in skipped)
+        if interrupted or has_unchecked or (self.options.strict and not reports):
             codes.add(ResultStatus.UNDECIDED.value)
         return next((code for code in (1, BAD_INPUT, 3) if code in codes), 0)
 

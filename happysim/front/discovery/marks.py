@@ -22,7 +22,7 @@ class Expectation:
     """A property's mark: skip it, or expect it to fail.
 
     `is_strict` on an xfail makes an unexpected pass fail. On a skip it means that the property
-    cannot be checked, which `--strict` rejects.
+    cannot be checked, which is no pass.
     """
 
     is_skipped: bool

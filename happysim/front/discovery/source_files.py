@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import re
 from collections.abc import Iterable, Iterator, Sequence
@@ -95,16 +96,16 @@ def _text(path: Path) -> bytes:
 
 def python_files(folder: Path) -> list[Path]:
     """Return the sorted Python files below `folder`, except hidden and installed ones."""
-    return [*filter(has_name_for_properties, _files_below(folder, ".", "__"))]
+    return [*filter(has_name_for_properties, files_below(folder, ".", "__"))]
 
 
 def trace_files(folder: Path) -> list[Path]:
     """Return our sorted traces below `folder`, except hidden and installed ones."""
-    files = _files_below(folder, ".")
+    files = files_below(folder, ".")
     return [each for each in files if each.suffix == ".trace" and may_be_trace(each)]
 
 
-def _files_below(folder: Path, *skipped: str) -> list[Path]:
+def files_below(folder: Path, *skipped: str) -> list[Path]:
     """Return the sorted files outside virtual environments and folders that start as `skipped`."""
     found = []
     for here, folders, names in os.walk(folder):
@@ -145,5 +146,15 @@ def unused_declarations(
             declared = dict.fromkeys(filter(None, _DECLARED.findall(text)))
             if declared and not used:
                 used = {word for each in project for word in _USED.findall(_text(each))}
-            if names := [name.decode() for name in declared if name not in used]:
+            names = [name.decode() for name in declared if name not in used]
+            if names and _defined_in(text).intersection(names):
                 yield path, names
+
+
+def _defined_in(source: bytes) -> set[str]:
+    """Return the functions and classes of `source`, without those in its strings."""
+    try:
+        statements = ast.parse(source).body
+    except SyntaxError:  # It may be a template, or meant for another Python.
+        return set()
+    return {node.name for node in statements if isinstance(node, ast.FunctionDef | ast.ClassDef)}

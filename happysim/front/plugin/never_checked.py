@@ -1,4 +1,4 @@
-"""Hooks that name the properties which were not collected, and which no test has checked either.
+"""Hooks that fail a session if it has neither collected a property nor checked it in a test.
 
 Collection can only guess what tests will do with a property, so this observes it. A property is
 *awaited* if the session runs all tests that could check it.
@@ -16,11 +16,21 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from happysim._lazy import imported
-from happysim.front.plugin.unchecked import NAMED_FILES, print_warning, some_of
+from happysim.front.discovery.source_files import FOLDER
+from happysim.front.plugin.keys import TRACE_FOLDERS
+from happysim.front.plugin.unchecked import (
+    OPT_OUT,
+    files_outside_testpaths,
+    has_all_test_files,
+    some_of,
+    tested_folders,
+    uncollected_files,
+)
 
 if TYPE_CHECKING:
     from happysim.front.plugin.awaited_properties import AwaitedProperties
 
+_RECORDS = "happysim.spec.declarations.records"
 # With these options, pytest runs no tests, or hides some from other plugins.
 _PARTIAL = ("collectonly", "setuponly", "showfixtures", "show_fixtures_per_test", "lf")
 _GREEN = (pytest.ExitCode.OK, pytest.ExitCode.NO_TESTS_COLLECTED)
@@ -37,7 +47,11 @@ class NeverChecked:
         self._awaited: dict[str, bool] = {}
         self._checked: set[str] = set()
         self._files_with_skips: set[str] = set()
-        self._warning = ""
+        # By the path of each file or folder that pytest should have collected: its error.
+        self._uncollected: dict[str, str] = {}
+        # The files whose properties exist in some process.
+        self._loaded: set[str] = set()
+        self._errors: list[str] = []
 
     @pytest.hookimpl(wrapper=True)
     def pytest_make_collect_report(
@@ -52,26 +66,32 @@ class NeverChecked:
 
     @pytest.hookimpl(trylast=True)
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        """Begin to observe the awaited properties."""
+        """Look for files that were not collected, and begin to observe the awaited properties."""
         config = session.config
-        if "happysim.spec.declarations.records" not in sys.modules:
-            return
         if any(config.getoption(option, False) for option in _PARTIAL):
             return
         reached = {node.nodeid for node in (*session.items, *self._opened)}
         partial_files = {node.path.resolve() for node in self._found if node.nodeid not in reached}
         test_files = {node.path.resolve() for node in self._opened} - partial_files
-        folders = [] if partial_files else _tested_folders(config)
+        uncollected = uncollected_files(config)
+        outside = files_outside_testpaths(config)
+        if not (uncollected or outside or _RECORDS in sys.modules):
+            return
 
+        is_whole = not partial_files and has_all_test_files(config)
+        if is_whole:
+            self._uncollected = {str(path): error for path, error in uncollected.items()}
+            self._uncollected |= _folder_error(config) if outside else {}
+            self._uncollected |= _trace_errors(config)
+        if _RECORDS not in sys.modules:
+            return
         module = imported("happysim.front.plugin.awaited_properties")
         observer: AwaitedProperties = module.AwaitedProperties(config.rootpath.resolve())
-        named_files = config.stash.setdefault(NAMED_FILES, set())
-        observer.add_modules(test_files, folders, named_files)
+        observer.add_modules(test_files, tested_folders(config) if is_whole else [], outside)
         observer.start(session.items)
         config.add_cleanup(observer.stop)
         self._observer = observer
         self._awaited = observer.ids()
-        getattr(config, "workeroutput", {})["happysim_awaited"] = self._awaited
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_makereport(self) -> Generator[None, Any, Any]:
@@ -81,6 +101,11 @@ class NeverChecked:
             report.happysim_checked = checked
         return report
 
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        """Record a module that is skipped as a whole."""
+        if report.skipped:
+            self._files_with_skips.add(_file_of(report.nodeid))
+
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         """Add up what the tests have checked."""
         self._checked.update(getattr(report, "happysim_checked", ()))
@@ -89,38 +114,75 @@ class NeverChecked:
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_testnodedown(self, node: Any) -> None:
-        """Receive the awaited properties from the xdist worker `node`."""
-        self._awaited |= getattr(node, "workeroutput", {}).get("happysim_awaited", {})
+        """Receive what the xdist worker `node` has found."""
+        output = getattr(node, "workeroutput", {})
+        self._awaited |= output.get("happysim_awaited", {})
+        self._uncollected |= output.get("happysim_uncollected", {})
+        self._loaded.update(output.get("happysim_loaded", ()))
 
     def pytest_sessionfinish(self, session: pytest.Session) -> None:
-        """Prepare the warning for a session without failures. In strict mode, fail that."""
+        """Fail a session without other failures, if it has missed a property."""
         config = session.config
-        missed = [name for name in self._awaited if name not in self._checked]
-        if not missed or session.exitstatus not in _GREEN or hasattr(config, "workerinput"):
+        self._loaded.update(_files_with_properties())
+        if (output := getattr(config, "workeroutput", None)) is not None:
+            output["happysim_awaited"] = self._awaited
+            output["happysim_uncollected"] = self._uncollected
+            output["happysim_loaded"] = sorted(self._loaded)
             return
-        names = ", ".join(missed) if config.getoption("verbose") >= 1 else some_of(missed)
-        self._warning = (
-            f"no test has checked {names}; pass a property to verify() in a test, or mark it with "
-            "@pytest.mark.happysim(collect=False) if that is intended"
-        )
-        # A skipped test might have checked it, and another tool may check a file without tests.
-        files = {_file_of(name) for name in missed if self._awaited[name]}
-        if files - self._files_with_skips and config.getoption("happysim_strict"):
-            self._warning += "; so strict mode fails this session"
+        if session.exitstatus not in _GREEN:
+            return
+        # A test that has imported a file may have checked its properties without naming them.
+        self._errors = [
+            text for path, text in self._uncollected.items() if path not in self._loaded
+        ]
+        if missed := [name for name in self._awaited if self._is_missed(name)]:
+            names = ", ".join(missed) if config.getoption("verbose") >= 1 else some_of(missed)
+            self._errors.append(
+                f"no test has checked {names}; pass a property to verify() in a test, or, if that "
+                f"is intended, mark it with @{OPT_OUT}"
+            )
+        if self._errors:
             session.exitstatus = pytest.ExitCode.TESTS_FAILED
 
+    def _is_missed(self, name: str) -> bool:
+        """Return whether no test has checked the property `name`, and no skipped one might have."""
+        if name in self._checked:
+            return False
+        is_in_test_file = self._awaited[name]
+        if is_in_test_file:
+            return _file_of(name) not in self._files_with_skips
+        return not self._files_with_skips
+
     def pytest_terminal_summary(self, terminalreporter: Any, config: pytest.Config) -> None:
-        """Print the warning."""
-        if self._warning:
-            print_warning(terminalreporter, config, self._warning)
+        """Print the errors, wrapped to the width of the terminal."""
+        for error in self._errors:
+            screen = imported("happysim.front.plugin.terminal").reporter_of(config).screen
+            for line in screen.wrapped(f"happysim: the session fails: {error}"):
+                terminalreporter.line(line, red=True)
 
 
 def _file_of(test_id: str) -> str:
     return test_id.partition("::")[0]
 
 
-def _tested_folders(config: pytest.Config) -> list[Path]:
-    """Return the paths for whose code the session has collected all tests."""
-    if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
-        return [config.rootpath.resolve()]
-    return [Path(config.invocation_params.dir, path).resolve() for path in config.args]
+def _files_with_properties() -> list[str]:
+    if _RECORDS not in sys.modules:
+        return []
+    modules = sys.modules[_RECORDS].declaring_modules()
+    files = (vars(module).get("__file__") for module, _ in modules)
+    return [str(Path(file).resolve()) for file in files if file]
+
+
+def _folder_error(config: pytest.Config) -> dict[str, str]:
+    """Return the error for the folder of properties, unless pytest is told to ignore that."""
+    folder = config.rootpath / FOLDER
+    if config.hook.pytest_ignore_collect(collection_path=folder, config=config):
+        return {}
+    text = f"pytest did not collect the folder `{FOLDER}`; add it to testpaths or norecursedirs"
+    return {str(folder): text}
+
+
+def _trace_errors(config: pytest.Config) -> dict[str, str]:
+    """Return the error for each folder with traces that `testpaths` leaves out."""
+    plugin = config.pluginmanager.get_plugin(TRACE_FOLDERS)
+    return plugin.skipped_traces(config) if plugin else {}

@@ -18,7 +18,6 @@ from happysim.front.plugin.keys import (
     MARK,
     RUN_TO_ASSERTION,
     SKIPPED_MEMBER,
-    TRACE_FOLDERS,
     UPDATED,
 )
 from happysim.front.plugin.verified_rows import verdict_reports
@@ -58,9 +57,6 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
     notes += _every_order_summary(every_order, config)
     if sum(report.duration for report in with_rows) >= _LONG:
         notes += filter(None, [import_module("happysim.kernel.switch").slower_kernel()])
-    folders = config.pluginmanager.get_plugin(TRACE_FOLDERS)
-    if folders and ours:  # An unrelated project is not searched for traces.
-        notes += folders.skipped_traces(config)
     for note in notes:
         terminal.line(f"happysim: {note}")
 

@@ -1,4 +1,4 @@
-"""Hooks that replay the traces outside `testpaths`, or else say that they were not replayed.
+"""Hooks that replay the traces outside `testpaths`, and find those that were not replayed.
 
 They apply only if pytest has taken its paths from `testpaths`. Every such run loads this module, so
 it imports only what takes no time, and reads only the first bytes of a limited number of files.
@@ -44,19 +44,19 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return None
 
 
-def skipped_traces(config: pytest.Config) -> list[str]:
-    """Return a warning for each folder of the project with traces that pytest has not collected."""
+def skipped_traces(config: pytest.Config) -> dict[str, str]:
+    """Return an error for each folder of the project with traces that pytest has not collected."""
     root, counts = config.rootpath, dict[str, int]()
     for path in _traces(root, config):
         # A trace in an added folder is new, and the next run will collect it.
         if not any(each in path.parents for each in config.stash[_ADDED]):
             top = path.relative_to(root).parts[0]
             counts[top] = counts.get(top, 0) + 1
-    lines = []
+    errors = {}
     for top, count in counts.items():
         traces = f"1 trace in {top} was" if count == 1 else f"{count} traces in {top} were"
-        lines.append(f"warning: {traces} not replayed; add it to testpaths or norecursedirs")
-    return lines
+        errors[top] = f"{traces} not replayed; add it to testpaths or norecursedirs"
+    return errors
 
 
 def _is_outside_testpaths(folder: Path, config: pytest.Config) -> bool:

@@ -1,4 +1,4 @@
-"""Hooks that collect the properties which have no variable, and report those left unchecked.
+"""Hooks that collect the properties which have no variable, and find the files that were left out.
 
 Every run of pytest loads this module, so it imports only what takes no time.
 """
@@ -6,7 +6,7 @@ Every run of pytest loads this module, so it imports only what takes no time.
 from __future__ import annotations
 
 import sys
-from collections.abc import Generator, Iterable
+from collections.abc import Generator
 from importlib import import_module
 from pathlib import Path
 from typing import Any
@@ -15,16 +15,15 @@ import pytest
 
 from happysim.front.discovery.source_files import (
     FOLDER,
+    files_below,
     python_files,
     seems_to_define_properties,
     unused_declarations,
 )
 
 _FILES = pytest.StashKey[dict[Path, bool]]()
-_LINES = pytest.StashKey[list[str]]()
-# The files that a warning names as not collected.
-NAMED_FILES = pytest.StashKey[set[Path]]()
 _NAMES_MAX = 3
+OPT_OUT = "pytest.mark.happysim(collect=False)"
 
 
 @pytest.hookimpl(wrapper=True)
@@ -57,42 +56,59 @@ def pytest_make_collect_report(
     return report
 
 
-def pytest_collection_finish(session: pytest.Session) -> None:
-    """Skip the properties that cannot be checked, and look for files that were not collected."""
-    config, lines = session.config, []
-    for item in session.items:
-        if why := _why_unchecked(item):
-            item.add_marker(pytest.mark.skip(reason=why))
-            lines.append(f"{item.nodeid} was not checked: {why}")
+def has_all_test_files(config: pytest.Config) -> bool:
+    """Return whether the paths on the command line have left out no file with tests."""
+    has_paths = config.args_source is pytest.Config.ArgsSource.ARGS
+    has_ignored = config.getoption("ignore") or config.getoption("ignore_glob")
+    if not (has_paths or has_ignored) and config.invocation_params.dir == config.rootpath:
+        return True
+    given = tested_folders(config)
+    # pytest also comes across the neighbors of a path that it is given.
+    visited = {
+        path
+        for path in config.stash.get(_FILES, {})
+        if any(map(path.resolve().is_relative_to, given))
+    }
+    patterns = config.getini("python_files")
+    for path in files_below(config.rootpath, "."):
+        is_in_properties = FOLDER in path.relative_to(config.rootpath).parts
+        has_tests = is_in_properties or any(map(path.match, patterns))
+        if has_tests and path.suffix == ".py" and path not in visited:
+            return False
+    return True
+
+
+def tested_folders(config: pytest.Config) -> list[Path]:
+    """Return the paths whose properties the session should check, unless it selects some tests."""
+    if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
+        return [config.rootpath.resolve()]
+    return [Path(config.invocation_params.dir, path).resolve() for path in config.args]
+
+
+def uncollected_files(config: pytest.Config) -> dict[Path, str]:
+    """Return the error for each file with properties that pytest has passed and no code names."""
     files = config.stash.get(_FILES, {})
-    # pytest also comes across the neighbors of a file that it is given.
-    folders = [Path(config.invocation_params.dir, each).resolve() for each in config.args]
+    folders = tested_folders(config)
     others = [path for path, is_collected in files.items() if not is_collected]
+    errors = {}
     for path, names in unused_declarations(others, [*files]):
         if any(folder in path.resolve().parents for folder in folders):
             shown = path.relative_to(config.rootpath) if config.rootpath in path.parents else path
-            config.stash.setdefault(NAMED_FILES, set()).add(path.resolve())
-            some = some_of(names)
-            lines.append(
-                f"pytest did not collect {shown} ({some}); move it to a folder `properties`, "
-                "or name it on the command line"
+            errors[path.resolve()] = (
+                f"pytest did not collect {shown} ({some_of(names)}); move it to a folder "
+                f"`{FOLDER}`, or, if that is intended, add `pytestmark = {OPT_OUT}` to it"
             )
-    lines += _unvisited_folder(config, files)
-    config.stash[_LINES] = getattr(config, "workeroutput", {})["happysim_unchecked"] = lines
+    return errors
 
 
-def _unvisited_folder(config: pytest.Config, visited: Iterable[Path]) -> list[str]:
-    """Return a warning if `testpaths` leaves out the project's folder of properties."""
+def files_outside_testpaths(config: pytest.Config) -> list[Path]:
+    """Return the files in the project's folder of properties, if `testpaths` leaves that out."""
     folder = config.rootpath / FOLDER
     if config.args_source is not pytest.Config.ArgsSource.TESTPATHS or not folder.is_dir():
         return []
-    if any(folder in path.parents for path in visited):
+    if any(folder in path.parents for path in config.stash.get(_FILES, {})):
         return []
-    files = [*filter(seems_to_define_properties, python_files(folder))]
-    config.stash.setdefault(NAMED_FILES, set()).update(path.resolve() for path in files)
-    if not files or config.hook.pytest_ignore_collect(collection_path=folder, config=config):
-        return []
-    return [f"pytest did not collect the folder `{FOLDER}`; add it to testpaths or norecursedirs"]
+    return [path.resolve() for path in python_files(folder) if seems_to_define_properties(path)]
 
 
 def some_of(names: list[str]) -> str:
@@ -101,14 +117,9 @@ def some_of(names: list[str]) -> str:
     return f"{some} and {len(names) - _NAMES_MAX} more" if len(names) > _NAMES_MAX else some
 
 
-def _why_unchecked(item: pytest.Item) -> str:
-    declaration = getattr(getattr(item, "prop", None), "declaration", None)
-    return str(getattr(declaration, "why_unchecked", ""))
-
-
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    """Fail a test that has `@bounded`, and in strict mode a property that cannot be checked."""
+    """Fail a test that has `@bounded`, and a property that cannot be checked."""
     scenarios = sys.modules.get("happysim.spec.scenario")
     if scenarios and type(item) is pytest.Function and scenarios.BOUNDS.is_on(item.obj):
         pytest.fail(
@@ -116,26 +127,6 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
             "options to check() or to the mark every_order",
             pytrace=False,
         )
-    if (why := _why_unchecked(item)) and item.config.getoption("happysim_strict"):
+    declaration = getattr(getattr(item, "prop", None), "declaration", None)
+    if why := getattr(declaration, "why_unchecked", ""):
         pytest.fail(f"{item.name} was not checked: {why}", pytrace=False)
-
-
-@pytest.hookimpl(optionalhook=True)
-def pytest_testnodedown(node: Any) -> None:
-    """Receive the warnings about unchecked properties from the xdist worker `node`."""
-    if lines := getattr(node, "workeroutput", {}).get("happysim_unchecked"):
-        node.config.stash[_LINES] = lines
-
-
-def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
-    """Print a warning for each property that was not checked or not collected."""
-    if not config.getoption("collectonly"):
-        for warning in config.stash.get(_LINES, []):
-            print_warning(terminalreporter, config, warning)
-
-
-def print_warning(terminal: Any, config: pytest.Config, warning: str) -> None:
-    """Print `warning` in the summary, wrapped to the width of the `terminal`."""
-    screen = import_module("happysim.front.plugin.terminal").reporter_of(config).screen
-    for line in screen.wrapped(f"happysim: warning: {warning}"):
-        terminal.line(line)

@@ -91,9 +91,8 @@ LATE = "for most in (1, 9):\n    @always(counting)\n    def p(w): return w['a'].
 def test_a_lost_property_that_reads_its_loop_variable_is_reported(project: Project) -> None:
     project.count("p.py", LATE)
     said = project.run("check", "p.py")
-    assert said.code == 0
+    assert said.code == 3
     assert "p[counting] not checked: it reads the loop variable `most`" in said.flat
-    assert project.run("check", "p.py", "--strict").code == 3
     project.count("bound.py", LATE.replace("(w)", "(w, most=most)"))
     assert project.run("check", "bound.py").code == 1
 

@@ -1,4 +1,4 @@
-"""A session names the properties that it has neither collected nor checked in a test."""
+"""A session fails if it has neither collected a property nor checked it in a test."""
 
 from __future__ import annotations
 
@@ -54,6 +54,8 @@ def test_others():
     assert called(mentioned.scenario.function())
 """
 HOLDS = " = always(counting)(lambda world: True)\n"
+LOST = "@always(counting)\ndef lost(world): return True\n"
+OPT_OUT = "pytest.mark.happysim(collect=False)"
 MENTIONED = f"import pytest\np{HOLDS}def test_a(): assert p.name\ndef test_b(): pass\n"
 
 
@@ -67,7 +69,7 @@ def test_each_property_that_no_test_has_checked_is_named(project, run, options):
     project.count("test_p.py", TESTS)
     project.count("helpers.py", f"imported{HOLDS}template{HOLDS}")
     project.count("conftest.py", f"shared{HOLDS}")
-    result = run("-v", "--happysim-strict", *options)
+    result = run("-v", *options)
     result.assert_outcomes(passed=2)
     assert result.ret == 1
     own = ["mentioned", "called", "varied", "half_suite.two", "TestHidden[hidden]"]
@@ -76,28 +78,87 @@ def test_each_property_that_no_test_has_checked_is_named(project, run, options):
     assert named(result) == {f"test_p.py::{name}" for name in own} | others
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("options", [("-k", "test_b"), ("test_p.py::test_b",), ("--setup-only",)])
-def test_a_session_with_a_part_of_the_tests_is_quiet(project, run, options):
+@pytest.mark.parametrize(
+    "options",
+    [
+        ("-k", "test_b"),
+        ("unit",),
+        slow_case(("test_p.py::test_b",)),
+        slow_case(("--ignore", "test_p.py")),
+        slow_case(("--deselect", "test_p.py::test_a")),
+        slow_case(("-n1", "-k", "test_b")),
+        slow_case(("--setup-only",)),
+    ],
+)
+def test_a_session_with_a_part_of_the_tests_passes(project, run, options):
     project.count("test_p.py", MENTIONED)
-    result = run("--happysim-strict", *options)
-    assert (result.ret, named(result)) == (0, set())
+    project.count("unit/conftest.py", f"shared{HOLDS}")
+    project.count("unit/model.py", LOST)
+    project.write("unit/test_unit.py", "def test_unit(): pass")
+    assert run(*options).ret == 0
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("body", "options"), [("0", ()), ("pytest.skip()", ("--happysim-strict",))]
+    "skip", ["def test_a(): pytest.skip()", "pytest.importorskip('an_absent_module')"]
 )
-def test_it_is_only_a_warning_outside_strict_mode_or_after_a_skip(project, run, body, options):
-    project.count("test_p.py", MENTIONED.replace("pass", body))
+def test_a_skipped_test_might_have_checked_it(project, run, skip):
+    project.count("conftest.py", f"shared{HOLDS}")
+    project.write("test_a.py", f"import pytest\n{skip}")
+    project.write("test_b.py", "def test_b(): pass")
+    assert run().ret == 0
+
+
+def test_the_printed_mark_answers_for_a_property(project, run):
+    tests = "def test_a(): assert lost.name\n"
+    project.count("test_p.py", f"{LOST}{tests}")
+    result = run()
+    assert result.ret == 1
+    assert f"@{OPT_OUT}" in result.stdout.str()
+    project.count("test_p.py", f"import pytest\n@{OPT_OUT}\n{LOST}{tests}")
+    assert run().ret == 0
+
+
+@pytest.mark.parametrize("options", [(), slow_case(("tests",)), slow_case(("-n1",))])
+def test_the_printed_mark_answers_for_a_file(project, run, options):
+    project.count("tests/model.py", LOST)
+    project.write("tests/test_a.py", "def test_a(): pass")
     result = run(*options)
-    assert (result.ret, named(result)) == (0, {"test_p.py::p"})
+    assert result.ret == 1
+    assert f"add `pytestmark = {OPT_OUT}`" in " ".join(result.stdout.str().split())
+    project.count("tests/model.py", f"import pytest\npytestmark = {OPT_OUT}\n{LOST}")
+    assert run(*options).ret == 0
+
+
+@pytest.mark.parametrize("options", [(), slow_case(("-n1",))])
+def test_a_test_may_check_a_file_without_naming_its_properties(project, run, options):
+    project.count("model.py", LOST)
+    test = """
+from happysim import Property
+from happysim.testing import verify
+
+def test_all():
+    import model
+    for value in vars(model).values():
+        if isinstance(value, Property):
+            verify(value)
+"""
+    project.write("test_all.py", test)
+    assert run(*options).ret == 0
+
+
+def test_a_property_inside_a_string_is_only_text(project, run):
+    project.write("template.py", f'TEXT = """\nfrom happysim import always\n{LOST}"""')
+    project.write("test_a.py", "def test_a(): pass")
+    assert run().ret == 0
 
 
 @pytest.mark.slow
-def test_a_folder_of_properties_outside_testpaths_is_named(project, run):
+def test_a_folder_of_properties_outside_testpaths_fails_the_session(project, run):
     project.count("properties/p.py", f"p{HOLDS}")
     project.write("tests/test_a.py", "def test_a(): pass")
     project.write("pytest.ini", "[pytest]\ntestpaths = tests\n")
-    run().stdout.fnmatch_lines(["*did not collect the folder `properties`*"])
-    run("-o", "norecursedirs=properties").stdout.no_fnmatch_line("*warning*")
+    result = run()
+    assert result.ret == 1
+    result.stdout.fnmatch_lines(["*did not collect the folder `properties`*"])
+    assert run("-o", "norecursedirs=properties").ret == 0

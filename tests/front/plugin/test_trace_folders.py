@@ -1,4 +1,4 @@
-"""A plain `pytest` replays the traces outside `testpaths`, or says that it does not."""
+"""A plain `pytest` replays the traces outside `testpaths`, or fails."""
 
 from __future__ import annotations
 
@@ -10,7 +10,6 @@ from tests.front.plugin.conftest import Runner
 from tests.support.project import Project
 
 BROKEN = "@always(counting)\ndef test_small(world):\n    return world['a'].n < 2\n"
-WARNING = "happysim: warning: 1 trace in regressions was not replayed*testpaths*"
 
 
 @pytest.fixture(autouse=True)
@@ -38,13 +37,16 @@ def test_the_folder_traces_is_collected_without_its_python_files(
 
 @pytest.mark.slow
 def test_another_folder_is_collected_if_traces_are_saved_there_and_named_otherwise(
-    run: Runner,
+    project: Project, run: Runner
 ) -> None:
     run("--happysim-save=regressions")
     assert traces_in(run.collected("--happysim-save=regressions")) == ["regressions"]
-    run().stdout.fnmatch_lines([WARNING])
+    project.count("tests/test_counter.py", BROKEN.replace("< 2", "< 9"))
+    result = run()
+    assert result.ret == 1
+    result.stdout.fnmatch_lines(["happysim: the session fails: 1 trace in regressions was not*"])
     for options in ["tests"], ["--ignore=regressions"]:
-        run(*options).stdout.no_fnmatch_line("*not replayed*")
+        assert run(*options).ret == 0
 
 
 @pytest.mark.slow

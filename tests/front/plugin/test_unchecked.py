@@ -49,29 +49,21 @@ def test_those_that_tests_get_as_parameters_are_left_to_them(project, run):
     run().assert_outcomes(passed=2)
 
 
-def test_what_cannot_be_checked_is_named(project, run):
+def test_a_property_that_cannot_be_checked_fails(project, run):
     loop = "for most in (1, 9):\n    @always(counting)\n    def p(w): return w['a'].n <= most\n"
     project.count("test_p.py", loop)
+    result = run("-q")
+    assert result.ret == 1
+    result.stdout.fnmatch_lines(["*p[[]counting] was not checked: it reads the loop variable*"])
+
+
+def test_a_file_that_no_code_uses_is_named_within_the_terminal(project, run, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
     project.count("checks/lost.py", "@always(counting)\n" + P.replace("p(", "forgotten("))
     project.count("checks/used.py", "@always(counting)\n" + P.replace("p(", "known("))
     project.write("test_used.py", "def helper():\n    from checks.used import known")
-    result = run("-q")
-    result.assert_outcomes(passed=1, skipped=1)
-    assert [line[:60] for line in result.outlines if ": warning" in line] == [
-        "happysim: warning: test_p.py::p[counting] was not checked: i",
-        "happysim: warning: pytest did not collect checks/lost.py (fo",
-    ]
-    result = run("--happysim-strict", "test_p.py")
-    result.assert_outcomes(passed=1, errors=1)
-    result.stdout.no_fnmatch_line("*did not collect*")
-
-
-def test_the_warning_fits_the_terminal(project, run, monkeypatch):
-    monkeypatch.setenv("COLUMNS", "80")
-    project.count("checks/lost.py", "@always(counting)\n" + P.replace("p(", "forgotten("))
-    lines = run("-q").outlines
-    assert "name it on the command line" in " ".join(line.strip() for line in lines)
-    (first,) = (line for line in lines if line.startswith("happysim: warning"))
+    (first,) = (line for line in run("-q").outlines if line.startswith("happysim: the session"))
+    assert "pytest did not collect checks/lost.py" in first
     assert len(first) <= 80
 
 
