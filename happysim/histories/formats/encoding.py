@@ -14,6 +14,8 @@ from happysim.histories.recording import FileError
 
 BLOCK = 1 << 16  # characters
 _EDN = re.compile(r"[\s\[(]*\{:")
+# No entry is shorter than this.
+_LOST_IN_EDN = "\0" * 16
 _COLOR = re.compile(r"\x1b\[[0-9;]*m")
 _FENCE = re.compile(r"^[ \t]*```.*$", re.MULTILINE)
 
@@ -35,12 +37,22 @@ def without_colors(text: str) -> str:
 def history_text(data: bytes) -> str:
     """Decode a history, without colours and Markdown fences. Raises `FileError`."""
     text = text_of(data)
-    # In EDN these may be part of a string.
-    if not _EDN.match(text):
-        text = without_colors(text.replace("\0", ""))
+    # In EDN, these and a few zero bytes may be part of a string.
+    is_edn = _EDN.match(text) is not None
+    zeros_at = text.find(_LOST_IN_EDN if is_edn else "\0")
+    if zeros_at < 0 and text.endswith("\0"):
+        zeros_at = len(text) - 1
+    if zeros_at >= 0:
+        raise FileError.at(
+            text.count("\n", 0, zeros_at) + 1,
+            "it has zero bytes, which a crash leaves in place of calls; restore the file, or "
+            "remove them if no call is missing",
+        )
+    if not is_edn:
+        text = without_colors(text)
         if "```" in text:
             text = _FENCE.sub("", text)
-    return text.rstrip("\0")
+    return text
 
 
 def blocks_of(text: str, at: int = 0) -> Iterator[str]:
