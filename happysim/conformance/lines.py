@@ -10,6 +10,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 from happysim.conformance.containers import Line, Writer
@@ -27,8 +28,14 @@ _WORD = re.compile(r"Thread-\d+ \(\S+\)|<(lambda|module)>|[\w./+-]+")
 _FRAME = re.compile(r'File ".*", line \d')
 # The end of an object's last value.
 _END = re.compile(r'[\w"\]]\}+$')
-# Control characters that no terminal output has. A crash leaves zero bytes in place of lines.
-_BINARY = re.compile(r"[\x00-\x06\x10-\x1a]")
+# Control characters that no terminal output has. A crash leaves zero bytes in place of lines, or
+# on flash memory the byte 0xff.
+_BINARY = re.compile("[\x00-\x06\x10-\x1a]|\udcff{4}")
+# A whole dict or struct, as Python or Go prints it.
+_PRINTED = re.compile(r"""\{'?\w+'?:[^"]*\}""")
+_FIELD = re.compile(r"([\w.@-]+)'?:")
+# The second line of JSON that has been printed with an indent.
+_INDENTED_KEY = re.compile(r'\s+"[^"]*":')
 # What a byte that is not valid UTF-8 was decoded to.
 _STRAY_BYTE = re.compile("[\udc80-\udcff]")
 # A shape is common if it occurs at least this fraction as often as the most frequent one.
@@ -74,6 +81,11 @@ class Layout:
         self._keys = frozenset[str]().union(*usual)
         # An exception may quote a request, which has some keys of events but seldom these.
         self._shared_keys = self._keys.intersection(*usual) or self._keys
+        self._starts_of_indented = {
+            part.number
+            for part, following in pairwise(parts)
+            if part.text.endswith("{") and _INDENTED_KEY.match(following.text)
+        }
 
     def is_alone(self, part: Part) -> bool:
         """Return whether the object `part` has a prefix and no key of another, as in a banner."""
@@ -85,7 +97,7 @@ class Layout:
 
     def resembles_event(self, part: Part) -> bool:
         """Return whether `part` starts as the usual objects do, or has one of their keys."""
-        if _BRACE.search(part.text) and part.shape == self._shape:
+        if _BRACE.search(part.text) and part.shape == self._shape and not self._is_other(part):
             return True
         if part.is_in_traceback:  # Its source may have any key, but a torn one ends in an event.
             return part.line.endswith("}") and not self._shared_keys.isdisjoint(part.value or ())
@@ -93,6 +105,14 @@ class Layout:
         if lacks_start and (keys or _END.search(part.text)):
             return True
         return not self._keys.isdisjoint(part.value or keys)
+
+    def _is_other(self, part: Part) -> bool:
+        """Return whether the brace in `part` opens other data than an event, such as settings."""
+        if part.number in self._starts_of_indented:  # Its keys are on the next lines.
+            return True
+        brace = _BRACE.search(part.text)
+        printed = brace and _PRINTED.fullmatch(part.text, brace.start())
+        return printed is not None and self._keys.isdisjoint(_FIELD.findall(printed[0]))
 
     def is_start_of_prefix(self, part: Part) -> bool:
         """Return whether `part` is text that the usual prefix may begin with."""

@@ -171,6 +171,9 @@ def test_a_last_line_that_is_cut_anywhere_keeps_a_log_from_passing(prefix, check
         b'{"event": "so\0d", "total": 9}',
         b'{"event": "so\xecd", "total": 9}',
         b"9}",
+        b"\xff" * 40,
+        b"{9}",
+        b"{event: sold, total: 9}",
     ],
 )
 def test_a_line_with_lost_or_changed_bytes_keeps_a_log_from_passing(damaged, tmp_path):
@@ -179,6 +182,24 @@ def test_a_line_with_lost_or_changed_bytes_keeps_a_log_from_passing(damaged, tmp
     verdict = check_log(shop_log, path)
     assert verdict.unknown
     assert verdict.reason.startswith(f"line 3 of {path} is damaged")
+
+
+@pytest.mark.parametrize("prefix", ["", "INFO:shop:"])
+@pytest.mark.parametrize(
+    "settings",
+    [
+        "{'workers': 2, 'host': 'a'}",
+        "{Workers:2 Host:a}",
+        json.dumps({"workers": 2, "hosts": ["a"]}, indent=2),
+    ],
+)
+def test_printed_settings_are_not_a_damaged_event(prefix, settings, check):
+    assert check(f"{prefix}{settings}\n{prefix}{sold(1)}{prefix}{sold(2)}").holds
+
+
+def test_an_indented_event_keeps_a_log_from_passing(check):
+    violation = json.dumps({"event": "sold", "total": 9}, indent=2)
+    assert check("".join(map(sold, range(1, 6))) + violation + "\n").unknown
 
 
 def test_a_banner_in_a_code_page_is_only_unmapped(tmp_path):
