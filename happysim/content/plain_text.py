@@ -17,8 +17,12 @@ _ESCAPE = re.compile(
     r"\\(?:(?P<code>x[0-9a-f]{2}|u[0-9a-f]{4}|U00(?:0[0-9a-f]|10)[0-9a-f]{4})"
     r"|[\\'nrt]|(?P<cut>[xuU][0-9a-f]*|)(?=\.\.\.|…))"
 )
-# Python calls these printable, but they show nothing: a joiner, fillers and a blank.
-_INVISIBLE = frozenset("\u034f\u115f\u1160\u2800\u3164\uffa0")
+# Python calls these printable, but they show nothing: a joiner, fillers, a blank, the inherent
+# vowels of Khmer, and variation selectors.
+_INVISIBLE = re.compile(
+    "[\u034f\u115f\u1160\u2800\u3164\uffa0\u17b4\u17b5"
+    "\u180b-\u180f\ufe00-\ufe0f\U000e0100-\U000e01ef]"
+)
 
 
 def plain(text: str) -> str:
@@ -55,7 +59,7 @@ def _character(escape: re.Match[str]) -> str:
     if escape["code"] is None:
         return escape[0]
     character = chr(int(escape["code"][1:], 16))
-    is_visible = character.isprintable() and character not in _INVISIBLE
+    is_visible = character.isprintable() and not _INVISIBLE.match(character)
     return character if is_visible and not character.isascii() else escape[0]
 
 

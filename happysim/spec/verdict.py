@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from happysim.content.plain_text import count_of
+from happysim.content.plain_text import count_of, unescaped
 from happysim.model.choice import Choice
 from happysim.model.note import Note, NoteKind, as_notes, kind_of
 from happysim.spec.run_rules import RunKind, RunRules, fits, kind_of_given, rules_of_scenario
@@ -234,9 +234,9 @@ class Broken(Verdict):
 
     def __str__(self) -> str:
         if self.schedule is None:
-            return f"Broken ({self.reason})"
+            return f"Broken ({unescaped(self.reason)})"
         how = ", shortest" if self.shortest else ", 1-minimal" if self.minimal else ""
-        reason = f": {self.reason}" if self.reason else ""
+        reason = f": {unescaped(self.reason)}" if self.reason else ""
         cycle = f", with a cycle of {self.cycle}" if self.cycle else ""
         cause = self.schedule[: len(self.schedule) - self.continuation]
         where = f"{_steps(cause)}{cycle}{how}" if cause else "the initial state"

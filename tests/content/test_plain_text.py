@@ -50,3 +50,8 @@ def test_bytes_paths_json_and_invisible_characters_keep_their_escapes(text):
 
 def test_a_literal_may_be_cut_off():
     assert unescaped(r"x = '\xe9\u04...") == "x = 'é..."
+
+
+@pytest.mark.parametrize("value", ["a\ufe0f", "a\U000e0100", "a\u180b", "a\u17b4"])
+def test_a_mark_that_shows_nothing_keeps_its_escape(value):
+    assert unescaped(ascii(value)) == ascii(value)

@@ -5,6 +5,8 @@ import re
 
 import pytest
 
+from happysim import check
+
 MODEL = """
 from happysim import Node, World, action, always, message, on
 
@@ -55,6 +57,22 @@ def test_a_command_shows_letters_and_escapes_what_is_invisible(project, trace, w
 def test_a_check_shows_letters_and_saves_escapes(project, trace):
     assert r"\u04" not in project.run("check", "town.py").out
     assert "Москва" not in trace.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("words", ["check town.py", "replay traces"])
+def test_json_has_letters_in_reasons_and_changed_values(project, trace, words):
+    [result] = json.loads(project.run(*words.split(), "--json").out)["results"]
+    texts = [result["text"], result["verdict"]["reason"]]
+    for step in result["run"]["steps"]:
+        texts += [change["after"] for change in step["changes"]]
+    assert "Москва" in "".join(texts)
+    assert r"\u04" not in "".join(texts)
+
+
+def test_the_text_of_a_verdict_has_letters(project):
+    project.write("town.py", MODEL)
+    with project.imported("town.py") as town:
+        assert "Москва" in str(check(town.nobody_votes))
 
 
 def test_a_diff_shows_letters(project, trace):

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal, TextIO
 
+from happysim.content.plain_text import unescaped
 from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.explanations import explanation_fields
 from happysim.front.reporting.results import ResultStatus
@@ -81,7 +82,7 @@ class Document:
                 "name": name,
                 "file": _path(file),
                 "status": status if isinstance(status, str) else _STATUS_OF_CODE[status.value],
-                "text": text,
+                "text": unescaped(text),
                 "verdict": verdict,
                 "counts": dict(counts or {}),
                 "run": run,
@@ -130,7 +131,7 @@ def verdict_record(
         "kind": kind,
         "exhaustive": exhaustive,
         "bounds": bounds or None,
-        "reason": reason or None,
+        "reason": unescaped(reason) or None,
         "notes": list(dict.fromkeys(notes)),
     }
 

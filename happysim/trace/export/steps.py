@@ -6,7 +6,7 @@ from typing import Any
 
 from happysim.content.json_form import json_form
 from happysim.search.schedule import Run
-from happysim.trace.changes import changes, raised
+from happysim.trace.changes import as_written, changes, raised
 from happysim.trace.render.program_captions import program_caption
 from happysim.trace.render.waiting_handlers import waiting_notes
 
@@ -36,7 +36,12 @@ def step_records(run: Run) -> list[dict[str, Any]]:
                 "chosen": json_form(step.chosen),
                 "time_ns": choice.at,
                 "changes": [
-                    {"node": node, "field": field, "before": was, "after": now}
+                    {
+                        "node": node,
+                        "field": field,
+                        "before": as_written(field, was),
+                        "after": as_written(field, now),
+                    }
                     for node, field, was, now in changed
                 ],
                 "notes": notes if program is None else list(program.notes),
