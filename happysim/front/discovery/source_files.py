@@ -37,6 +37,7 @@ _USED = re.compile(rb"(?<!def )(?<!class )\b\w+")
 # of a file, with any version. Editors put odd spaces between the words.
 _HEADER = re.compile(rb"happysim\W{1,8}trace\W{1,8}\d+(?:[^\w\r\n]*(?:[\r\n#]|$)|.{1,8}property:)")
 _BEGINS = re.compile(rb"(?:#[^\n]*+|\W)*+happysim trace ")
+_SAVED_NAME = re.compile(r"--[0-9a-f]{8}\.trace$")
 _BLOCK_BYTES, _OVERLAP_BYTES, _HEAD_BYTES = 1 << 20, 64, 4096
 
 
@@ -58,7 +59,9 @@ def seems_to_define_properties(path: Path) -> bool:
 
 
 def may_be_trace(path: Path) -> bool:
-    """Return whether `path` has the header of a trace anywhere, in any Unicode encoding."""
+    """Return whether `path` is named as a saved trace, or has its header in a Unicode encoding."""
+    if _SAVED_NAME.search(path.name):  # A crash may have left nothing else of it.
+        return True
     try:
         with path.open("rb") as file:
             # Another tool's trace may have gigabytes.

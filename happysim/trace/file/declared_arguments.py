@@ -12,6 +12,7 @@ import ast
 import inspect
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from pathlib import PurePath
 from types import ModuleType
 from typing import Any
 
@@ -85,9 +86,10 @@ def argument_code(key: str, value: Any) -> str:
     return f"{key}={text if len(text) <= _TEXT_MAX else f'{text[:half]}...{text[-half:]}'}"
 
 
-def texts_in(value: Any) -> set[str | bytes]:
-    """Return the strings and bytes in `value`, at any depth."""
-    if isinstance(value, str | bytes):
+def texts_in(value: Any) -> set[str | bytes | PurePath]:
+    """Return the strings, bytes and paths in `value`, at any depth."""
+    # A number in the place of a path would name an open file.
+    if isinstance(value, str | bytes | PurePath):
         return {value}
     if isinstance(value, Mapping):
         return texts_in([*value.items()])

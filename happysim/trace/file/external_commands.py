@@ -62,5 +62,5 @@ def _call(
     function: Callable[..., Any], arguments: Mapping[str, Any], permit: Callable[[_Command], None]
 ) -> None:
     # The replay calls the scenario again, and reports its errors.
-    with one_scenario(permit), suppress(Exception):
+    with one_scenario(permit), suppress(Exception, SystemExit):
         function(**arguments)

@@ -16,8 +16,8 @@ from happysim.trace.file.storage import read
 SCENARIO = """
 from pathlib import Path
 
-def logged(log="own.log", size=1, **rest):
-    if log not in ("own.log", "listed.log") and type(log) is not tuple or rest:
+def logged(log="own.log", size=1, copy=Path("copy.log"), **rest):
+    if log not in ("own.log", "listed.log") and type(log) is not tuple or rest or copy == 1:
         Path("was called").touch()
     return counting()
 
@@ -52,6 +52,7 @@ def trace_with(project):
         {"log": {"to": [1, ("\x1b.txt",)]}},
         {"log": ("b", "a", 1)},
         {"log": 1},
+        {"copy": 1},
         {"size": "own.log"},
         {"other": 1},
     ],
