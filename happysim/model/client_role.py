@@ -32,6 +32,12 @@ def role_of(kind: Any) -> Role:
     return Role.RECORDING if _uses_invoke(kind) else Role.UNDECIDED
 
 
+def declaration(kind: type, is_client: bool) -> str:
+    """Return the first line of the class `kind`, with the keyword that says if it `is_client`."""
+    bases = ", ".join(base.__name__ for base in kind.__bases__)
+    return f"`class {kind.__name__}({bases}, client={is_client}):`"
+
+
 @dataclass(frozen=True, repr=False)
 class CallAll:
     """The operation of a declared client's `call_all` of a `request`, outside any bracket.

@@ -13,6 +13,7 @@ from happysim.model.draws import Draw, take_answer
 from happysim.model.message import freeze_message
 from happysim.model.readings import Readings
 from happysim.model.script import Operation
+from happysim.model.send_log import UNASKED, Place, Sent
 from happysim.model.site import Site
 
 
@@ -33,6 +34,8 @@ class HostHooks:
     _draws_left: list[Draw] | None
     # True if the node runs on real sockets.
     _is_real = False
+    # Whether it fills the `SendLog` of its site.
+    _logs_sends = True
 
     def _use(self, what: str) -> str:
         raise NotImplementedError
@@ -59,6 +62,8 @@ class HostHooks:
         """Send `message` to `to` as the call `operation`, or one-way if None."""
         self._site.check_receiver(to, message, self._where)
         self._sends.append((to, freeze(message), operation))
+        if operation is not None:
+            self._site.send_log.sent.add(Sent(UNASKED, to, type(message), Place.OPERATION))
 
     def _record_for(self, what: str, client: str, value: Any) -> None:
         """Add an event of `client` to the history, with its operation or result.

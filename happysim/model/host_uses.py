@@ -12,7 +12,6 @@ from happysim.model.waiting.methods import functions_of
 from happysim.sandbox.cpython import instructions, names_in, nested_code
 
 _JUMPS = frozenset(dis.hasjrel + dis.hasjabs)
-_CALLS = ("CALL", "CALL_KW")
 _LOADS = ("LOAD_ATTR", "LOAD_METHOD")
 # After these, the next instruction does not run.
 _ENDS = (
@@ -50,64 +49,12 @@ def uses_host(function: FunctionType, method: str) -> bool:
     return any(step.argval == method for code in codes for step in _on_host(code, hosts))
 
 
-def lines_outside_brackets(function: FunctionType) -> list[set[str]]:
-    """Return the names on each line of `function` that can run before or after its brackets.
-
-    A method of the host is listed as `host.send`, for example, and a keyword as `timeout=`. Its
-    arguments count for the line on which its call begins.
-    """
-    code = function.__code__
-    uses = {step.offset: step for step in _on_host(code, _hosts_of(function))}
-    steps = {step.offset: step for step in instructions(code)}
-    invoking = {at for at, step in uses.items() if step.argval == "invoke"}
-    inside = _reached(code, invoking, _ends_of_completes(code, uses.values()))
-    first_lines = _first_lines(code, uses.values())
-    lines: dict[int | None, set[str]] = {}
-    for offset, step in steps.items():
-        line = first_lines.get(_line_of(step), _line_of(step))
-        if isinstance(step.argval, str):
-            name = f"host.{step.argval}" if offset in uses else step.argval
-            lines.setdefault(line, set()).add(name)
-        elif step.opcode in dis.hasconst and type(names := code.co_consts[step.arg or 0]) is tuple:
-            keywords = (f"{name}=" for name in names if type(name) is str)
-            lines.setdefault(line, set()).update(keywords)
-    bracketed = {_line_of(steps[offset]) for offset in inside}
-    return [names for line, names in lines.items() if line not in bracketed]
-
-
-def _first_lines(code: CodeType, uses: Iterable[dis.Instruction]) -> dict[int | None, int]:
-    """Map each line of a call of one of the `uses` to the first line of the outermost such call."""
-    starts = set(map(_start_of, uses))
-    first_lines: dict[int | None, int] = {}
-    for step in instructions(code):
-        if step.opname in _CALLS and _start_of(step) in starts and step.positions is not None:
-            first = step.positions.lineno or 0
-            last = step.positions.end_lineno or 0
-            first_lines |= dict.fromkeys(range(first, last + 1), first)
-    return first_lines
-
-
 def may_invoke_twice(function: FunctionType) -> bool:
     """Return whether one run of `function` can get from a `host.complete` to a `host.invoke`."""
     code = function.__code__
     uses = list(_on_host(code, _hosts_of(function)))
     later = _reached(code, {step.offset for step in uses if step.argval == "complete"}, set())
     return any(step.argval == "invoke" and step.offset in later for step in uses)
-
-
-def _ends_of_completes(code: CodeType, uses: Iterable[dis.Instruction]) -> set[int]:
-    """Return the offset of the call of each `host.complete` in `uses`, after its arguments."""
-    calls = [step for step in instructions(code) if step.opname in _CALLS]
-    ends: set[int] = set()
-    for use in uses:
-        if use.argval == "complete":
-            own = (call.offset for call in calls if _start_of(call) == _start_of(use))
-            ends.update(own)
-    return ends
-
-
-def _start_of(step: dis.Instruction) -> tuple[int | None, int | None]:
-    return _line_of(step), None if step.positions is None else step.positions.col_offset
 
 
 def _reached(code: CodeType, starts: Iterable[int], stops: set[int]) -> set[int]:

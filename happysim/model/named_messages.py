@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from dataclasses import is_dataclass
 from types import FunctionType, ModuleType
 from typing import Any
 
-from happysim.model.waiting.methods import RemoteMember, functions_of
+from happysim.model.waiting.methods import RemoteMember, functions_of, methods_named
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import closure_of, names_in, nested_code
 
@@ -44,11 +44,6 @@ def named_messages(roots: Iterable[Any], kind: type | None = None) -> set[type]:
     return found
 
 
-def named_on_line(function: FunctionType, names: set[str], kind: type | None) -> list[Any]:
-    """Return the values of some `names` in `function`, a method of `kind` or one of its helpers."""
-    return _named_by(function, names, _members_of(kind))
-
-
 def _members_of(kind: type | None) -> list[tuple[str, Any]]:
     if kind is None:
         return []
@@ -83,11 +78,6 @@ def _named_by(function: FunctionType, names: set[str], members: list[tuple[str, 
             values += [member.request for member in named if isinstance(member, RemoteMember)]
             values += [member for member in named if isinstance(member, _WRAPPERS)]
     return values + [member for name, member in members if name in names]
-
-
-def methods_named(kind: type, names: Collection[str] | None = None) -> list[FunctionType]:
-    """Return the functions of the methods of `kind` that have these `names`, by default of all."""
-    return [function for name, function in functions_of(kind) if names is None or name in names]
 
 
 @cache_by_node_class

@@ -20,7 +20,10 @@ DOUBTS = (
     # A failure is suspected.
     #
     # The history may be incomplete.
-    #
+    "unrecorded:REQUEST",
+    "no-effect:EXCEPTION",
+    "repairs:ACTION",
+    "only-quiescent",
     # A node differs from Python.
     #
     # A program differs from the real system.

@@ -19,6 +19,7 @@ class RealHost(Host):
 
     __slots__ = ()
     _is_real = True
+    _logs_sends = False
 
     def _reading(self, clock: str) -> int:
         self._use(clock)

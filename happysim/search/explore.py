@@ -20,7 +20,11 @@ from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import validated_bounds, with_history_variables, with_lost_bounds
 from happysim.search.stages.checkpoints import saving_checkpoints, with_checkpoint
 from happysim.search.stages.exceptions import ExceptionStage
-from happysim.search.stages.follow_ups import sampled_beyond_bound, sampled_for_retries
+from happysim.search.stages.follow_ups import (
+    checked_for_history,
+    sampled_beyond_bound,
+    sampled_for_retries,
+)
 from happysim.search.stages.notes import annotated_report, with_notes_on_options
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.users_may_stop import with_endless_actions
@@ -149,6 +153,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
 def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
     """Return the report of `search` with its notes, and with the results of any runs after it."""
     report = annotated_report(search)
+    report = checked_for_history(report, search, may_probe=beyond_bound)
     if report.stopped == "memory":  # Single runs need little memory, so they can use the time left.
         report = continued_with_runs(report, search, explore)
     if beyond_bound:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import chain, count
@@ -62,6 +62,8 @@ from happysim.spec.evidence import (
 )
 from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.exception_rule import is_ignored_exception
+from happysim.spec.history_readers import HistoryReader, history_readers
+from happysim.spec.missed_calls import logging_simulation, missed_calls
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.run_log import (
@@ -79,6 +81,7 @@ from happysim.spec.seen_states import note_states
 from happysim.spec.server_texts import ServerReader
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.suite import SERVER_VALUES, advice, is_of_suite
+from happysim.spec.unchecked_calls import may_raise_key_errors, unclear_key_errors
 from happysim.spec.verdict import (
     Broken,
     Holds,
@@ -91,6 +94,7 @@ from happysim.spec.verdict import (
 from happysim.spec.witness import in_runs, is_companion
 from happysim.worlds.confirmation import confirm_simulated_externals
 from happysim.worlds.program_forms import in_form
+from happysim.worlds.tables.tables import Tables
 
 # The kinds of property that get a warning if they were never evaluated.
 _WARN_IF_UNEVALUATED = (Sort.MONITOR, Sort.ALWAYS, Sort.QUIESCENT)
@@ -233,6 +237,7 @@ class RunSeries:
         self._copies: list[tuple[Any, Scenario]] = []
         # The last run of programs that was repeated for a counterexample, and what defines it.
         self._repeated: tuple[Hashable, _Repeated] | None = None
+        self._readers: list[HistoryReader] | None = None
         self.began = time.perf_counter()
 
     @property
@@ -258,7 +263,8 @@ class RunSeries:
             UNCAUGHT.take()  # Those of a probe, of overtime or of a repeated run.
             costs.subtract(programs.simulated_costs)
         lies_before = lies_in(world.tables)
-        with ExitStack() as stack:
+        tables = in_form(world).tables
+        with self._logging_sends(tables), ExitStack() as stack:
             if covered is not None:
                 ownership = ownership_of(scenario, world.tables, self.properties)
                 stack.enter_context(covered.tracing(world.tables, ownership))
@@ -266,6 +272,7 @@ class RunSeries:
             simulation, broken = run_once(
                 world, checked, knobs, trace=covered is not None, is_limited=True, observer=observer
             )
+            doubts = self._doubts_on_history(simulation, tables)
         if programs and self._log.ends_at_violation:
             broken = _with_simultaneous(broken, simulation)
         seen: Seen | None = None
@@ -291,7 +298,7 @@ class RunSeries:
             tuple(sorted(self.properties.index(each) for each in simulation.reached)),
             tuple(simulation.judged.get(each, 0) for each in self.properties),
             world.tables.allows,
-            tuple(assumed_in(in_form(world).tables, RunKind.SIMULATED)),
+            (*assumed_in(tables, RunKind.SIMULATED), *doubts),
             covered=covered,
             aliasing=() if number else tuple(p.name for p in simulation.monitors_aliasing_state()),
             actions=tuple(actions_taken(simulation.nodes).items()),
@@ -498,6 +505,21 @@ class RunSeries:
             allows=tuple(sorted(self.allows)),
             held_fixed=tuple(sorted(self.approximations)),
         )
+
+    def _logging_sends(self, tables: Tables) -> AbstractContextManager[None]:
+        """Return the context for a run of `tables`. It logs the sends if a property needs them."""
+        if self._readers is None:
+            self._readers = history_readers(self.properties, tables)
+        return logging_simulation(tables) if self._readers else nullcontext()
+
+    def _doubts_on_history(self, simulation: Simulation, tables: Tables) -> list[Note]:
+        """Return the doubts on the history of `simulation`, whose sends `tables` have logged."""
+        if not self._readers:
+            return []
+        doubts = missed_calls(self._readers, tables)
+        if may_raise_key_errors(self._readers, tables):
+            doubts += unclear_key_errors(self._readers, simulation.world.history.calls)
+        return doubts
 
     def take(self, result: RunResult) -> None:
         """Add the `result` of the next run to the totals."""

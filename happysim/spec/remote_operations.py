@@ -144,7 +144,7 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     if isinstance(result, NoResult):
         return Call(call.client, operation, call.after, call.done, result)
     if isinstance(result, Rejected):
-        if not _means_no_value(result, operation):
+        if not means_no_value(result, operation):
             return None
         result = getattr(model, "default", None)
     elif isinstance(operation, _WITHOUT_RESULT):
@@ -163,7 +163,7 @@ def _as_call(call: Call, model: SequentialObject) -> Call | None:
     return Call(call.client, operation, call.after, call.done, result)
 
 
-def _means_no_value(refusal: Rejected, operation: Any) -> bool:
+def means_no_value(refusal: Rejected, operation: Any) -> bool:
     """Return whether `refusal` is how Python says that `operation` has found nothing.
 
     A subclass of `KeyError` does not count, because it may say that the key is on another shard.
@@ -193,8 +193,7 @@ def unchecked_errors(declared: Iterable[type], operation: type) -> list[str]:
     names: list[str] = []
     for kind in declared:
         is_empty_queue = operation is Dequeue and kind.__name__ in _OF_EMPTY_QUEUES
-        if operation is Get and kind is KeyError:
-            names.append("KeyError without its key or a subclass")  # See `_means_no_value`.
-        elif not (is_empty_queue or issubclass(kind, INDETERMINATE)):
+        is_missing_key = operation is Get and kind is KeyError  # See `means_no_value`.
+        if not (is_empty_queue or is_missing_key or issubclass(kind, INDETERMINATE)):
             names.append(kind.__name__)
     return names

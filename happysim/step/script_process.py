@@ -31,6 +31,7 @@ from happysim.model.script import (
     ending_of,
     sends_with_choices,
 )
+from happysim.model.send_log import UNASKED, Place, Sent
 from happysim.model.site import Site
 from happysim.model.tcp.notices import is_notice
 from happysim.sandbox.determinism import run_shifted
@@ -216,7 +217,13 @@ class ScriptProcess:
             where, operation = f"script {self.name}, call {number}", Operation(self.name, number)
         sent = freeze_message(asked.message, where)
         self.site.check_receiver(asked.to, asked.message, where)
+        if operation is not None:
+            self.log_call(asked.to, asked.message)
         return asked.to, sent, operation
+
+    def log_call(self, to: str, request: object) -> None:
+        """Add the script's call of `request` to its `SendLog`."""
+        self.site.send_log.sent.add(Sent(UNASKED, to, type(request), Place.OPERATION))
 
     def crashes(self, state: ScriptState) -> Iterable[Event]:
         return []

@@ -338,7 +338,7 @@ def test_there_is_no_warning_if_it_could_have_failed(strategy):
 @pytest.mark.slow
 def test_a_search_that_cannot_check_it_says_that_instead(tmp_path):
     verdict = check(agree(), by=bfs(checkpoint=tmp_path / "saved"), max_worlds=50)
-    assert [note.kind for note in verdict.notes if note.fails_strict] == [NoteKind.UNEXPLORED]
+    assert [doubt.waiver for doubt in verdict.doubts] == ["only-quiescent"]
 
 
 @pytest.mark.slow

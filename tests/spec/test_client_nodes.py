@@ -10,13 +10,11 @@ from happysim import (
     Faults,
     HappysimError,
     Node,
-    Script,
     Timing,
     World,
     action,
     always,
     bfs,
-    call,
     check,
     consistent,
     eventual_synchrony,
@@ -140,7 +138,7 @@ def test_a_method_that_fits_no_operation_is_an_error(request_, text):
         verdict_on_map(("leader", request_))
 
 
-def verdict_on_losing_store(error):
+def verdict_on_losing_store(error, allows=()):
     class Forgetful(Node):
         @remote
         def put(self, host, key, value):
@@ -156,7 +154,10 @@ def verdict_on_losing_store(error):
             with suppress(type(error)):
                 await host.call("a", Forgetful.get("k"))
 
-    return lambda model: check(linearizable(lambda: World.of(Forgetful("a"), User("c")), model))
+    def losing():
+        return World.of(Forgetful("a"), User("c"), allows=allows)
+
+    return lambda model: check(linearizable(losing, model))
 
 
 class WrongShard(KeyError):
@@ -178,13 +179,11 @@ def test_an_exception_that_means_no_value_is_a_result(error, model):
 @pytest.mark.parametrize(
     "error", [KeyError("unknown session"), FileNotFoundError("k"), WrongShard("k")]
 )
-def test_a_pass_says_that_any_other_exception_of_a_read_is_not_checked(error):
-    verdict = verdict_on_losing_store(error)(KeyValue())
-    assert verdict.holds
-    (note,) = verdict.notes
-    assert f"`get` that raises {type(error).__name__}" in note
-    assert ("without its key" in note.brief) == (type(error) is KeyError)
-    assert not note.fails_strict
+def test_any_other_exception_of_a_read_is_a_doubt(error):
+    (doubt,) = verdict_on_losing_store(error)(KeyValue()).doubts
+    assert f"`get` that raises {type(error).__name__}" in doubt
+    assert f'allows=["no-effect:{type(error).__name__}"]' in doubt.answer
+    assert verdict_on_losing_store(error, [doubt.waiver])(KeyValue()).holds
 
 
 def test_a_queue_takes_the_methods_of_its_operations():
@@ -268,255 +267,12 @@ def test_fencing_rejects_a_grant_that_it_cannot_see_in_a_call_all():
         verdict(second=Locks, request=Locks.acquire())
 
 
-# -- missed clients --------------------------------------------------------------------------------
+# -- calls that begin at once ----------------------------------------------------------------------
 
 
 class Silent(Node):
     async def on_start(self, host):
         await host.call("backup", Replica.read())
-
-
-def writer():
-    yield call("primary", Replica.write(1))
-    yield call("primary", Replica.read())
-
-
-def with_reader(kind, **options):
-    return World.of(
-        Replica("primary"), Replica("backup"), Script("w", writer), kind("r"), **options
-    )
-
-
-def test_a_node_that_may_be_a_client_gets_a_warning_with_two_answers():
-    class Yes(Silent, client=True):
-        pass
-
-    class No(Silent, client=False):
-        pass
-
-    (warning,) = check(linearizable(with_reader, Register(), kind=Silent)).notes
-    assert warning.fails_strict
-    assert "`class Silent(Node, client=True):`" in warning
-    assert check(linearizable(with_reader, Register(), kind=Yes)).broken
-    assert not check(linearizable(with_reader, Register(), kind=No)).notes
-
-
-def test_the_keyword_does_not_silence_the_warning_of_a_node_that_only_sends():
-    class Sender(Node, client=True):
-        def on_start(self, host):
-            host.send("backup", Replica.write(2))
-
-    (warning,) = check(linearizable(with_reader, Register(), kind=Sender)).notes
-    assert "record each with host.invoke and host.complete" in warning
-
-
-def test_fencing_warns_of_a_node_that_takes_the_lock_unseen():
-    class Thief(Node):
-        async def on_start(self, host):
-            await host.call("b", Locks.acquire())
-
-    def locks():
-        twice = Caller("c", calls=(("a", Locks.acquire()),) * 2)
-        return World.of(Locks("a"), Locks("b"), twice, Thief("thief"))
-
-    (warning,) = check(fencing_monotonic(locks, token=lambda token: token)).notes
-    assert "the calls of thief are not in the history" in warning
-
-
-def test_the_users_own_property_of_the_history_warns_too():
-    class Scribbler(Node):
-        REQUESTS = (Replica.write(2),)
-
-        async def on_start(self, host):
-            await host.call("backup", self.REQUESTS[0])
-
-    @always(with_reader, kind=Scribbler)
-    def one_write(world):
-        return len(world.history.calls) <= 1
-
-    (warning,) = check(one_write).notes
-    assert "the calls of r are not in the history" in warning
-
-
-class Workload:
-    @staticmethod
-    def next_request():
-        return Replica.read()
-
-
-@message
-class Go:
-    pass
-
-
-class FromWorkload(Node):
-    async def on_start(self, host):
-        await host.call("backup", Workload.next_request())
-
-
-class FromProperty(Node):
-    async def on_start(self, host):
-        await host.call("backup", self.request)
-
-    @property
-    def request(self):
-        return Replica.read()
-
-
-class ByName(Node):
-    async def on_start(self, host):
-        for method in ["read"]:
-            await host.call("backup", getattr(Replica, method)())
-
-
-class OnMessage(Node):
-    def on_start(self, host):
-        host.send(self.name, Go())
-
-    @on(Go)
-    async def go(self, host, sender, go):
-        await host.call("backup", Replica.read())
-
-
-class ForgetsBracket(Node):
-    async def on_start(self, host):
-        host.invoke(Read())
-        host.complete(await host.call("primary", Replica.read()))
-        await self.read_again(host)
-
-    async def read_again(self, host):
-        await host.call("backup", Replica.read())
-
-
-class BracketsOnOneLine(Node):
-    async def on_start(self, host):
-        host.invoke(Read()); host.complete(await host.call("primary", Replica.read()))  # noqa: E702 # fmt: skip
-        await host.call("backup", Replica.read())
-
-
-class CallsOnSeveralLines(Node):
-    async def on_start(self, host):
-        host.invoke(Read())
-        host.complete(await host.call("primary", Replica.read()))
-        await host.call(
-            "backup",
-            Replica.read(),
-        )
-
-
-class ReadsFromLocal(Node):
-    async def on_start(self, host):
-        host.invoke(Read())
-        host.complete(await host.call("primary", Replica.read()))
-        request = Replica.read()
-        await host.call("backup", request)
-
-
-class AlsoSends(Node, client=True):
-    async def on_start(self, host):
-        await host.call("primary", Replica.read())
-        host.send("backup", Replica.read())
-
-
-@pytest.mark.parametrize(
-    "kind",
-    [
-        FromWorkload,
-        FromProperty,
-        ByName,
-        OnMessage,
-        ForgetsBracket,
-        BracketsOnOneLine,
-        CallsOnSeveralLines,
-        ReadsFromLocal,
-        AlsoSends,
-    ],
-)
-def test_a_read_outside_the_history_gets_a_warning(kind):
-    notes = check(linearizable(with_reader, Register(), kind=kind)).notes
-    (warning,) = [note for note in notes if note.fails_strict]
-    assert "calls of r are not in the history" in warning
-
-
-def test_a_method_that_is_overridden_gets_no_warning():
-    class Fixed(BracketsOnOneLine):
-        async def on_start(self, host):
-            host.invoke(Read())
-            host.complete(await host.call("primary", Replica.read()))
-
-    class Quiet(ForgetsBracket):
-        async def read_again(self, host):
-            await host.sleep(1)
-
-    class Extended(BracketsOnOneLine):
-        async def on_start(self, host):
-            await super().on_start(host)
-
-    for kind, is_warned in ((Fixed, False), (Quiet, False), (Extended, True)):
-        notes = check(linearizable(with_reader, Register(), kind=kind)).notes
-        assert any(note.fails_strict for note in notes) == is_warned
-
-
-def test_a_pass_assumes_brackets_that_the_code_does_not_show():
-    class Hiding(Node):
-        async def on_start(self, host):
-            host.invoke(Read())
-            self.finish(host, await host.call("primary", Replica.read()))
-            await host.call("backup", Replica.read())
-
-        def finish(self, host, value):
-            host.complete(value)
-
-    notes = check(linearizable(with_reader, Register(), kind=Hiding)).notes
-    (note,) = [note for note in notes if "r reads only between" in note]
-    assert not note.fails_strict
-
-
-def test_a_pass_assumes_that_the_own_reads_of_a_server_are_part_of_the_service():
-    class Reading(Replica):
-        async def on_start(self, host):
-            await host.call("backup", Replica.read())
-
-    class Recovering(Reading, client=False):
-        pass
-
-    class Forwarding(Node):
-        @remote
-        async def read(self, host):
-            return await host.call("primary", Replica.read())
-
-    (note,) = check(linearizable(with_reader, Register(), kind=Reading)).notes
-    assert "the reads that r begins" in note
-    assert "`class Reading(Replica, client=True):`" in note
-    assert not note.fails_strict
-    for kind in (Recovering, Forwarding):
-        assert not check(linearizable(with_reader, Register(), kind=kind)).notes
-
-
-def test_a_read_of_a_node_after_its_upgrade_gets_a_warning():
-    class Idle(Node):
-        pass
-
-    faults = Faults(crashes=1, crashable=("r",), upgrades=(("r", Silent),))
-    notes = check(linearizable(with_reader, Register(), kind=Idle, faults=faults)).notes
-    assert any("`class Silent(Node, client=True):`" in note for note in notes)
-
-
-def test_the_reads_of_a_bracket_and_a_write_back_after_it_get_no_warning():
-    class Repairing(Node):
-        async def on_start(self, host):
-            request = Replica.read()
-            host.invoke(Read())
-            await host.call("backup", request)
-            value = await self.ask(host)
-            host.complete(value)
-            await host.call("backup", Replica.write(value))
-
-        async def ask(self, host):
-            return await host.call("primary", Replica.read())
-
-    notes = check(linearizable(with_reader, Register(), kind=Repairing)).notes
-    assert not any(note.fails_strict for note in notes)
 
 
 class TwoInOneAction(Node):
@@ -546,19 +302,6 @@ def test_under_a_timing_a_pass_names_a_client_whose_operations_have_fixed_times(
         return World.of(Replica("backup"), kind("r"), timing=Timing(latency=(0, 1)))
 
     assert any("r begin at once" in note for note in check(linearizable(timed, Register())).notes)
-
-
-def test_a_proxy_is_not_taken_for_a_client():
-    @message
-    class Order:
-        value: int
-
-    class Proxy(Node):
-        @on(Order)
-        async def forward(self, host, sender, order):
-            await host.call("backup", Replica.write(order.value))
-
-    assert not check(linearizable(with_reader, Register(), kind=Proxy)).notes
 
 
 def test_under_a_timing_a_pass_names_a_node_that_calls_at_once():
@@ -721,11 +464,18 @@ def test_a_timeout_is_no_answer():
 
     assert check(every_call_is_answered(pollers, kinds=(Declared,))).broken
     assert check(every_call_is_answered(pollers, may_give_up=True, kinds=(Declared,))).holds
-    (warning,) = check(every_call_is_answered(pollers, kinds=(Once, Impatient))).notes
-    assert "may have missed a client" in warning
 
 
-def test_a_timeout_outside_the_brackets_gets_a_warning():
+def test_a_timeout_of_a_node_that_may_be_a_client_is_a_doubt():
+    class Watcher(Impatient, client=False):
+        pass
+
+    (doubt,) = check(every_call_is_answered(pollers, kinds=(Once, Impatient))).doubts
+    assert "`class Impatient(Node, client=False):`" in doubt.answer
+    assert check(every_call_is_answered(pollers, kinds=(Once, Watcher))).holds
+
+
+def test_a_timeout_outside_the_brackets_is_a_doubt():
     class Outside(Node):
         async def on_start(self, host):
             host.invoke(Poll())
@@ -741,14 +491,10 @@ def test_a_timeout_outside_the_brackets_gets_a_warning():
                 await host.call("s", Poll(), timeout=1)
             host.complete(None)
 
-    def warnings(kind):
-        verdict = check(every_call_is_answered(pollers, kinds=(kind,)))
-        assert verdict.holds
-        return [note for note in verdict.notes if note.fails_strict]
-
-    (warning,) = warnings(Outside)
-    assert "may have missed a timeout: some calls of c0 are not in the history" in warning
-    assert not warnings(Inside)
+    (doubt,) = check(every_call_is_answered(pollers, kinds=(Outside,))).doubts
+    assert 'allows=["unrecorded:Poll"]' in doubt.answer
+    assert check(every_call_is_answered(pollers, kinds=(Outside,), allows=[doubt.waiver])).holds
+    assert check(every_call_is_answered(pollers, kinds=(Inside,))).holds
 
 
 def test_a_crash_gives_up_all_calls_of_a_client():

@@ -113,7 +113,7 @@ def test_a_lost_connection_raises_in_a_call():
 
 
 def test_a_node_is_a_client_only_if_it_says_so():
-    """Replicas call each other too. So a pass warns of a node that may be a client."""
+    """Replicas call each other too. So a node that may be a client is a doubt."""
 
     class Reader(Node):
         async def on_start(self, host):
@@ -123,8 +123,8 @@ def test_a_node_is_a_client_only_if_it_says_so():
         replicas = map(store.CallingReplica, ["primary", "backup"])
         return World.of(*replicas, store.Client("client"), Reader("reader"))
 
-    (warning,) = warnings_of(check(linearizable(with_reader, Register(0))))
-    assert "client=True" in warning
+    (doubt,) = check(linearizable(with_reader, Register(0))).doubts
+    assert "client=True" in doubt.answer
 
 
 def test_a_failure_is_a_value_in_a_script_and_an_exception_in_a_node():

@@ -23,15 +23,6 @@ def completes_in_place(kind: type) -> bool:
     return bool(completing) and not any(may_complete(function, None) for function in completing)
 
 
-@cache_by_node_class
-def brackets_in_place(kind: type) -> bool:
-    """Return whether each bracket of `kind`, if it has any, begins and ends in one function."""
-    invoking = [function for function in functions_behind(kind) if uses_host(function, "invoke")]
-    if not invoking:
-        return True
-    return completes_in_place(kind) and all(uses_host(it, "complete") for it in invoking)
-
-
 @lru_cache(maxsize=1024)
 def leads_to_complete(method: FunctionType, kind: type) -> bool:
     """Return whether `method` of the node class `kind`, or a helper, may use `host.complete`."""

@@ -56,6 +56,8 @@ class Caller(Recorder):
         number = self._take_number(requests)
         first, request = requests[0]
         self._send_requests(requests, number)
+        if host._logs_sends:
+            self._log_calls(requests, timeout is not None)
         lane = self._record_call(request, quorum is not None) if node.happysim_client else 0
         if timeout is not None:
             self._set_timer(CALL_TIMEOUT, number, timeout)

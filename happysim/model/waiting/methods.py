@@ -7,7 +7,7 @@ event loop, say. It does not make the class wait.
 from __future__ import annotations
 
 import inspect
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dis import Instruction
 from itertools import pairwise
 from types import CodeType, FunctionType
@@ -201,3 +201,8 @@ def _may_load_node(step: Instruction, function: FunctionType, nodes: tuple[str, 
     if step.opname == "LOAD_DEREF" or "LOAD_FAST" in step.opname:
         return (step.argval[-1] if type(step.argval) is tuple else step.argval) in nodes
     return False
+
+
+def methods_named(kind: type, names: Collection[str] | None = None) -> list[FunctionType]:
+    """Return the functions of the methods of `kind` that have these `names`, by default of all."""
+    return [function for name, function in functions_of(kind) if names is None or name in names]

@@ -23,7 +23,7 @@ from happysim.model.answers import AnswerOutcome, outcome_of, response_for
 from happysim.model.client_role import CallAll, has_lanes, lane_name
 from happysim.model.host_uses import may_complete
 from happysim.model.node import own_fields
-from happysim.model.note import assumption
+from happysim.model.send_log import UNASKED, Place, Sent, cause_in
 from happysim.model.timer import BEGIN
 from happysim.model.waiting.brackets import completes_in_place, leads_to_complete
 from happysim.model.waiting.gathering import Gatherer
@@ -148,27 +148,10 @@ class Recorder(Gatherer):
     def _record_call(self, request: Any, is_of_all: bool) -> int:
         """Record the call of `request` if it is an operation. Return its lane, or 0."""
         if not self._is_operation():
-            self._note_hidden_call()
             return 0
         lane = self._free_lane()
         self._record("invoke", lane, CallAll(type(request).__name__) if is_of_all else request)
         return lane
-
-    def _note_hidden_call(self) -> None:
-        """Note a call that counts as part of a bracket, although its owner has left that."""
-        if self._lane > 0 or any(task and task.lane == -self._lane > 0 for task in self._tasks):
-            return
-        kind = self._node.__class__
-        routine = self._frames[0].routine
-        if leads_to_complete(self._routines.functions[routine], kind):
-            return
-        method = f"{kind.__name__}.{self._routines.names[routine]}"
-        brief = f"the calls of {method} are not in the history"
-        text = (
-            f"{brief}, because they count as part of an earlier "
-            "host.invoke; if they do not belong to it, give each a host.invoke of its own"
-        )
-        self._host._site.assumed.add(assumption(text, brief))
 
     def _record_answer(self, wait: Calling, result: Any, error: BaseException | None) -> None:
         """Record that the call of `wait` has ended with the `result` or the `error`."""
@@ -187,6 +170,44 @@ class Recorder(Gatherer):
         elif type(wait) is Calling and wait.lane:
             self._record("abandon", wait.lane)
         super()._cancel(index)
+
+    # -- the log of sends ------------------------------------------------------------------------
+
+    def cause(self) -> str:
+        """Return the `Sent.cause` of what the running code sends."""
+        if self._host._sender is not None:
+            return str(self._host._sender)
+        if self.origin is None:
+            return UNASKED
+        root = self._running
+        for index in self._callers_of(root):
+            root = self._tasks[index]
+        return cause_in(self._routines.names[root.frames[0].routine])
+
+    def place(self) -> Place:
+        """Return whether the running code is in a bracket that its owner has not left."""
+        if not self.has_brackets:
+            return Place.NONE
+        if self._lane > 0 or any(task and task.lane == -self._lane > 0 for task in self._tasks):
+            return Place.BRACKET
+        if not self._node.own_lane:
+            return Place.NONE
+        # Any handler may belong to a bracket of the node, unless its calls cannot complete it.
+        if self.origin is None or not self._node.happysim_client:
+            return Place.BRACKET
+        routine = self._routines.functions[self._frames[0].routine]
+        return Place.BRACKET if leads_to_complete(routine, self._node.__class__) else Place.NONE
+
+    def _log_calls(self, requests: list[tuple[str, Any]], has_timeout: bool) -> None:
+        cause = self.cause()
+        place = Place.OPERATION if self._is_operation() else self.place()
+        log = self._host._site.send_log
+        for to, request in requests:
+            log.sent.add(Sent(cause, to, type(request), place, True, has_timeout))
+
+    def _log_start(self, routine: int) -> None:
+        started = cause_in(self._routines.names[routine])
+        self._host._site.send_log.started.add((self.cause(), started))
 
     # -- the pause before an operation -----------------------------------------------------------
 

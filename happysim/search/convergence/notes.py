@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from happysim.model.note import Note, assumption, unexplored
+from happysim.model.note import Note, assumption, doubt, unexplored
 from happysim.spec.property import Property
 from happysim.spec.report import Report
+from happysim.spec.verdict import Holds, without_doubts
 from happysim.worlds.tables.tables import Tables
 
 _ONLY_QUIESCENT = "only quiescent states"
@@ -22,11 +23,17 @@ def limits_of_convergence(
         name = prop.name
         if tables.has_programs or tables.externals:
             text = f"{name} compares programs and external nodes only in quiescent states"
-            yield assumption(text, _ONLY_QUIESCENT, name)
+            verdict = without_doubts(report[prop])
+            if isinstance(verdict, Holds) and verdict.endless:
+                yield _stays_busy(text, name, "state the goal with leads_to")
+            else:
+                yield assumption(text, _ONLY_QUIESCENT, name)
         elif has_checkpoint:
             text = f"with checkpoints, {name} compares the replicas only in quiescent states"
-            make_note = unexplored if _may_stay_busy(prop, tables) else assumption
-            yield make_note(text, _ONLY_QUIESCENT, name)
+            if _may_stay_busy(prop, tables):
+                yield _stays_busy(text, name, "check it without a checkpoint")
+            else:
+                yield assumption(text, _ONLY_QUIESCENT, name)
         elif report.is_simulated:
             text = (
                 f"a simulation checks {name} only while no client waits and no fault is about to "
@@ -36,6 +43,11 @@ def limits_of_convergence(
         elif tables.declared.timing is not None and report[prop].unknown:
             text = f"for {name}, the run to an agreement may ignore the timing"
             yield assumption(text, "the run to an agreement may ignore the timing", name)
+
+
+def _stays_busy(text: str, name: str, answer: str) -> Note:
+    note = unexplored(f"{text}, which a run need not reach", _ONLY_QUIESCENT, name)
+    return doubt(note, answer, waiver="only-quiescent")
 
 
 def _may_stay_busy(prop: Property, tables: Tables) -> bool:

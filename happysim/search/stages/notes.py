@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from happysim.model.disk import STALE_LIMIT
-from happysim.model.note import assumption, info
+from happysim.model.note import Note, assumption, info
 from happysim.model.program_control import STALE_CLOCK
 from happysim.search.stages.coverage import coverage_of, handlers_run
 from happysim.search.stages.fault_limits import with_fault_limits
@@ -14,7 +14,7 @@ from happysim.search.stages.stop_cause import with_stop_cause
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.state_sets.obstacles import with_obstacle_notes
 from happysim.search.timing.early_timers import with_timer_note
-from happysim.search.vacuity.missed_clients import with_notes_on_clients
+from happysim.search.vacuity.hasty_clients import hasty_clients
 from happysim.search.vacuity.notes import with_vacuity_notes
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.policy import capabilities
@@ -35,8 +35,9 @@ def annotated_report(search: EndedSearch) -> Report:
     report = with_stop_cause(report, search.watchdog)
     report = with_vacuity_notes(report, search.properties, bounds, search.starts)
     if search.starts and report.stopped != "interrupt":
-        report = with_notes_on_clients(report, search.properties, search.starts[0].tables)
-        report = _with_assumed_repairs(report, search.starts[0].tables)
+        tables = search.starts[0].tables
+        report = report.with_warnings(hasty_clients(report, search.properties, tables))
+        report = report.with_warnings(_notes_on_repairs(report, tables))
     # The order matters here. The notes above read the steps that the search has cached. Those below
     # follow counterexamples, for which the clocks must run, and that may discard those steps.
     search.clocks.finish()
@@ -54,18 +55,18 @@ def with_notes_on_options(report: Report, bounds: Bounds) -> Report:
     return with_ignored(report, bounds)
 
 
-def _with_assumed_repairs(report: Report, tables: Tables) -> Report:
+def _notes_on_repairs(report: Report, tables: Tables) -> list[Note]:
     """Say for each pass of `converges` which steps it has taken for repairs."""
     # A suite makes all writes itself. The trials that look for writes run the user's handlers.
     if is_of_suite(report.scenario) or report.has_hung:
-        return report
+        return []
     has_searched = bool(report.worlds or report.runs)
     notes = []
     for prop, verdict in report.verdicts.items():
         passes = verdict.holds or (verdict.unknown and has_searched)
         if passes and prop.divergence is not None and prop.divergence.covers(tables):
-            notes.append(prop.divergence.new_continuations(tables).note_on_repairs(prop.name))
-    return report.with_warnings(notes)
+            notes += prop.divergence.new_continuations(tables).notes_on_repairs(prop.name)
+    return notes
 
 
 def _with_rollback_limit(report: Report) -> Report:

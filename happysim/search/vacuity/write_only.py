@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from happysim.model.commands import CommandRequest
+from happysim.model.named_messages import named_messages
+from happysim.model.waiting.methods import methods_named
 from happysim.model.waiting.requests import RemoteRequest
-from happysim.search.vacuity.missed_clients import may_miss_calls, sent_by_clients
 from happysim.spec.property import Property
 from happysim.spec.property_marks import READS_CALLS
 from happysim.spec.witness import Witness
+from happysim.step.process import NodeProcess
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -16,8 +18,7 @@ def result_witness(prop: Property, tables: Tables) -> Witness | None:
     """Return the witness that an operation with a result has completed, if that is in doubt.
 
     It is in doubt if the clients name a write of the built-in specification of `prop`, and none of
-    its other operations. A search then decides, because their code may hide one. If a node's reads
-    are known to be missing from the history, that has a warning of its own.
+    its other operations. A search then decides, because their code may hide one.
     """
     calls = READS_CALLS.of(prop.function)
     if calls is None or calls.specification is None or not calls.operations:
@@ -38,7 +39,20 @@ def result_witness(prop: Property, tables: Tables) -> Witness | None:
                 return True
         return False
 
-    named = [it for it in map(operation_of, sent_by_clients(tables)) if it is not None]
-    if not named or any(map(has_result, named)) or may_miss_calls(calls, tables):
+    named = [it for it in map(operation_of, _named_by_clients(tables)) if it is not None]
+    if not named or any(map(has_result, named)):
         return None
     return Witness(has_completed, "the clients' history had only writes", is_inferred=True)
+
+
+def _named_by_clients(tables: Tables) -> set[type]:
+    """Return the requests and operations that the code and the arguments of the clients name."""
+    found: set[type] = set()
+    clients = tables.clients
+    for process in tables.processes:
+        if not isinstance(process, NodeProcess):
+            found |= named_messages([process.script.function, process.script.arguments])
+        elif process.name in clients:
+            sent = named_messages([*methods_named(process.kind), process.made_with])
+            found |= sent.difference(process.kind.happysim_handlers.messages)
+    return found

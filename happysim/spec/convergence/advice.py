@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 
 from happysim.model.client_role import Role
-from happysim.model.note import REPAIRS, Note, assumption
+from happysim.model.note import REPAIRS, Note, assumption, doubt, unexplored
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.repairs import Repairs, RepairSteps
 from happysim.spec.convergence.replicas import Point, Replicas
@@ -23,9 +23,14 @@ class Advice:
         self._turns = cache(self._turns_at)
         self._text = cache(self._text_for)
 
-    def note_on_repairs(self, name: str) -> Note:
-        """Return what a pass of the property `name` assumes of the steps that may repair."""
-        sources = self._repairs.steps.listed_sources()
+    def notes_on_repairs(self, name: str) -> list[Note]:
+        """Return what a pass of the property `name` assumes of the steps that may repair.
+
+        An action is a doubt, because it may stand for a user, who need not act again.
+        """
+        listed = self._repairs.steps.listed_sources()
+        actions = [source for source in listed if source.kind == "action"]
+        sources = [source for source in listed if source not in actions]
         names = [f"`{it}`" for it in self._names(sources)]
         steps = [*dict.fromkeys(f"the {it.kind} `{self._names([it])[0]}`" for it in sources)]
         text = (
@@ -33,7 +38,12 @@ class Advice:
             "if one of them makes a new write, add its name, or that of its request, to updates="
         )
         brief = f"{_joined([*names, 'deliveries'])} only repair (name each write in updates=)"
-        return assumption(text, brief, name, REPAIRS)
+        notes = [assumption(text, brief, name, REPAIRS)]
+        for action in self._names(actions):
+            note = unexplored(f"{name} takes the action `{action}` for a repair", subject=name)
+            answer = f'if it may write, add "{action}" to updates='
+            notes.append(doubt(note, answer, waiver=f"repairs:{action}"))
+        return notes
 
     def about(self, point: Point, end: Point) -> str:
         """Return the advice for `point`, whose repairs have led to `end` without an agreement."""

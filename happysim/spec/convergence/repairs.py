@@ -23,7 +23,8 @@ is checked too, and rules 1 and 4 keep it from setting off the next write. For t
 named method may first finish the write that it has begun, but only if it does finish.
 
 One thing is assumed, because no rule can see it: a step on the list that is neither named nor seen
-to write is not a write. Each pass says so. A repair by any other step leaves the state undecided.
+to write is not a write. Each pass says so, and for an action that is a doubt.
+A repair by any other step leaves the state undecided.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ from happysim.errors import NoClock
 from happysim.model.client_role import Role
 from happysim.model.handlers import users_name
 from happysim.model.host_uses import uses_host
-from happysim.model.named_messages import methods_named
+from happysim.model.waiting.methods import methods_named
 from happysim.spec.convergence.method_runs import MethodRun, is_wake_event
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.replicas import Point, Replicas

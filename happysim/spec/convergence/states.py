@@ -92,9 +92,9 @@ class Continuations:
         repaired, steps = self._repaired(world)
         return (*steps, *Ending(self.agreement, self._point(repaired), failure).steps(shrinks))
 
-    def note_on_repairs(self, name: str) -> Note:
+    def notes_on_repairs(self, name: str) -> list[Note]:
         """Return what a pass of the property `name` assumes. No search has an effect on it."""
-        return self._decision.advice.note_on_repairs(name)
+        return self._decision.advice.notes_on_repairs(name)
 
     def _start_again(self) -> None:
         replicas = self._new_replicas()

@@ -11,7 +11,7 @@ from bisect import bisect_left
 from typing import Any
 
 from happysim.worlds.client_history.events import HistoryError
-from happysim.worlds.client_history.history import History, Lane, Record, SharedRecord
+from happysim.worlds.client_history.history import Call, History, Lane, Record, SharedRecord
 from happysim.worlds.client_history.impossible import is_impossible, made_impossible
 from happysim.worlds.tables.rows import Numbering
 
@@ -56,6 +56,10 @@ class HistoryTable:
         if number >= len(self.values):
             self._keep(number, history)
         return number
+
+    def calls(self) -> list[Call]:
+        """Return the calls of all histories so far, with repetitions."""
+        return [call for _, calls in self._lanes.values() for call in calls]
 
     def after(self, history: int, batch: int) -> int:
         """Return the number of the history that follows number `history` by the events `batch`.

@@ -147,6 +147,7 @@ def with_lowering(tables: Tables, lowering: Any) -> Tables:
     for process in tables.processes:
         if isinstance(process, NodeProcess):
             site = process.site.copy()
+            site.send_log = process.site.send_log
             site.lowering = lowering
             processes.append(replace(process, site=site))
         else:

@@ -539,11 +539,11 @@ class LeavesBracket(Node, client=True):
 @pytest.mark.parametrize(
     ("kind", "by"), [(StartsInBracket, None), (LeavesBracket, None), (StartsInBracket, simulated())]
 )
-def test_a_pass_names_the_calls_that_an_old_bracket_hides(kind, by):
+def test_a_read_that_an_old_bracket_hides_is_a_doubt(kind, by):
     verdict = check(linearizable(lambda: world_of(kind("c")), Register()), by=by)
-    (note,) = [note for note in verdict.notes if f"{kind.__name__}.poll" in note]
-    assert "not in the history" in note
-    assert not note.fails_strict
+    (doubt,) = verdict.doubts
+    assert doubt.startswith(f"{kind.__name__} sends `read` outside the history")
+    assert "an earlier host.invoke" in doubt.answer
 
 
 def test_under_a_timing_a_timer_does_not_count_as_a_pause():

@@ -1,11 +1,11 @@
-"""A pass of a history's checker names the outcomes and the replies that it has not checked."""
+"""A history's checker has a doubt for the outcomes and the replies that it cannot check."""
 
 from contextlib import suppress
 
 import pytest
 
-from happysim import Node, World, check, linearizable, message, on, remote, simulated
-from happysim.objects import Cas, CasRegister, Lock
+from happysim import Node, World, check, linearizable, message, on, remote, simulated, uniform
+from happysim.objects import Cas, CasRegister, KeyValue, Lock
 
 
 class Conflict(Exception):
@@ -57,15 +57,19 @@ class Caller(Node, client=True):
 
     async def on_start(self, host):
         for request in self.requests:
-            with suppress(Conflict, Gone):
+            with suppress(Conflict, Gone, KeyError):
                 await host.call("s", request)
 
 
-def notes_of(server, client, model=None, by=None):
+def verdict_of(server, client, model=None, by=None, allows=()):
     def pair():
-        return World.of(server("s"), client)
+        return World.of(server("s"), client, allows=allows)
 
-    verdict = check(linearizable(pair, model or CasRegister()), by=by)
+    return check(linearizable(pair, model or CasRegister()), by=by)
+
+
+def notes_of(server, client, model=None, by=None):
+    verdict = verdict_of(server, client, model, by)
     assert not verdict.broken
     return verdict.notes
 
@@ -73,11 +77,31 @@ def notes_of(server, client, model=None, by=None):
 @pytest.mark.parametrize(
     ("request_", "model"), [(Stubborn.cas(None, 1), CasRegister()), (Stubborn.acquire(), Lock())]
 )
-def test_an_exception_in_the_place_of_false_is_named_with_the_remedy(request_, model):
-    (note,) = notes_of(Stubborn, Caller("c", (request_,)), model)
-    assert f"`{type(request_).__name__}` that raises Conflict is not checked" in note.brief
-    assert "return False" in note.brief
-    assert not note.fails_strict
+def test_an_exception_in_the_place_of_false_is_a_doubt(request_, model):
+    client = Caller("c", (request_,))
+    (doubt,) = verdict_of(Stubborn, client, model).doubts
+    assert f"`{type(request_).__name__}` that raises Conflict" in doubt
+    assert "return False" in doubt.answer
+    assert 'allows=["no-effect:Conflict"]' in doubt.answer
+    assert verdict_of(Stubborn, client, model, allows=["no-effect:Conflict"]).holds
+
+
+@pytest.mark.parametrize("by", [None, uniform(runs=2), simulated(until=5, runs=2)])
+def test_a_key_error_is_a_doubt_only_without_its_key(by):
+    class Map(Node):
+        @remote(raises=KeyError)
+        def get(self, host, key):
+            raise KeyError(key)
+
+    class Vague(Map):
+        @remote(raises=KeyError)
+        def get(self, host, key):
+            raise KeyError
+
+    client = Caller("c", (Map.get("k"),))
+    assert not any(note.is_doubt for note in notes_of(Map, client, KeyValue(), by))
+    (doubt,) = verdict_of(Vague, client, KeyValue(), by).doubts
+    assert "raise KeyError(key)" in doubt.answer
 
 
 def test_an_override_is_named_with_its_own_exceptions():
@@ -87,7 +111,7 @@ def test_an_override_is_named_with_its_own_exceptions():
             raise Gone
 
     (note,) = notes_of(Leaving, Caller("c", (Leaving.cas(None, 1),)))
-    assert "raises Gone is" in note
+    assert note.endswith("raises Gone")
 
 
 def test_a_client_that_records_its_operations_decides_what_an_exception_means():
@@ -118,19 +142,19 @@ class Fetching(Node, client=True):
 
 @pytest.mark.parametrize("by", [None, simulated(until=5, runs=2)])
 def test_a_history_of_writes_is_vacuous(by):
-    (warning,) = (note for note in notes_of(Cell, Fetching("c"), by=by) if note.fails_strict)
-    assert "only writes" in warning
+    assert any("only writes" in note for note in notes_of(Cell, Fetching("c"), by=by))
 
 
-def test_a_reply_beside_the_reads_of_a_history_is_an_assumption():
+def test_a_reply_beside_the_reads_of_a_history_is_a_doubt():
     class AlsoReading(Fetching):
         async def on_start(self, host):
             await host.call("s", Cell.read())
             host.send("s", Fetch())
 
-    (note,) = notes_of(Cell, AlsoReading("c"))
-    assert note.startswith("a message Got to c is not checked")
-    assert not note.fails_strict
+    (doubt,) = verdict_of(Cell, AlsoReading("c")).doubts
+    assert doubt.startswith("AlsoReading sends `Fetch` outside the history")
+    assert 'allows=["unrecorded:Fetch"]' in doubt.answer
+    assert verdict_of(Cell, AlsoReading("c"), allows=["unrecorded:Fetch"]).holds
 
 
 def test_a_read_that_the_code_hides_is_no_reason_for_a_warning():

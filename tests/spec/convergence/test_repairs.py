@@ -600,4 +600,15 @@ def test_a_strategy_that_cannot_check_it_assumes_nothing():
 def test_the_listed_repairs_omit_the_writes_in_each_engine(by):
     assert repairs_of(verdict_of(pair_of, by=by, kind=Syncing)) == ["timer `gossip`"]
     named = verdict_of(pair_of, "shop", by=by, kind=Syncing)
-    assert repairs_of(named) == ["action `sync`", "timer `gossip`"]
+    assert repairs_of(named) == ["timer `gossip`"]
+    (doubt,) = (note for note in named.doubts if "the action `sync`" in note)
+    assert 'add "sync" to updates=' in doubt.answer
+    assert 'allows=["repairs:sync"]' in doubt.answer
+
+
+def test_an_action_repairs_once_the_scenario_says_so():
+    def pair(allows):
+        return World.of(Syncing("a"), Syncing("b"), faults=Faults(drops=1), allows=allows)
+
+    assert verdict_of(pair, "shop", allows=()).doubts
+    assert verdict_of(pair, "shop", allows=("repairs:sync",)).holds
