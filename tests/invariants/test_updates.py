@@ -2,6 +2,7 @@
 
 import asyncio
 import math
+import random
 from dataclasses import replace
 from itertools import product
 from pathlib import Path
@@ -405,3 +406,26 @@ def test_programs_do_not_take_updates():
         check(converges(programs, value="app.entry", updates="run"), max_worlds=20)
     verdict = check(converges(programs, value="app.entry"), max_worlds=20)
     assert "only in quiescent states" in " ".join(verdict.notes)
+
+
+class Poller:
+    def __init__(self):
+        self.entry = 0
+
+    async def run(self):
+        self.entry = 1
+        while random.choice([False, True]):
+            await asyncio.sleep(1)
+
+
+@pytest.mark.slow
+def test_programs_that_may_stay_busy_are_a_doubt():
+    def pollers(allows=()):
+        return World.of(*(program(name, Poller()) for name in "ab"), allows=allows)
+
+    def waivers(**options):
+        verdict = check(converges(pollers, value="app.entry", **options))
+        return [note.waiver for note in verdict.notes if note.is_doubt]
+
+    assert "only-quiescent" in waivers()
+    assert "only-quiescent" not in waivers(allows=("only-quiescent",))
