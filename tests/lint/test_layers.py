@@ -276,6 +276,7 @@ DEFERRED = tuple(
         *("cluster.dask_workers", "front.findings", "front.commands.check_findings"),
         *("search.stages.beyond_bound", "search.state_sets", "search.timing"),
         *("search.liveness.endless_actions", "search.stages.retried_writes"),
+        "search.stages.history_doubts",
         "spec.wait_cycles",
         *("model.waiting", "worlds.real_steps", "front.reporting.growing_waits"),
         "spec.remote_operations",

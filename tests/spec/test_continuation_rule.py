@@ -1,5 +1,6 @@
 """A continuation that passes obeys the assumption and the timing, and makes no write."""
 
+from functools import partial
 from itertools import product
 from pathlib import Path
 
@@ -162,8 +163,8 @@ class Syncing(Local):
         self.is_syncing &= sender != self.name
 
 
-def lossy(kind):
-    return World.of(kind("a"), kind("b"), faults=Faults(drops=1))
+def lossy(kind, allows=()):
+    return World.of(kind("a"), kind("b"), faults=Faults(drops=1), allows=allows)
 
 
 def put_twice():
@@ -258,7 +259,10 @@ def test_a_trace_is_doubtful_if_a_new_write_hides_its_bug(monkeypatch):
 
 def test_an_action_that_only_gossips_repairs_once_the_writes_are_named():
     limits = {"by": bfs(), "max_depth": 5}
-    assert check(converges(lossy, kind=Syncing, value="has_item", updates="add"), **limits).holds
+    named = partial(converges, lossy, kind=Syncing, value="has_item", updates="add")
+    (doubt,) = check(named(), **limits).doubts
+    assert 'allows=["repairs:sync"]' in doubt.answer
+    assert check(named(allows=("repairs:sync",)), **limits).holds
     warning = warnings_of(check(converges(lossy, kind=Syncing, value="has_item"), **limits))
     assert 'updates="add"' in warning
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from functools import cache
+from types import FunctionType
 
 from happysim.model.client_role import Role
 from happysim.model.note import REPAIRS, Note, assumption, doubt, unexplored
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.repairs import Repairs, RepairSteps
 from happysim.spec.convergence.replicas import Point, Replicas
-from happysim.spec.convergence.updates import Source, names_of
+from happysim.spec.convergence.updates import Source, classes_at, names_of
 from happysim.spec.convergence.writes import until_given_up
 from happysim.step.local_step import Event
 
@@ -26,10 +27,14 @@ class Advice:
     def notes_on_repairs(self, name: str) -> list[Note]:
         """Return what a pass of the property `name` assumes of the steps that may repair.
 
-        An action is a doubt, because it may stand for a user, who need not act again.
+        An action is a doubt, because it may stand for a user, who need not act again. But
+        `updates=[]` says that nothing writes.
         """
         listed = self._repairs.steps.listed_sources()
-        actions = [source for source in listed if source.kind == "action"]
+        updates = self._replicas.updates
+        actions = []
+        if updates is not None and updates.given:
+            actions = [source for source in listed if source.kind == "action"]
         sources = [source for source in listed if source not in actions]
         names = [f"`{it}`" for it in self._names(sources)]
         steps = [*dict.fromkeys(f"the {it.kind} `{self._names([it])[0]}`" for it in sources)]
@@ -39,11 +44,19 @@ class Advice:
         )
         brief = f"{_joined([*names, 'deliveries'])} only repair (name each write in updates=)"
         notes = [assumption(text, brief, name, REPAIRS)]
-        for action in self._names(actions):
+        for action in self._names([it for it in actions if not self._is_switched_off(it)]):
             note = unexplored(f"{name} takes the action `{action}` for a repair", subject=name)
             answer = f'if it may write, add "{action}" to updates='
             notes.append(doubt(note, answer, waiver=f"repairs:{action}"))
         return notes
+
+    def _is_switched_off(self, action: Source) -> bool:
+        """Return whether the guard of `action` is `lambda self: False`."""
+        for kind in classes_at(self._replicas.tables, action.slot):
+            declared = kind.happysim_handlers.actions.get(action.what)
+            if declared is not None and not _is_always_false(declared.when):
+                return False
+        return True
 
     def about(self, point: Point, end: Point) -> str:
         """Return the advice for `point`, whose repairs have led to `end` without an agreement."""
@@ -110,6 +123,14 @@ class Advice:
 
     def _names(self, sources: list[Source]) -> list[str]:
         return names_of(sources, self._replicas.tables, self._replicas.steps.is_replica)
+
+
+def _is_always_false(guard: object) -> bool:
+    if not isinstance(guard, FunctionType):
+        return False
+    code = guard.__code__
+    off = (lambda _: False).__code__
+    return (code.co_code, code.co_consts) == (off.co_code, off.co_consts)
 
 
 def _joined(items: list[str]) -> str:

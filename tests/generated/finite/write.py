@@ -268,6 +268,8 @@ def _scenario(design: Design) -> str:
     if design.timing:
         limits = ", ".join(f"{name}={value}" for name, value in design.timing.items())
         options.append(f"timing=Timing({limits})")
+    if design.sync == "action":
+        options.append('allows=["repairs:sync"]')
     text = _block("def cluster()", [f"return World.of({', '.join(nodes + options)})"])
     if design.strategy:
         text = f"@bounded(by={design.strategy}())\n{text}"

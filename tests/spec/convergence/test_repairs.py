@@ -604,11 +604,3 @@ def test_the_listed_repairs_omit_the_writes_in_each_engine(by):
     (doubt,) = (note for note in named.doubts if "the action `sync`" in note)
     assert 'add "sync" to updates=' in doubt.answer
     assert 'allows=["repairs:sync"]' in doubt.answer
-
-
-def test_an_action_repairs_once_the_scenario_says_so():
-    def pair(allows):
-        return World.of(Syncing("a"), Syncing("b"), faults=Faults(drops=1), allows=allows)
-
-    assert verdict_of(pair, "shop", allows=()).doubts
-    assert verdict_of(pair, "shop", allows=("repairs:sync",)).holds
