@@ -25,7 +25,7 @@ _TORN = re.compile(f'{_BRACE.pattern}|":')
 _KEY = re.compile(r"""["']([\w.@-]+)\\?["']\s*:""")
 # Python names a thread `Thread-1 (target)`, and some functions `<lambda>` or `<module>`.
 _WORD = re.compile(r"Thread-\d+ \(\S+\)|<(lambda|module)>|[\w./+-]+")
-_FRAME = re.compile(r'File ".*", line \d')
+_FRAME = re.compile(r'File "[^"]*", line \d')
 # The end of an object's last value.
 _END = re.compile(r'[\w"\]]\}+$')
 # Control characters that no terminal output has. A crash leaves zero bytes in place of lines, or
@@ -45,7 +45,7 @@ _COMMON = 0.25
 class Part(NamedTuple):
     """A JSON object `value` behind the prefix `text` in `line`. If `value` is None, only text.
 
-    `written` has what a container runtime says about the line.
+    `written` has what a container runtime says about the line. `source` is the text of `value`.
     """
 
     number: int
@@ -54,6 +54,7 @@ class Part(NamedTuple):
     text: str = ""
     is_in_traceback: bool = False
     written: Line = Line(0, "")
+    source: str = ""
 
     @property
     def shape(self) -> str:
@@ -63,9 +64,7 @@ class Part(NamedTuple):
     @property
     def has_damaged_bytes(self) -> bool:
         """Whether its object has invalid UTF-8, or other text in its line is binary data."""
-        if self.value is not None and _STRAY_BYTE.search(self.line, len(self.text)):
-            return True
-        return bool(_BINARY.search(self.text))
+        return bool(_STRAY_BYTE.search(self.source) or _BINARY.search(self.text))
 
 
 class Layout:
@@ -128,15 +127,16 @@ def parts_of(lines: Iterable[Line]) -> Iterator[Part]:
     for written in lines:
         line = written.text.rstrip()
         is_in_traceback = in_traceback.get(written.writer, False)
-        for value, text in _split(line, written.number):
-            yield Part(written.number, value, line, text, is_in_traceback, written)
+        for value, text, source in _split(line, written.number):
+            yield Part(written.number, value, line, text, is_in_traceback, written, source)
         # A frame is followed by indented source, and the last one by the exception.
         is_indented = "    " in line.rpartition("| ")[2]
         is_frame = bool(_FRAME.search(line))
         in_traceback[written.writer] = is_frame or (is_in_traceback and is_indented)
 
 
-def _split(line: str, number: int) -> Iterator[tuple[Any, str]]:
+def _split(line: str, number: int) -> Iterator[tuple[Any, str, str]]:
+    """Yield the `value`, `text` and `source` of each part of `line`."""
     done = 0
     for match in _START.finditer(line):
         start = match.start()
@@ -155,9 +155,9 @@ def _split(line: str, number: int) -> Iterator[tuple[Any, str]]:
             # An object that does not end the line is nested in the torn one.
             if end < len(line):
                 continue
-            yield None, line[done:start]
-        yield value, line[done:start]
+            yield None, line[done:start], ""
+        yield value, line[done:start], line[start:end]
         done = end
     rest = line[done:]
     if rest and (not done or _TORN.search(rest) or _BINARY.search(rest)):
-        yield None, rest
+        yield None, rest, ""

@@ -7,6 +7,8 @@ import logging
 import pytest
 
 from happysim import Faults, Node, World, action, durable, unlimited
+from happysim.conformance.containers import Line
+from happysim.conformance.lines import parts_of
 from happysim.logs import Event, LogError, check_log, log_mapping
 from properties.support.sizes import sized
 from tests.support.tables import combinations
@@ -206,6 +208,11 @@ def test_a_banner_in_a_code_page_is_only_unmapped(tmp_path):
     path = tmp_path / "till.log"
     path.write_bytes(f"Café opens\n{sold(1)}".encode("cp1252"))
     assert check_log(shop_log, path).holds
+
+
+def test_each_object_of_a_line_is_searched_for_stray_bytes_alone():
+    text = '{"a": 1} {"b": "\udce9"} {"c": 3}'
+    assert [part.has_damaged_bytes for part in parts_of([Line(1, text)])] == [False, True, False]
 
 
 def test_an_event_behind_an_unusual_prefix_is_checked_but_accuses_nobody(check):
