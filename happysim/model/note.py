@@ -47,17 +47,8 @@ class NoteKind(enum.Enum):
 
     @property
     def fails_strict(self) -> bool:
-        """True if such a note is a warning. `Note.fails_strict` has the one exception."""
+        """True if such a note is a warning."""
         return self.is_gap or self in (NoteKind.VACUOUS, NoteKind.WARNING)
-
-
-class RunBeyondBound(tuple[str, ...]):
-    """The `detail` of a warning that a run beyond `within` fails: the text of each of its steps.
-
-    Strict mode accepts such a warning, because `within` may state an assumption.
-    """
-
-    __slots__ = ()
 
 
 class SampledBeyondBound:
@@ -142,7 +133,7 @@ class Note(str):
     @property
     def fails_strict(self) -> bool:
         """True if strict mode does not accept a pass with this note."""
-        return self.kind.fails_strict and not isinstance(self.detail, RunBeyondBound)
+        return self.kind.fails_strict
 
     @property
     def may_accuse(self) -> bool:
@@ -169,8 +160,8 @@ LATE_POLLS = "late polls"
 FIRST_START = "first start"
 # The `detail` of a warning that a fault budget was never used.
 UNUSED_BUDGET = "unused budget"
-# The `detail` of the assumption that some actions keep coming, without which a goal is missed.
-ENDLESS_ACTIONS = "endless actions"
+# The `detail` of the note on a counterexample that leaves the bound of its search.
+BEYOND_BOUND = "beyond the bound"
 # The `detail` of a note on an exception of the user's code that is not a violation.
 SET_ASIDE = "exception set aside"
 # In its place, if the note is not a warning although the exception looks like an accident.

@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from happysim.content.describe import describe
 from happysim.content.prng import Random
 from happysim.errors import ExternalError, HappysimError, ProtocolError
-from happysim.model.note import NoteKind, RunBeyondBound, SampledBeyondBound, kind_of
+from happysim.model.note import NoteKind, SampledBeyondBound, kind_of
 from happysim.runner.fewer_faults import with_fault_limits, without_fault_limits
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
@@ -39,7 +39,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario, Turn
 from happysim.spec.search_size import Unit
 from happysim.spec.seen_states import HASHES, note_states, sample_of
-from happysim.spec.verdict import Broken, Verdict, found_after
+from happysim.spec.verdict import Broken, Verdict, found_after, without_doubts
 
 # Each job has twice the size of the last, up to this many times that of the first.
 _SIZE_MAX = 8
@@ -330,14 +330,12 @@ def _local_states(scenario: Scenario) -> Iterator[str]:
 def open_in(report: Report) -> list[Property]:
     """Return the properties for which `report` has neither a run nor a proof that needs no runs.
 
-    A proof within a bound leaves a property open if its strategy's runs go beyond that bound,
-    until one of those has failed.
+    A proof within a bound leaves a property open if its strategy's runs go beyond that bound.
     """
-    has_failed = any(isinstance(note.detail, RunBeyondBound) for note in report.notes)
     properties = []
     for prop, verdict in report.verdicts.items():
         is_sampled = any(isinstance(note.detail, SampledBeyondBound) for note in verdict.notes)
-        if prop.sort is not Sort.NO_RAISE and (verdict.unknown or (is_sampled and not has_failed)):
+        if prop.sort is not Sort.NO_RAISE and (without_doubts(verdict).unknown or is_sampled):
             properties.append(prop)
     return properties
 

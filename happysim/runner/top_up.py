@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from happysim.errors import HappysimError
-from happysim.model.note import NoteKind, RunBeyondBound, as_notes, info
+from happysim.model.note import NoteKind, as_notes, info
 from happysim.runner.seeded_jobs import Job, JobResult, open_in, with_job
 from happysim.runner.series import Series
 from happysim.runner.worker_searches import Search, with_arguments
@@ -146,9 +146,7 @@ def _joined(search: Search, report: Report, more: Report, seed: int) -> Report:
     warnings = [
         warning
         for warning in as_notes(more.warnings, NoteKind.WARNING)
-        if warning.kind.is_gap
-        or warning.kind is NoteKind.VACUOUS
-        or isinstance(warning.detail, RunBeyondBound)
+        if warning.kind.is_gap or warning.kind is NoteKind.VACUOUS
     ]
     return with_job(report, replace(more, verdicts=verdicts, warnings=tuple(warnings)))
 

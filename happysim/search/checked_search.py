@@ -62,6 +62,16 @@ class Announcements:
                 self._announce(prop, partial(verdict_on, prop))
 
 
+def for_replay(prop: Property, searched: Scenario) -> Property:
+    """Return `prop` with the settings of the scenario `searched` that a replay of its run needs."""
+    if searched.errors is not None:
+        prop = replace(prop, scenario=replace(prop.scenario, errors=searched.errors))
+    assumption = searched.tables.assumption
+    if continues_states(prop) and prop.scenario.bounds.assuming is not assumption:
+        prop = replace(prop, scenario=with_assumption(prop.scenario, assumption))
+    return prop
+
+
 class TablePolicy:
     """The `Capabilities` of each built-in strategy that takes its steps in a scenario's tables."""
 
@@ -200,13 +210,7 @@ class CheckedSearch:
             is_evidence = True  # It accuses nobody, so it is not worth one more replay.
         if not is_evidence and finding.reason not in (self.scenario.errors or ()):
             confirm_violation(prop, self.starts[start], schedule)
-        if self.scenario.errors is not None:
-            # A replay must record these errors too.
-            noting = replace(prop.scenario, errors=self.scenario.errors)
-            prop = replace(prop, scenario=noting)
-        if continues_states(prop) and prop.scenario.bounds.assuming is not self.tables.assumption:
-            # A replay must continue its states under the same assumption.
-            prop = replace(prop, scenario=with_assumption(prop.scenario, self.tables.assumption))
+        prop = for_replay(prop, self.scenario)
         if is_costly:
             # The replay that has confirmed this costly run then also saves and draws it.
             prop.scenario.share_steps(self.scenario)

@@ -95,9 +95,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         budget: For the engine. To check a property within the default budget, call
             `happysim.testing.verify`.
         assuming: An assumption: states for which it returns False are taken to be impossible.
-        beyond_bound: Whether a short sample of runs goes beyond `within` after a `Holds`. A
-            violation there is a warning. The report's counts and `seconds` do not include it.
-            False also omits the sample that names the endless actions behind a liveness pass.
+        beyond_bound: Whether a failure beyond `within` counts. A sample of runs looks for one after
+            a `Holds`, and the report's counts and `seconds` do not include it. False also omits
+            the sample that names the endless actions behind a liveness pass.
         past_exceptions: Whether an exception is followed by a smaller search for violations on the
             runs that avoid it, and on those in which it crashes its node.
     """

@@ -1,22 +1,30 @@
 """Violations in states that the constraint `within` cuts off.
 
-TLC checks such a state, and only does not expand it. Here it is not part of the search, so a
-violation there is a warning: the bound may be what hides the bug. `beyond_bound.py` looks further.
+Such a state is checked, as in TLC, but it is not part of the search. So an engine only notes the
+run to it. `stages/beyond_bound.py` replays that run, makes the verdict, and looks further.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from happysim.model.choice import Choice
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, info
 from happysim.spec.constraint import parts_of
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.worlds.world import World
 
-# The `brief` of the warning, which also identifies it.
-_BRIEF = "violated outside the bound"
+# The reason of a finding in which the property has raised. The bound may be there to prevent that.
+PROPERTY_RAISES = "the property raises an exception"
+
+
+class CutOff(NamedTuple):
+    """The `detail` of the note on such a violation. `steps` is None if its run is not known."""
+
+    start: str
+    steps: tuple[str, ...] | None
 
 
 def is_checked(prop: Property) -> bool:
@@ -42,7 +50,7 @@ def widened_search(
         try:
             return within(world) or prop.judge(world) is None
         except PropertyError:
-            return False
+            return True
 
     def widened(world: World) -> bool:
         return within(world) or not is_fine(world)
@@ -50,22 +58,8 @@ def widened_search(
     return replace(prop, sort=Sort.ALWAYS, function=is_fine), widened
 
 
-def warning(prop: Property, reason: str, start: str, schedule: Sequence[Choice] | None) -> Note:
-    """Return the warning that `prop` is violated outside `within`, by `schedule` from `start`.
-
-    Its `detail` has the text of each step, if the steps are known.
-    """
-    text = f"{prop.name} is violated in a state that `within` cuts off"
+def violation_note(prop: Property, start: str, schedule: Sequence[Choice] | None) -> Note:
+    """Return the note that `prop` is violated outside `within`, by `schedule` from `start`."""
     steps = None if schedule is None else tuple(map(str, schedule))
-    if steps is not None:
-        if start:
-            text += f", from {start!r}"
-        text += f", after: {'; '.join(steps)}" if steps else ": an initial state"
-    if reason:
-        text += f" ({reason})"
-    return Note(NoteKind.WARNING, text, _BRIEF, prop.name, steps)
-
-
-def is_warning(note: Note) -> bool:
-    """Return whether `note` is a result of `warning`."""
-    return note.brief == _BRIEF
+    text = f"{prop.name} is violated in a state that `within` cuts off"
+    return info(text, subject=prop.name, detail=CutOff(start, steps))

@@ -18,7 +18,7 @@ from happysim.model.program_node import RunPhase
 from happysim.search.constrained_crashes import check_exclusion
 from happysim.search.convergence.check import ConvergenceCheck
 from happysim.search.evaluation_journal import JournaledProperty
-from happysim.search.outside_bound import is_checked
+from happysim.search.outside_bound import PROPERTY_RAISES, is_checked
 from happysim.spec.constraint import parts_of
 from happysim.spec.continuation_rule import checked_predicate
 from happysim.spec.convergence.answers import Answers
@@ -320,8 +320,8 @@ class PropertyChecker:
                 continue
             try:
                 wrong, local, reads = cached(*worlds)
-            except PropertyError as error:  # The bound may be there to keep it from raising.
-                wrong = str(error)
+            except PropertyError:
+                wrong = PROPERTY_RAISES
             else:
                 if not local:
                     self._check_reads(prop.name, reads)

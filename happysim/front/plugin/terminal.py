@@ -17,7 +17,6 @@ from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen, is_unicode
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import (
-    endless_action_lines,
     omission_lines,
     sample_lines,
     verdict_lines,
@@ -95,8 +94,7 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
             terminal.line(f"happysim: {note}")
     last = screen.wrapped(f"happysim: {totals(outcomes, *more)}")
     sampled = () if reporter.is_verbose else sample_lines(rows, screen, _PREFIX)
-    endless = () if reporter.is_verbose else endless_action_lines(rows, screen)
-    for line in (*omission_lines(rows, screen), *sampled, *endless, *last):
+    for line in (*omission_lines(rows, screen), *sampled, *last):
         terminal.line(line)
 
 

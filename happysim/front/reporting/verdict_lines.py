@@ -11,7 +11,6 @@ from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import (
-    ENDLESS_ACTIONS,
     EXCLUDED_HANDLERS,
     LIKELY_BUG,
     SET_ASIDE,
@@ -103,14 +102,6 @@ def sample_lines(rows: Sequence[Row], screen: Screen, prefix: str = "--") -> Ite
             names.setdefault((row.home, "; ".join(parts)), []).append(row.name)
     for (home, text), own in names.items():
         yield from screen.wrapped(f"note: {home}: {', '.join(own)}: {text}")
-
-
-def endless_action_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
-    """Yield a note for each of `rows` that passes only because some action keeps coming."""
-    for row in rows:
-        for note in row.own:
-            if note.detail == ENDLESS_ACTIONS:
-                yield from screen.wrapped(f"note: {row.home}: {row.name} assumes that {note.brief}")
 
 
 def _width(screen: Screen) -> int:

@@ -414,12 +414,11 @@ class Exhaustive(CheckedSearch):
         verdicts: Mapping[Property, Verdict],
         warnings: Sequence[str] = (),
     ) -> Report:
+        errors = outside_bound.PROPERTY_RAISES, *(self.scenario.errors or ())
         cut_offs = [
-            outside_bound.warning(
-                prop, finding.reason, *self._path_to_cut_off(prop, finding, exploration)
-            )
+            outside_bound.violation_note(prop, *self._path_to_cut_off(prop, finding, exploration))
             for prop, finding in self.checker.cut_off.items()
-            if not verdicts[prop].broken
+            if not verdicts[prop].broken and finding.reason not in errors
         ]
         report = super().report(exploration, verdicts, (*warnings, *cut_offs))
         has_hint = exploration.complete and not is_of_suite(report.scenario)
@@ -432,9 +431,10 @@ class Exhaustive(CheckedSearch):
         """Search again for the path to `finding`, a violation of `prop` outside `within`.
 
         Return the name of its initial state and its steps, or ("", None) if it is not found again
-        or a limit such as time has already stopped the search.
+        or the search cannot be repeated, as after Ctrl-C or with a full memory.
         """
-        if exploration.stopped in EXTERNAL_STOPS or not (self._plan and self.bounds.within):
+        can_repeat = exploration.stopped == "seconds" or exploration.stopped not in EXTERNAL_STOPS
+        if not (can_repeat and self._plan and self.bounds.within):
             return "", None
         if finding.after is None:
             prop, within = outside_bound.widened_search(prop, self.bounds.within)
@@ -442,8 +442,8 @@ class Exhaustive(CheckedSearch):
         else:
             checker = self.checker_of([prop])
         plan = replace(self._plan, traces=True, checkpointer=None, resume=None)
-        plan = replace(plan, worlds=exploration.worlds + 1)
-        with self.searching(plan):
+        plan = replace(plan, worlds=exploration.worlds + 1, seconds=None)
+        with self.searching(plan, patience=math.inf):
             # In this process, even if the first search ran on workers.
             search = self._start_on(Exhaustive.kernel_for(self, plan), checker, None, plan)
             search.advance()

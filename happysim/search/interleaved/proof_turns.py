@@ -303,7 +303,6 @@ class ProofTurns:
             ran = {name: True for name, has_run in own.handlers.items() if has_run}
             return replace(own, runs=report.runs, handlers={**report.handlers, **ran})
         prover.audit(is_interrupted=report.stopped == "interrupt")
-        warned = {getattr(each, "subject", "") for each in report.warnings}
-        cut_off = [e for e in prover.cut_off_warnings(verdicts) if e.subject not in warned]
+        cut_off = prover.cut_off_notes(verdicts)
         warnings = (*report.warnings, *cut_off, *prover.warnings)
         return replace(report, verdicts=verdicts, warnings=warnings)

@@ -89,6 +89,10 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
     return Scenario(lambda: worlds, errors=scenario.errors)
 
 
+def _is_any_state(world: World) -> bool:
+    return True
+
+
 def _search(scenario: Scenario, prop: Property, **options: Any) -> Report:
     """Call `explore`, and pass on Ctrl-C, which would otherwise end only this one search."""
     options |= {"beyond_bound": False, "past_exceptions": False}
@@ -145,6 +149,8 @@ def _shortest_of_any_kind(
         return replace(best, shortest=len(schedule) <= 1)
     # A schedule of n choices ends at depth n + 1; look for one of n - 1 at the most.
     scenario, depth = _within_its_faults(best.of.scenario, schedule), len(schedule)
+    if within is None and scenario.bounds.within is not None:  # The run leaves the declared bound.
+        within = _is_any_state
     bounds: dict[str, Any] = {"max_depth": depth, "within": within, "samples": 0}
     try:
         trials = limits_for(world.tables).trials or [worlds // _TRIAL_SHARE + 1]

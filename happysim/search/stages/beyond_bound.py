@@ -1,9 +1,9 @@
-"""A short sample of runs beyond the bound `within`, which follows a `Holds`.
+"""Looks for a failure beyond the bound `within`, which limits a proof but rules no run out.
 
-A bound that lets a search end may also hide a shallow bug. So the proved properties are checked
-again without it, but still under `assuming`: by a small breadth-first search, which finds the
-shallowest bugs with any seed, and then by random runs. A failure there is only a warning, because
-`within` may state an assumption too. The same runs show which handlers the bound excludes.
+An engine may have seen one in a state that the bound cuts off. Otherwise the proved properties are
+checked again without the bound, but still under `assuming`: by a small breadth-first search, which
+finds the shallowest bugs with any seed, and then by random runs. The same runs show which handlers
+the bound excludes.
 
 The sample has its own cache of steps, and its size is counted in work (`runs/work.py`). The clock
 ends it only at the user's time limit, or if the code hangs or is far slower than its price.
@@ -19,44 +19,107 @@ from functools import partial
 from typing import TypeVar
 
 from happysim.content.garbage_collection import rare_collection
-from happysim.content.plain_text import count_of
 from happysim.errors import HandlerDiffers, HappysimError
 from happysim.model.external_control import children_stopped
-from happysim.model.note import Note, NoteKind, RunBeyondBound, info
-from happysim.model.uncaught import set_aside
+from happysim.model.note import BEYOND_BOUND, Note, NoteKind, as_notes, doubt, hint, info
+from happysim.sandbox.cap import Cap
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
-from happysim.search import outside_bound
+from happysim.search.checked_search import for_replay
+from happysim.search.convergence.endings import with_continuation
 from happysim.search.engines import Subject, subject_of
 from happysim.search.exhaustive.search import OBJECTS_PER_COLLECTION
 from happysim.search.jobs import run_job, under_timing
 from happysim.search.liveness.dispatch import jobs_for
+from happysim.search.outside_bound import CutOff
 from happysim.search.runs import work as prices
+from happysim.search.schedule import follow_under
+from happysim.search.stages.past_exceptions import without_proofs
 from happysim.search.strategies.short import ShortBfs, short_runs, step_price
+from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.users_bound import bounded_passes, with_excluded_handlers, with_notes
+from happysim.search.validation import validate
+from happysim.spec.determinism.leaks import confirm_violation
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.report import Report
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import advice
-from happysim.spec.verdict import Broken, Holds
+from happysim.spec.verdict import Broken, Holds, Verdict
 
 _T = TypeVar("_T")
 
 # The work of the breadth-first search, and how much deeper than the proof it goes. A model that is
 # narrow enough to get there, such as a counter, needs no runs.
 _WORK_OF_BFS, _DEPTH_BEYOND = prices.SECOND // 6, 100
-# The runs get this part of the work of the proof, between the least and the most.
-_SHARE, _WORK_MIN, _WORK_MAX = 1 / 20, prices.SECOND // 6, 2 * prices.SECOND
-# The steps that the shrinker may replay, for nodes and for programs.
-_SHRINK_STEPS, _SHRINK_PROGRAM_STEPS = 20_000, 1_000
-# In wall-clock seconds: the limit on one call of the user's code, and on the runs or the shrinking.
-# The latter also get as long as the proof took.
-_CALL_SECONDS, _SECONDS_MAX = 2.0, 10.0
+# A small bound has a cheap proof and hides the most, so the runs get the same work after any proof.
+_WORK_OF_RUNS = 2 * prices.SECOND
+# The limit on one call of the user's code, in seconds.
+_CALL_SECONDS = 2.0
+# The cap on the whole sample, in CPU seconds. It also gets as long as the proof took.
+_SECONDS_MAX = 15.0
 
 
 class _Stopped(Exception):
     """The sample has reached its limit of time or memory."""
+
+
+def with_cut_off_violations(report: Report, bounds: Bounds) -> Report:
+    """Return `report` with a verdict in place of each note on a violation just outside `within`."""
+    notes = as_notes(report.warnings, NoteKind.WARNING)
+    cut_offs = [note for note in notes if isinstance(note.detail, CutOff)]
+    if not cut_offs or report.stopped == "interrupt":
+        return report
+    warnings = [note for note in notes if note not in cut_offs]
+    verdicts = dict(report.verdicts)
+    # The search that saw them has ignored the timing. The runs of the sample obey it.
+    is_timed = subject_of(report.scenario) is Subject.TIMED_NODES
+    for note in [] if is_timed else cut_offs:
+        if note.detail.steps is None:
+            unexplored = Note(NoteKind.UNEXPLORED, note.text, subject=note.subject)
+            warnings.append(doubt(unexplored, "widen `within` to get the run to that state"))
+            continue
+        for prop in report.verdicts:
+            if prop.name == note.subject and not (verdicts[prop].broken or prop.must_break):
+                broken = _replayed(prop, note.detail, report.scenario, bounds)
+                verdicts[prop] = verdicts[prop] if broken is None else broken
+    return replace(report, verdicts=verdicts, warnings=tuple(warnings))
+
+
+def _replayed(prop: Property, cut_off: CutOff, scenario: Scenario, bounds: Bounds) -> Broken | None:
+    """Return the counterexample to `prop` that the steps of `cut_off` give, if they violate it."""
+    assert cut_off.steps is not None
+    start = scenario.worlds[cut_off.start]
+    rules = RunRules(RunKind.UNTIMED, bounds.assumption)
+    try:
+        with scenario.tables.using_up(True):
+            run = follow_under(rules, start, cut_off.steps, prop)
+    except PropertyError:
+        return None
+    if run.wrong is None or run.wrong in (scenario.errors or ()):
+        return None
+    confirm_violation(prop, start, run.schedule)
+    broken = Broken(
+        prop, run.wrong, run.schedule, cut_off.start, within=rules.constraint, run_kind=rules.kind
+    )
+    validate(broken, bounds.by, scenario)
+    return _as_verdict(broken, prop, scenario, bounds)
+
+
+def _as_verdict(broken: Broken, prop: Property, scenario: Scenario, bounds: Bounds) -> Broken:
+    """Return `broken`, which was found beyond `bounds`, as the verdict on `prop`."""
+    bound = "`within`" if bounds.max_depth is None else "`within` or `max_depth`"
+    notes = (*broken.notes, note_beyond_bound(bound, scenario))
+    broken = replace(broken, of=for_replay(prop, scenario), notes=notes)
+    return with_timer_note(with_continuation(broken), scenario.worlds)
+
+
+def note_beyond_bound(bound: str, scenario: Scenario) -> Note:
+    """Return the note on a counterexample in `scenario` that its `bound` does not contain."""
+    text = f"this run goes beyond {bound}, which limits only the proof"
+    text += advice(scenario, "; if it cannot happen, rule it out with assuming=")
+    return hint(text, detail=BEYOND_BOUND)
 
 
 def with_sample_beyond_bound(
@@ -66,7 +129,7 @@ def with_sample_beyond_bound(
     seconds_used: float,
     reached: Reached,
 ) -> Report:
-    """Return `report` with a warning for each of `properties` that fails beyond `within`.
+    """Return `report` with a counterexample for each of `properties` that fails beyond `within`.
 
     `bounds` are those of its search, which has taken `seconds_used`. After Ctrl-C the verdicts
     stand, and the report says that it was interrupted. The runs are recorded in `reached`.
@@ -82,10 +145,14 @@ def with_sample_beyond_bound(
         sample.run(proved, reached)
     except KeyboardInterrupt:
         report = replace(report, stopped="interrupt")
-    verdicts = dict(report.verdicts)
+    verdicts: dict[Property, Verdict] = dict(report.verdicts)
     for prop, note in sample.gaps.items():
         verdicts[prop] = replace(report[prop], notes=(*report[prop].notes, note))
-    return replace(report, verdicts=verdicts, warnings=(*report.warnings, *sample.warnings))
+    for prop, broken in sample.failures.items():
+        verdicts[prop] = _as_verdict(broken, prop, report.scenario, bounds)
+    report = replace(report, verdicts=verdicts)
+    has_raised = any(prop.sort is Sort.NO_RAISE for prop in sample.failures)
+    return without_proofs(report) if has_raised else report
 
 
 def with_evidence_of_bound(
@@ -119,27 +186,25 @@ def _needs_sample(prop: Property, report: Report) -> bool:
     if not isinstance(verdict, Holds) or verdict.exhaustive or prop.must_break:
         return False
     # A run that has not reached a goal proves nothing, and `recovers` searches from each state.
-    if prop.sort is Sort.REACHABLE or prop.is_of_liveness or not prop.liveness.can_simulate:
-        return False
-    return not any(outside_bound.is_warning(note) for note in report.notes_on(prop))
+    is_of_goal = prop.sort is Sort.REACHABLE or prop.is_of_liveness
+    return not is_of_goal and prop.liveness.can_simulate
 
 
 class _Sample:
     """The runs beyond the bound of the search that has made `report` within `bounds`.
 
     Attributes:
-        warnings: One for each failure that they have found.
+        failures: By property, the counterexample that they have found.
         gaps: By property, a note on why it has not had its whole sample.
     """
 
     def __init__(self, report: Report, bounds: Bounds, seconds_used: float) -> None:
         seconds_left = (bounds.seconds or 0) - seconds_used if bounds.has_time_limit else math.inf
-        self.warnings: list[Note] = []
+        self.failures: dict[Property, Broken] = {}
         self.gaps: dict[Property, Note] = {}
         self._report, self._bounds = report, bounds
         self._deadline = time.perf_counter() + seconds_left
         self._constraint = bounds.assumption
-        self._failures: list[Broken] = []
         # The user's properties that need more of the sample, each by its copy for the sample.
         self._open: dict[Property, Property] = {}
 
@@ -153,21 +218,18 @@ class _Sample:
             raise
         except BaseException as error:
             self.gaps |= dict.fromkeys(self._open.values(), _gap_note(error))
-        for broken in self._failures:
-            self.warnings.append(self._warning(self._shortened(broken)))
 
     def _search(self, properties: list[Property], reached: Reached) -> None:
         """Search breadth first if steps are cheap, then make runs, and record the failures."""
         report, seed = self._report, getattr(self._bounds.by, "seed", None)
-        scenario, work = report.scenario.with_new_tables(), _work_for(report, properties)
+        scenario = report.scenario.with_new_tables()
         # A replay takes its steps in the scenario of its property.
         self._open = {replace(prop, scenario=scenario): prop for prop in properties}
         if subject_of(scenario) is Subject.NODES and not scenario.tables.externals:
             depth = report.depth + _DEPTH_BEYOND
             self._check(scenario, ShortBfs(work=_WORK_OF_BFS), _WORK_OF_BFS, depth)
-        else:
-            work += _WORK_OF_BFS
-        self._check(scenario, short_runs(seed if isinstance(seed, int) else 1, work, reached), work)
+        runs = short_runs(seed if isinstance(seed, int) else 1, _WORK_OF_RUNS, reached)
+        self._check(scenario, runs, _WORK_OF_RUNS)
 
     def _check(
         self, scenario: Scenario, policy: Policy, work: int, depth: int | None = None
@@ -186,7 +248,7 @@ class _Sample:
             assuming=given.assuming,
         )
         jobs = jobs_for([*self._open], bounds) if self._open else []
-        while jobs:
+        while jobs and self._open:
             job = jobs.pop(0)
             try:
                 found = run_job(scenario, under_timing(scenario, job, policy), None)
@@ -206,20 +268,34 @@ class _Sample:
                     self._open.pop(prop, None)
 
     def _record(self, found: Report) -> None:
-        """Keep the failures in `found`. Of the exceptions in handlers, keep only the first."""
+        """Keep the failures in `found`. An exception in a handler ends the sample."""
+        errors = found.scenario.errors or {}
+        raised = None
         for prop, verdict in found.verdicts.items():
-            if isinstance(verdict, Broken) and verdict.schedule is not None:
-                self._open.pop(prop, None)
-                sorts = {each.of.sort for each in self._failures}
-                if prop.sort is not Sort.NO_RAISE or Sort.NO_RAISE not in sorts:
-                    self._failures.append(verdict)
+            if not isinstance(verdict, Broken) or verdict.schedule is None:
+                continue
+            if prop.sort is Sort.NO_RAISE:
+                raised = verdict
+            elif verdict.reason in errors:
+                self.gaps[self._open.pop(prop)] = _gap_note(errors[verdict.reason])
+            else:
+                self.failures[self._open.pop(prop)] = verdict
+        if raised is None:
+            return
+        if raised.reason in errors:
+            raise errors[raised.reason]
+        own = (prop for prop in self._report.verdicts if prop.sort is Sort.NO_RAISE)
+        self.failures[next(own, raised.of)] = raised
+        self._open.clear()
 
     def guarded(self, function: Callable[[], _T]) -> _T:
         """Call `function`, and raise `_Stopped` if it hangs, or runs out of time or memory."""
-        seconds = min(self._deadline - time.perf_counter(), _SECONDS_MAX + self._report.seconds)
+        seconds = self._deadline - time.perf_counter()
         if seconds <= 0:
             raise _Stopped("no time was left")
-        watchdog = Watchdog(seconds, self._bounds.memory_mib, _CALL_SECONDS)
+        limit = None if seconds == math.inf else seconds
+        cap = Cap(_SECONDS_MAX + self._report.seconds)
+        watchdog = Watchdog(limit, self._bounds.memory_mib, _CALL_SECONDS, cap)
         try:
             with suspended_watchdog(), children_stopped(), watchdog, interruptible():
                 return function()
@@ -230,61 +306,10 @@ class _Sample:
             raise _Stopped("it ran out of memory")
         raise _Stopped("it ran out of time, or a call did not return")
 
-    def _shortened(self, broken: Broken) -> Broken:
-        """Return `broken` after a little shrinking, or as it is if that fails."""
-        from happysim.search.shrinking.shrink import shrink  # noqa: PLC0415 - it calls `explore`
-
-        steps = _SHRINK_PROGRAM_STEPS if broken.of.scenario.tables.has_programs else _SHRINK_STEPS
-        try:
-            return self.guarded(partial(shrink, broken, prove_worlds=0, effort_max=steps))
-        except KeyboardInterrupt:
-            raise
-        except BaseException:
-            return broken
-
-    def _warning(self, broken: Broken) -> Note:
-        options = "`within`" if self._bounds.max_depth is None else "`within` and `max_depth`"
-        remedy = f"; widen {options} to see the bug, or rule the run out with assuming="
-        return warning_beyond_bound(broken, advice(broken.of.scenario, remedy))
-
-
-def warning_beyond_bound(broken: Broken, remedy: str) -> Note:
-    """Return the warning for the run of `broken`, which the user's bound excludes, and `remedy`."""
-    prop, steps = broken.of, RunBeyondBound(map(str, broken.schedule))
-    has_raised = prop.sort is Sort.NO_RAISE
-    failure = "a handler raises" if has_raised else f"{prop.name} is violated"
-    text = f"{failure} beyond the bound, in a run of {count_of(len(steps), 'step')}"
-    if broken.start:
-        text += f" from {broken.start!r}"
-    if steps:
-        text += f": {'; '.join(steps)}"
-    if broken.reason:
-        text += f" ({_first_line(broken.reason)})"
-    text += remedy
-    if has_raised:
-        return Note(NoteKind.WARNING, text, "raises beyond the bound", detail=steps)
-    return Note(NoteKind.WARNING, text, "violated beyond the bound", prop.name, steps)
-
-
-def _work_for(report: Report, properties: Sequence[Property]) -> int:
-    """Return the work of the runs for `properties`, from the steps of their proof in `report`.
-
-    Its handler calls would be a better measure, but they depend on the workers.
-    """
-    price = 1
-    if subject_of(report.scenario) is not Subject.NODES:
-        price = step_price(report.scenario)
-    elif all(prop.sort is Sort.MONITOR for prop in properties):
-        price = prices.MONITOR_STEP
-    return min(_WORK_MAX, max(_WORK_MIN, int(_SHARE * price * report.steps)))
-
 
 def _gap_note(error: BaseException) -> Note:
     why = str(error) if isinstance(error, _Stopped) else f"of {type(error).__name__}: {error}"
-    text = f"the sample beyond the bound ended early, because {_first_line(why)}"
-    if isinstance(error, _Stopped):
-        return info(text)
-    return set_aside(text)
+    return info(f"the sample beyond the bound ended early, because {_first_line(why)}")
 
 
 def _first_line(text: str) -> str:

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
 
+from happysim.model.note import BEYOND_BOUND
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.stages.past_exceptions import (
     FurtherSearches,
@@ -53,7 +54,10 @@ class ExceptionStage:
         """Return `report` with the results of the further searches, which `search_once` makes."""
         if self._rule.has_ignored:
             report = without_proofs(report)
-        has_raised = self._rule.has_ignored or exception_in(report) is not None
+        raised = exception_in(report)
+        if raised is not None and any(note.detail == BEYOND_BOUND for note in raised.notes):
+            return report  # It has hidden nothing inside the bound.
+        has_raised = self._rule.has_ignored or raised is not None
         if not (has_raised and self._is_wanted):
             return report
 

@@ -21,6 +21,7 @@ def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
     began = time.perf_counter() - search.watchdog.lasted
     reached = Reached()
     if bounds.has_size_bound:
+        report = beyond_bound.with_cut_off_violations(report, bounds)
         used = search.watchdog.lasted
         report = beyond_bound.with_sample_beyond_bound(
             report, search.properties, bounds, used, reached

@@ -1,6 +1,7 @@
 """After a pass under `eventual_synchrony()`, names the actions that it needs to keep coming.
 
-`liveness/endless_actions.py` finds them. It gets its own cache of steps, and changes no verdict.
+That is a doubt, because such an action may be a user, who can stop, or a daemon. The search of
+`liveness/endless_actions.py` has its own cache of steps, and the same work and seed in each check.
 """
 
 from __future__ import annotations
@@ -9,10 +10,9 @@ from dataclasses import replace
 
 from happysim.errors import HandlerDiffers, HappysimError
 from happysim.model.external_control import children_stopped
-from happysim.model.note import ENDLESS_ACTIONS, Note, assumption, info
+from happysim.model.note import Note, doubt, info, unexplored
 from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
-from happysim.search.runs.work import BUDGET_STUCK
-from happysim.spec.liveness.fairness import unfair
+from happysim.spec.liveness.fairness import unfair, weakly_fair
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
@@ -21,19 +21,18 @@ from happysim.spec.suite import is_of_suite
 from happysim.step.process import NodeProcess
 from happysim.worlds.world_parts import HistoryNotKept
 
-# Its share of the work of the main search, and of a time limit, which that may have used up.
+# Its work, in the units of `StuckSearch`. That is a few hundred probes.
+_WORK = 50_000
+_SEED = 1
+# Its share of a time limit, which the main search may have used up, and its least seconds then.
 _SHARE = 1 / 25
-# The least and the most work, in the units of `StuckSearch`. The least gives a few dozen probes.
-_WORK_MIN = 6000
-_WORK_MAX = 100_000
-# Under a time limit it gets at least so many seconds, which is ample for the least work.
 _SECONDS_MIN = 2.0
 # A call that lasts for so many seconds ends it.
 _CALL_SECONDS = 10.0
 
 
 def with_endless_actions(report: Report, bounds: Bounds) -> Report:
-    """Return `report` with a note on each pass that needs some action to keep coming."""
+    """Return `report` with a doubt on each pass that needs some action to keep coming."""
     passing = [
         prop
         for prop, verdict in report.verdicts.items()
@@ -74,7 +73,7 @@ def _guarded_notes(prop: Property, report: Report, bounds: Bounds) -> list[Note]
     try:
         with suspended_watchdog(), children_stopped(), watchdog, interruptible():
             names = _needed_actions(prop, report, bounds)
-        return [_note(names)] if names else []
+        return [_doubt_about(names)] if names else []
     except KeyboardInterrupt:
         if watchdog.ended is None:
             raise
@@ -93,15 +92,12 @@ def _not_checked(why: str) -> Note:
 def _needed_actions(prop: Property, report: Report, bounds: Bounds) -> list[str]:
     from happysim.search.liveness.endless_actions import EndlessActions  # noqa: PLC0415 - slow
 
-    main_work = bounds.budget.work // BUDGET_STUCK if bounds.budget else report.steps
-    work = min(_WORK_MAX, max(_WORK_MIN, int(_SHARE * main_work)))
-    seed = getattr(bounds.by, "seed", None)
     own = Bounds(within=bounds.within, assuming=bounds.assuming, uses_up=True)
 
     def needed(history: bool) -> list[str]:
         scenario = report.scenario.with_new_tables()
-        actions = EndlessActions(scenario, prop, replace(own, history=history), seed or 1)
-        actions.search(work)
+        actions = EndlessActions(scenario, prop, replace(own, history=history), _SEED)
+        actions.search(_WORK)
         return sorted(actions.needed)
 
     try:
@@ -110,9 +106,9 @@ def _needed_actions(prop: Property, report: Report, bounds: Bounds) -> list[str]
         return needed(history=True)
 
 
-def _note(names: list[str]) -> Note:
+def _doubt_about(names: list[str]) -> Note:
     subject = f"the action {names[0]} keeps"
     if len(names) > 1:
         subject = f"the actions {', '.join(names)} keep"
-    text = f"{subject} coming (if users may stop, add {unfair(*names)} to fair=)"
-    return assumption(f"it passes only because {text}", text, detail=ENDLESS_ACTIONS)
+    answer = f"add {unfair(*names)} to fair= if users may stop, or else {weakly_fair(*names)}"
+    return doubt(unexplored(f"the goal is reached only because {subject} coming"), answer)

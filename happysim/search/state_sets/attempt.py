@@ -64,7 +64,7 @@ class Findings:
 
     Attributes:
         verdicts: The verdict on each property that is violated or reached.
-        cut_off: The warning for each property that is violated just outside `within`.
+        cut_off: The note on each property that is violated just outside `within`.
         decided: The properties that need no run any more, because of this search or another.
     """
 
@@ -276,7 +276,7 @@ class Attempt:
         return True
 
     def _note_cut_off(self, prop: Property, start: str, schedule: list[Choice]) -> None:
-        """Keep a warning if `schedule`, whose last step leaves `within`, violates `prop`."""
+        """Keep a note if `schedule`, whose last step leaves `within`, violates `prop`."""
         first = self._search.starts[start]
         rules = self._search.rules
         try:
@@ -286,12 +286,10 @@ class Attempt:
             if rules.constraint is None or rules.constraint(last):
                 return  # The order of the links has changed the run.
             reason = follow_under(rules.beyond_bound(), first, schedule, prop).wrong
-        except ScheduleError:
+        except (ScheduleError, PropertyError):  # The bound may be there to keep it from raising.
             return
-        except PropertyError as error:  # The bound may be there to keep it from raising.
-            reason = str(error)
         if reason is not None:
-            self._findings.cut_off[prop] = outside_bound.warning(prop, reason, start, schedule)
+            self._findings.cut_off[prop] = outside_bound.violation_note(prop, start, schedule)
 
 
 def is_alarm(obstacle: str) -> bool:

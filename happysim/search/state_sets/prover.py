@@ -510,8 +510,8 @@ class Prover(CheckedSearch):
         notes = notes_on_bound(self.scenario, proof.changed(beyond=(*names,)), lacks, finite)
         return (*notes, *self.reached.notes)
 
-    def cut_off_warnings(self, verdicts: Mapping[Property, Verdict]) -> list[Note]:
-        """Return the warnings of violations just outside `within`, unless `verdicts` has one."""
+    def cut_off_notes(self, verdicts: Mapping[Property, Verdict]) -> list[Note]:
+        """Return the notes on violations just outside `within`, unless `verdicts` has one."""
         return [note for prop, note in self.findings.cut_off.items() if not verdicts[prop].broken]
 
     @property
@@ -532,7 +532,7 @@ class Prover(CheckedSearch):
     ) -> Report:
         if self._graph is not None:
             self.unseen_faults = (*covered_faults(self._graph),)
-        cut_off = self.cut_off_warnings(verdicts)
+        cut_off = self.cut_off_notes(verdicts)
         report = super().report(exploration, verdicts, (*warnings, *cut_off, *self.warnings))
         evaluations = sum(part.evaluations for parts in self._functions.values() for part in parts)
         return replace(report, evaluations=evaluations)

@@ -22,14 +22,17 @@ from happysim.model.note import Note, NoteKind, SampledBeyondBound, hint, info, 
 from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.stages.beyond_bound import warning_beyond_bound
+from happysim.search.schedule import follow_under
+from happysim.search.stages.beyond_bound import note_beyond_bound
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.turn_loop import TurnLoop, Turns
 from happysim.spec import gate
 from happysim.spec.budget import BudgetSample
+from happysim.spec.constraint import combined
 from happysim.spec.evidence import count_run
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
+from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, Stop, after_runs
@@ -125,7 +128,6 @@ class _Search(TurnLoop):
         self._laws[self._no_raise] = Law.NO_EXCEPTION
         self._verdicts: dict[Property, Verdict] = {}
         self._warnings: list[str] = []
-        self._beyond_bound: dict[Property, Note] = {}
         self._runs_to: dict[Origin, Sequence[Choice]] = {}
         self._assumed: set[str] = set()
         # The latest report of a breadth-first search, and the other two parts once they have begun.
@@ -154,7 +156,6 @@ class _Search(TurnLoop):
         if counts.stopped is None and any(each.unknown for each in verdicts.values()):
             counts.stopped = "done" if self._has_violation else "runs"
         warnings = [*self._warnings, *sorted(self._assumed), *self._sample_warnings()]
-        warnings += [note for prop, note in self._beyond_bound.items() if not verdicts[prop].broken]
         if stopped is None and not self._policy.only_samples:
             warnings += self._vacuity_warnings()
         report = self._search.report(counts, verdicts, warnings)
@@ -322,22 +323,25 @@ class _Search(TurnLoop):
                     self._runs_to[origin] = found.schedule
 
     def _record(self, prop: Property, broken: Broken) -> None:
-        """Take the violation of `prop` as its verdict, or as a warning if the user rules it out."""
-        definition, arguments = self._data_type.definition, dict(broken.of.scenario.arguments)
+        """Take the violation of `prop` as its verdict, unless `assuming` rules its run out."""
+        scenario = broken.of.scenario
+        rules = RunRules(RunKind.UNTIMED, self.bounds.assumption)
+        if rules.constraint is not None:
+            if follow_under(rules, scenario.worlds[""], broken.schedule, broken.of).wrong is None:
+                return
+            broken = replace(broken, within=combined(few_operations, self.bounds.assuming))
+        definition = self._data_type.definition
+        arguments = dict(scenario.arguments)
+        notes = []
         operations = arguments.get("operations", definition.operations)
-        if self._has_own_bound:
-            remedy = "; remove the bound to see the bug"
-            self._beyond_bound[prop] = warning_beyond_bound(broken, remedy)
-        elif definition.are_operations_given and operations > definition.operations:
-            remedy = f"; leave operations= out, or give operations={operations}, to see the bug"
-            self._beyond_bound[prop] = warning_beyond_bound(broken, remedy)
-        else:
-            own = len(definition.ids)
-            if (replicas := arguments.get("replicas", own)) > own:
-                text = f"this run has {replicas} replicas; if the class is made for {own}, give"
-                broken = replace(broken, notes=(hint(f"{text} replicas={own}"),))
-            self._verdicts[prop] = self.found[prop] = broken
-            self.take_findings()
+        if definition.are_operations_given and operations > definition.operations:
+            notes.append(note_beyond_bound(f"operations={definition.operations}", scenario))
+        own = len(definition.ids)
+        if (replicas := arguments.get("replicas", own)) > own:
+            text = f"this run has {replicas} replicas; if the class is made for {own}, give"
+            notes.append(hint(f"{text} replicas={own}"))
+        self._verdicts[prop] = self.found[prop] = replace(broken, notes=tuple(notes))
+        self.take_findings()
 
     def _sample_warnings(self) -> list[str]:
         warnings: list[str] = []
@@ -367,7 +371,7 @@ class _Search(TurnLoop):
 
     def _vacuity_warnings(self) -> list[str]:
         """Warn of each update function that has changed no replica, in any part of the search."""
-        if self._sample is None or self._has_violation or self._beyond_bound:
+        if self._sample is None or self._has_violation:
             return []
         idle = self._sample.idle_updates(self._closure.effective if self._closure else ())
         return [

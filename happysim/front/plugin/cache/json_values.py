@@ -14,9 +14,9 @@ from typing import Any
 
 from happysim._lazy import imported
 from happysim.errors import HappysimError
-from happysim.model.note import Note, RunBeyondBound, SampledBeyondBound
+from happysim.model.note import Note, SampledBeyondBound
 
-_COLLECTIONS = list, set, frozenset, RunBeyondBound
+_COLLECTIONS = list, set, frozenset
 _MAPPINGS = dict, Counter
 
 

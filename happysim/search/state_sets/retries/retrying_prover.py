@@ -221,7 +221,7 @@ class RetryingProver(Prover):
         if search is None:
             return report
         # Only its tables have all handlers, faults and answers that a run can have.
-        warnings = (*warnings, *self.cut_off_warnings(verdicts), *self.warnings)
+        warnings = (*warnings, *self.cut_off_notes(verdicts), *self.warnings)
         lowered = search.report(exploration, verdicts, warnings)
         return replace(
             report,
