@@ -129,18 +129,24 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> Iterator[None]:
     bugs.share_searches(items)
 
 
-# The sample only warns, and changes no verdict. The soak gives the shipped properties all of it.
-_SAMPLE_DIVISORS = {"properties/": sized(10, 1), "tests/suites/": 20}
+# By the start of a test's id: the divisors of the search and of the runs beyond a bound. The soak
+# gives the shipped properties all of both.
+_SAMPLE_DIVISORS = {
+    "properties/": sized((10, 120), (1, 1)),
+    "tests/suites/": (20, 240),
+    "tests/search/stages/test_beyond_bound.py": (1, 1),
+    "": (1, 12),
+}
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     """Size the sample that follows a bounded proof, which costs more than a small proof itself."""
+    start = next(start for start in _SAMPLE_DIVISORS if item.nodeid.startswith(start))
+    of_search, of_runs = _SAMPLE_DIVISORS[start]
     with pytest.MonkeyPatch.context() as patch:
-        for folder, divisor in _SAMPLE_DIVISORS.items():
-            if item.nodeid.startswith(folder):
-                for name in ("_WORK_OF_BFS", "_WORK_MIN", "_WORK_MAX"):
-                    patch.setattr(beyond_bound, name, getattr(beyond_bound, name) // divisor)
+        patch.setattr(beyond_bound, "_WORK_OF_BFS", beyond_bound._WORK_OF_BFS // of_search)
+        patch.setattr(beyond_bound, "_WORK_OF_RUNS", beyond_bound._WORK_OF_RUNS // of_runs)
         return (yield)
 
 

@@ -26,7 +26,6 @@ from happysim.sandbox.watchdog import (
     end_with,
     interruptible,
     limit_reached,
-    warn_in_report,
 )
 
 _LOG = logging.getLogger("happysim")
@@ -98,18 +97,12 @@ class Task:
 
 
 class Workers:
-    """Runs tasks on a `concurrent.futures.Executor`.
-
-    Attributes:
-        warnings: A sentence for each problem of the executor. The report of this thread's search
-            gets them too.
-    """
+    """Runs tasks on a `concurrent.futures.Executor`, and logs each of its problems."""
 
     # Whether tasks wait for the executor, however long its outage is.
     _must_wait = False
 
     def __init__(self, executor: Any, history: History) -> None:
-        self.warnings: list[str] = []
         self._executor, self._history = executor, history
         self._open: dict[Task, None] = {}
         self._probe: Task | None = None
@@ -191,12 +184,9 @@ class Workers:
         self.warn(problem, "continuing without it")
 
     def warn(self, problem: Problem, consequence: str = "") -> None:
-        """Log `problem` with its `consequence`, and add it to `warnings`."""
+        """Log `problem` with its `consequence`. It changes no result."""
         text = "; ".join(filter(None, [problem.value, consequence]))
         self._log_once(problem, text)
-        if text not in self.warnings:
-            self.warnings.append(text)
-            warn_in_report(text)
 
     def warn_of_outage(self) -> None:
         """Warn of the current outage, if there is one, because the time is up during it."""

@@ -21,7 +21,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
-from dataclasses import dataclass, field, fields, is_dataclass, replace
+from dataclasses import dataclass, fields, is_dataclass, replace
 from functools import partial
 from itertools import islice
 from math import inf
@@ -112,7 +112,6 @@ class JobPool:
         is_caller_busy: Whether the caller has work of its own. It then keeps one of several local
             workers' CPUs, and the pool never sleeps.
         size: The latest `count`.
-        warnings: A sentence for each problem of the executor. The caller must report them.
     """
 
     workers: int | None
@@ -124,7 +123,6 @@ class JobPool:
     replaces_executor: bool = True
     is_caller_busy: bool = False
     size: int = 1
-    warnings: list[str] = field(default_factory=list)
     _remote: Workers | None = None
     _status: Status = Status.AWAITED
     _has_compared: bool = False
@@ -159,7 +157,6 @@ class JobPool:
         with ExitStack() as stack:
             if self.executor is not None:
                 self._remote = stack.enter_context(workers_of(self.executor))
-                self._remote.warnings = self.warnings
                 self.may_spawn = True  # They run the same code as the executor's workers.
             stack.callback(_stop_all, started)
             try:

@@ -28,13 +28,13 @@ LIKELY_BUGS = (
 )
 
 
-def set_aside(text: str, error: BaseException | None = None, *, is_suspect: bool = False) -> Note:
+def set_aside(text: str, error: BaseException | None = None) -> Note:
     """Return the note `text` on an exception that is not a violation. It is shown without -v.
 
-    It is a warning if it `is_suspect`, or if `error` can only be a bug.
+    It is a warning if `error` can only be a bug.
     """
     is_of_module = type(error) is AttributeError and isinstance(error.obj, ModuleType)
-    if is_suspect or is_of_module or type(error) in _TYPOS:
+    if is_of_module or type(error) in _TYPOS:
         return Note(NoteKind.UNHANDLED, text, detail=SET_ASIDE)
     if error is not None and type(error) in LIKELY_BUGS and not _is_deliberate(error):
         return Note(NoteKind.INFO, text, detail=LIKELY_BUG)

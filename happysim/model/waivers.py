@@ -18,7 +18,13 @@ DOUBTS = (
     # The property could not have failed.
     "vacuous:NAME",
     # A failure is suspected.
-    #
+    "maybe-diverged:NAME",
+    "maybe-stuck:NAME",
+    "maybe-hot:NAME",
+    "bounded-liveness:NAME",
+    "unrepeated-run:NAME",
+    "unrepeated-exception",
+    "undecided-exceptions",
     # The history may be incomplete.
     "unrecorded:REQUEST",
     "no-effect:EXCEPTION",

@@ -335,7 +335,6 @@ class Runner:
             queued.log = report.log
             self._show_assertion(queued, warnings_in_log(report.log))
             return report
-        report = report.with_warnings(self._ahead.warnings)
         searched = {prop: said for prop, said in report.verdicts.items() if prop not in known}
         report = queued.take(replace(report, verdicts={**known, **searched}))
         self._count_for_suite(queued, report)

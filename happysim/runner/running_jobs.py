@@ -102,9 +102,6 @@ class RunningJobs:
                 self._run_to_the_end()
         except KeyboardInterrupt:
             self._long.is_interrupted = True
-        for series in self.series:
-            if series.search.takes_jobs:
-                series.report = series.report.with_warnings(self._pool.warnings)
         self._keep_reports()
 
     def close(self) -> None:

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from happysim.content.plain_text import count_of
 from happysim.model.choice import BUDGETS
-from happysim.model.note import Note, NoteKind, kind_of
+from happysim.model.note import Note, NoteKind, info, kind_of
 from happysim.runner.sample_causes import missing_proof_of
 from happysim.spec.budget import (
     BUDGETS_FOR_EVIDENCE,
@@ -89,9 +89,9 @@ def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> 
         reason = Note(kind_of(reason) or NoteKind.INFO, reason + occurred)
     notes = [*verdict.notes]
     if budget.is_capped:
-        notes.append(Note(NoteKind.UNEXPLORED, _cap_text(budget)))
+        notes.append(info(_cap_text(budget)))
     if budget.earlier_work:
-        notes.append(Note(NoteKind.UNEXPLORED, _MEMORY_WAS_FULL))
+        notes.append(info(_MEMORY_WAS_FULL))
     if passes:
         work = budget.earlier_work + budget.work
         is_capped = budget.is_capped or budget.earlier_work > 0

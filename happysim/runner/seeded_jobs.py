@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from happysim.content.describe import describe
 from happysim.content.prng import Random
 from happysim.errors import ExternalError, HappysimError, ProtocolError
-from happysim.model.note import NoteKind, SampledBeyondBound, kind_of
+from happysim.model.note import NoteKind, SampledBeyondBound, as_notes, kind_of
 from happysim.runner.fewer_faults import with_fault_limits, without_fault_limits
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
@@ -366,6 +366,12 @@ def with_job(first: Report, more: Report) -> Report:
             shown.append(each)
     warnings = [each for each in first.warnings if each not in shown]
     new = [e for e in more.warnings if kind_of(e) is not NoteKind.VACUOUS and e not in warnings]
+    kept = new[: max(0, _WARNINGS_MAX - len(warnings))]
+    # A doubt is kept in any case, but only once for each property and answer.
+    doubted = {(e.subject, e.answer) for e in first.notes if e.is_doubt}
+    for note in as_notes(new, NoteKind.WARNING):
+        if note.is_doubt and note not in kept and (note.subject, note.answer) not in doubted:
+            kept.append(note)
     evidence = first.evidence or more.evidence
     if first.evidence and more.evidence:
         evidence = first.evidence + more.evidence
@@ -379,7 +385,7 @@ def with_job(first: Report, more: Report) -> Report:
         steps=first.steps + more.steps,
         runs=first.runs + more.runs,
         seconds=first.seconds + more.seconds,
-        warnings=(*warnings, *new[: max(0, _WARNINGS_MAX - len(warnings))]),
+        warnings=(*warnings, *kept),
         held_fixed=(*dict.fromkeys((*first.held_fixed, *more.held_fixed)),),
         handlers=ran,
         evidence=evidence,

@@ -41,7 +41,7 @@ _HANG_SECONDS_MIN, _HANG_SECONDS_MAX = 1.0, 5.0
 _SECONDS_FOR_STEPS = 5.0
 # A search gets no more jobs once so many in a row have hung or died.
 _LOST_IN_A_ROW_MAX = 10
-# The `detail` of the warning that most jobs were cut or lost.
+# The `detail` of the note that most jobs were cut or lost.
 _MOSTLY_UNFINISHED = "mostly unfinished"
 
 
@@ -252,12 +252,10 @@ class Series:
                 f"{unfinished:,} of {totals.jobs:,} jobs did not make all their runs, because they "
                 "ran out of time or memory, hung or died"
             )
-            warnings.append(
-                Note(NoteKind.WARNING, text, "most jobs were cut", "", _MOSTLY_UNFINISHED)
-            )
+            warnings.append(info(text, "most jobs were cut", detail=_MOSTLY_UNFINISHED))
         elif report.undecided and not (lost or report.runs or report.steps):
             text = "the time ran out before the first run had ended; give the check more time"
-            warnings.append(Note(NoteKind.WARNING, text, "no run was made", "", _MOSTLY_UNFINISHED))
+            warnings.append(info(text, "no run was made", detail=_MOSTLY_UNFINISHED))
         return replace(report, verdicts=verdicts, warnings=tuple(warnings), jobs=totals)
 
 

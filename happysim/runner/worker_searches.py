@@ -109,13 +109,13 @@ class SearchesAhead:
     """Gives searches to `workers`, or to an `executor`, before they are due. Call `close` at last.
 
     Each search is an object with a `scenario`. Local workers are used only if they can be forked,
-    because then they see all patches. `tick` is called while a report is awaited. `deadline` and
-    `warnings` are as for `JobPool`.
+    because then they see all patches. `tick` is called while a report is awaited. `deadline` is
+    as for `JobPool`.
     """
 
     def __init__(self, workers: int | None, executor: Any) -> None:
         self.tick: Callable[[], None] = lambda: None
-        self.deadline, self.warnings = inf, list[str]()
+        self.deadline = inf
         self._workers, self._executor, self._began = workers, executor, time.perf_counter()
         self._results: Generator[tuple[Any, Any], None, None] | None = None
         # The searches that await a report, and the search of each job that has started.
@@ -167,7 +167,7 @@ class SearchesAhead:
 
         self.close()
         pool = JobPool(self._workers, self._executor, agree, replaces_executor=False)
-        pool.deadline, pool.warnings = self.deadline, self.warnings
+        pool.deadline = self.deadline
         if searches[1:] and (self._executor is not None or pool.count() > 1):
             self._planned = [*searches]
             self._results = pool.results(map(started, searches), lambda: self.tick())  # noqa: PLW0108

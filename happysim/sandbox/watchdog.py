@@ -148,7 +148,7 @@ class Watchdog:
 
     `ended` is the cause that stopped the code, or None: "seconds", "memory", "worker", or "budget"
     for the `cap`. `during` describes the call that did not return, or else the progress of the run.
-    It may be empty. `warnings` are for the report of the search; see `warn_in_report`.
+    It may be empty.
     """
 
     def __init__(
@@ -165,7 +165,6 @@ class Watchdog:
         self.memory_mib = memory_mib
         self.ended: str | None = None
         self.during = ""
-        self.warnings: list[str] = []
         # When a budget ran out, the grace period in seconds before any code is interrupted, and a
         # function that describes the progress.
         self._over_since, self._grace_seconds = math.inf, math.inf
@@ -469,12 +468,6 @@ def cause_of(stopped: str | None) -> str | None:
 def failed_attempts() -> set[str]:
     """Return the set in which this thread's search records what it need not try again."""
     return set() if _HERE.watch is None else _HERE.watch._failed_attempts
-
-
-def warn_in_report(text: str) -> None:
-    """Add the warning `text` to the report of this thread's search, if there is one."""
-    if (watch := _HERE.watch) is not None and text not in watch.warnings:
-        watch.warnings.append(text)
 
 
 def interrupt_again() -> None:

@@ -11,7 +11,17 @@ from functools import partial
 from happysim.content.garbage_collection import rare_collection
 from happysim.errors import DeterminismError, ScenarioError
 from happysim.model.external_control import raise_if_external
-from happysim.model.note import FIRST_START, UNUSED_BUDGET, NoteKind, as_notes, assumption, info
+from happysim.model.note import (
+    FIRST_START,
+    UNUSED_BUDGET,
+    Note,
+    NoteKind,
+    as_notes,
+    assumption,
+    doubt,
+    info,
+    unexplored,
+)
 from happysim.model.program_control import NeedsHashes, WrongMerge
 from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import FilteredProgress, Progress
@@ -316,14 +326,20 @@ def _without_warnings_on_faults(report: Report) -> Report:
 
 
 def _simulation_warnings(properties: Sequence[Property]) -> list[str]:
-    """Return warnings for the parts of `properties` that a simulation cannot check.
+    """Return doubts about the parts of `properties` that a simulation cannot check.
 
     Raises `PropertyError` if it cannot check one of them at all.
     """
     for prop in properties:
         prop.check_in_time()
     hot = [prop for prop in properties if prop.sort is Sort.MONITOR and prop.is_of_liveness]
-    return [f"only a search can check whether {prop.name} stays hot" for prop in hot]
+    return [_hot_doubt(prop.name) for prop in hot]
+
+
+def _hot_doubt(name: str) -> Note:
+    note = unexplored(f"only a search can check whether {name} stays hot", subject=name)
+    answer = "check it with the default strategy, or state its goal with `eventually`"
+    return doubt(note, answer, waiver=f"maybe-hot:{name}")
 
 
 def _validate_all(scenario: Scenario, report: Report, policy: Policy) -> None:

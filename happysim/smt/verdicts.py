@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import Protocol
 
 from happysim.errors import ScenarioError
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import assumption, doubt, unexplored
 from happysim.smt.errors import NotCoveredError, TooLargeError
 from happysim.smt.solver import SolverMissingError, load_z3, z3_error
 from happysim.spec import gate
@@ -95,7 +95,7 @@ def report_of(
     unreachable = [prop for prop in verdicts if _is_unreachable(verdicts[prop])]
     if last is not None and (proved or unreachable) and not interrupted:
         verdicts[last] = verdict_of(name, last, prover)
-        verdicts |= {prop: _with_doubt(verdicts[prop], verdicts[last]) for prop in proved}
+        verdicts |= {prop: _beside(verdicts[prop], verdicts[last]) for prop in proved}
         if verdicts[last].broken:  # The goal may lie beyond the step that raises.
             verdicts |= {prop: Unknown(prop, reason=HANDLER_RAISED) for prop in unreachable}
     gate.audit(scenario, tables)
@@ -103,9 +103,7 @@ def report_of(
     if scenario.bounds.unknown_passes:
         for prop, verdict in verdicts.items():
             if prop.is_in_suite and verdict.unknown and not interrupted:
-                note = Note(
-                    NoteKind.UNEXPLORED, "the suite leaves out this proof", detail=PROOF_LEFT_OUT
-                )
+                note = assumption("the suite leaves out this proof", detail=PROOF_LEFT_OUT)
                 verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
     return Report(
         scenario,
@@ -130,12 +128,17 @@ def _is_unreachable(verdict: Verdict) -> bool:
     return isinstance(verdict, Broken) and verdict.schedule is None
 
 
-def _with_doubt(proof: Verdict, no_raise: Verdict) -> Verdict:
-    """Return `proof`, with a note if the verdict `no_raise` on exceptions is `Unknown`."""
-    if not isinstance(no_raise, Unknown):
+def _beside(proof: Verdict, no_raise: Verdict) -> Verdict:
+    """Return what is left of `proof`, given the verdict `no_raise` on exceptions."""
+    if no_raise.holds or proof.schedule is not None:
         return proof
+    if no_raise.broken:
+        return Unknown(proof.of, reason=HANDLER_RAISED)
     text = f"whether a handler can raise is undecided: {no_raise.reason}"
-    return replace(proof, notes=(*proof.notes, Note(NoteKind.UNEXPLORED, text)))
+    if proof.of.is_in_suite:  # A suite leaves out each proof that the solver does not finish.
+        return Unknown(proof.of, reason=text)
+    note = doubt(unexplored(text), "check it with by=bfs()", waiver="undecided-exceptions")
+    return replace(proof, notes=(*proof.notes, note))
 
 
 def covered_by_solver(scenario: Scenario, has_start: bool, bounds: str = "") -> gate.Covered:

@@ -55,8 +55,8 @@ def bounded(  # noqa: PLR0913 - each is a keyword that a user sets alone
         seconds: The time budget. It also stops a handler or a property that never returns.
         memory_mib: The memory budget, in MiB.
         within: A state constraint. States for which it returns False are neither counted nor
-            expanded. After a `Holds`, a short sample of runs goes beyond it, and a violation there
-            is a warning.
+            expanded. It limits only the proof: after a `Holds`, a sample of runs goes beyond it,
+            and a failure there is `Broken`.
         unknown_passes: If True, an `Unknown` verdict does not fail a test, unless no state was
             visited.
         assuming: An assumption, such as that no live node is suspected. States for which it

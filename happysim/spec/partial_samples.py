@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any, NamedTuple
 
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import info
 from happysim.spec.policy import capabilities
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
 from happysim.spec.verdict import Unknown, Verdict
 
-# The warning on a search of a long check that began only at its end.
-NO_TIME = Note(NoteKind.UNEXPLORED, "the time was up before this search began", detail="no time")
+# The note on a search of a long check that began only at its end.
+NO_TIME = info("the time was up before this search began", detail="no time")
 
 
 class PartialSample(NamedTuple):
@@ -33,7 +33,7 @@ def has_got_no_time(report: Report) -> bool:
 
 
 def with_partial_samples(report: Report, policy: Any, seconds: float | None) -> Report:
-    """Return `report` with a warning on each verdict whose sample was cut short.
+    """Return `report` with a note on each verdict whose sample was cut short.
 
     The size of a sample is the runs of `policy`, or else a suite's state budget. `seconds` is the
     time limit of the search. If the scenario itself declares that, it is part of the sample's size.
@@ -59,7 +59,7 @@ def with_partial_samples(report: Report, policy: Any, seconds: float | None) -> 
         text = f"{limit} ended the sample after {made:,} of {size:,} {unit}"
         if is_empty and unit == "states":
             text += ", before its first run"
-        note = Note(NoteKind.UNEXPLORED, text, detail=PartialSample(is_empty))
+        note = info(text, detail=PartialSample(is_empty))
         return replace(verdict, notes=(*verdict.notes, note))
 
     return replace(report, verdicts={prop: marked(each) for prop, each in report.verdicts.items()})

@@ -65,7 +65,7 @@ class LivenessSearch:
         is_exhaustive: Whether to build the state graph and look for fair cycles in it.
         runs: A random strategy such as `uniform()`. Its runs are the whole search, or alternate
             with an exhaustive one.
-        limitations: Options of the policy that this search ignores. Each completes the warning
+        limitations: Options of the policy that this search ignores. Each completes the note
             "PROPERTY was searched ...".
         monitors: A `guided()` strategy. It takes the place of `runs` for a monitor without
             `is_hot` and without fairness rules, or joins them in an exhaustive search.

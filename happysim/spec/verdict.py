@@ -268,7 +268,8 @@ class Unknown(Verdict):
         return kind_of(self.reason) is NoteKind.SAMPLED
 
     def __str__(self) -> str:
-        parts = [] if self.withheld is not None else [self.reason]
+        is_repeated = self.withheld is not None or any(self.reason in e for e in self.doubts)
+        parts = [] if is_repeated else [self.reason]
         for doubt in self.doubts:
             parts += [doubt, doubt.answer]
         return f"Unknown ({'; '.join(parts)})"

@@ -115,7 +115,7 @@ def test_a_long_check_goes_on_while_all_workers_are_killed_and_replaced(tmp_path
             second = place.replace_workers(1)
             place.wait_for(second.__contains__, command)
     assert command.returncode == 0
-    assert f"warning: {Problem.NO_WORKERS.value}" in place.output
+    assert Problem.NO_WORKERS.value in place.output
     assert "the executor works again" in place.output
     assert "further runs, with the seed" in place.output
 
@@ -129,7 +129,7 @@ def test_a_long_check_ends_in_time_if_the_scheduler_dies_or_hangs(tmp_path, harm
         place.wait_for(command.pid.__ne__, command)
         place.cluster.send_signal(getattr(signal, harm))
     assert command.returncode != 0
-    assert f"warning: {Problem.NO_SCHEDULER.value}" in place.output
+    assert Problem.NO_SCHEDULER.value in place.output
     assert "further runs, with the seed" in place.output
 
 
@@ -139,7 +139,7 @@ def test_a_distributed_search_waits_for_workers_only_until_its_limit(tmp_path):
     with night(tmp_path, workers=0) as place, place.check(2, *options):
         pass
     assert "the time ran out" in place.output
-    assert f"warning: {Problem.NO_WORKERS.value}" in place.output
+    assert Problem.NO_WORKERS.value in place.output
 
 
 def test_a_scheduler_that_never_responds_is_an_error_within_the_limit(tmp_path):

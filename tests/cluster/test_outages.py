@@ -15,7 +15,6 @@ from happysim import World, always, bfs, check, explore, guided, reachable, simu
 from happysim.cluster import executor_workers, forked_workers, job_pool
 from happysim.cluster.executor_workers import Problem
 from happysim.cluster.job_pool import DIED, JobPool
-from happysim.model.note import NoteKind
 from happysim.runner import seeded_jobs
 from happysim.search.guided import guided_search
 from tests.search.guided.protocols import dials
@@ -71,10 +70,6 @@ def breaking():
     return Failing(1, lambda future: future.set_exception(BrokenExecutor()))
 
 
-def has_warning(notes, problem):
-    return any(note.kind is NoteKind.WARNING and problem.value in note for note in notes)
-
-
 def one_die():
     return World.of(Die("die"))
 
@@ -92,42 +87,42 @@ def never_negative(world):
         slow_case(breaking, Problem.BROKEN),
     ],
 )
-def test_this_process_makes_the_runs_that_an_executor_does_not(make, problem):
+def test_this_process_makes_the_runs_that_an_executor_does_not(make, problem, caplog):
     prop = reachable(one_die)(lambda world: False)
     here = explore(one_die, prop, by=simulated(1, 8, until=5.0, workers=1))
     there = explore(one_die, prop, by=simulated(1, 8, until=5.0, executor=make()))
     assert (there.runs, there.steps) == (here.runs, here.steps)
-    assert has_warning(there.notes, problem)
-    assert not has_warning(here.notes, problem)
+    assert problem.value in caplog.text
+    assert there.notes == here.notes
 
 
 @pytest.mark.slow
-def test_a_search_ends_at_its_limit_if_the_executor_stops_answering():
+def test_a_search_ends_at_its_limit_if_the_executor_stops_answering(caplog):
     report = explore(dials, never_negative, by=guided(executor=Failing(good=1)), seconds=1)
     assert report.stopped == "seconds"
-    assert has_warning(report.notes, Problem.LATE)
+    assert Problem.LATE.value in caplog.text
 
 
 @needs_native
-def test_a_distributed_search_ends_at_its_limit_too():
+def test_a_distributed_search_ends_at_its_limit_too(caplog):
     for seconds in (0.3, 3, 15):  # On a busy machine, the time may be up before the outage.
         verdict = check(managers_agree, by=bfs(executor=Failing(good=3)), seconds=seconds)
-        if has_warning(verdict.notes, Problem.LATE):
+        if Problem.LATE.value in caplog.text:
             break
     assert verdict.unknown
-    assert has_warning(verdict.notes, Problem.LATE)
+    assert Problem.LATE.value in caplog.text
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("good", "problem"), [(0, Problem.NO_TASK), (1, Problem.LATE)])
-def test_a_suite_is_checked_although_the_executor_keeps_its_scenarios(good, problem):
+def test_a_suite_is_checked_although_the_executor_keeps_its_scenarios(good, problem, caplog):
     verdict = check(suites.phi_accrual(), seconds=0.2, executor=Failing(good))
     assert not verdict.broken
-    assert has_warning(verdict.notes, problem)
+    assert problem.value in caplog.text
 
 
 @needs_fork
-def test_a_long_check_warns_if_only_its_jobs_are_affected(monkeypatch):
+def test_a_long_check_warns_if_only_its_jobs_are_affected(monkeypatch, caplog):
     monkeypatch.setattr(guided_search, "_WORK_ALONE", 10**12)
     monkeypatch.setattr(forked_workers, "can_fork", lambda: True)
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 5000)
@@ -135,7 +130,7 @@ def test_a_long_check_warns_if_only_its_jobs_are_affected(monkeypatch):
     by = guided(runs=1)
     verdict = check(never_negative, by=by, duration="1h", executor=breaking())
     assert verdict.unknown
-    assert has_warning(verdict.notes, Problem.BROKEN)
+    assert Problem.BROKEN.value in caplog.text
 
 
 @dataclass
@@ -151,7 +146,7 @@ def results_of(executor, *jobs, **options):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(forked_workers, "can_fork", lambda: True)
         results = [result for _, result in pool.results(jobs, lambda: None)]
-    return results, " ".join(pool.warnings)
+    return results
 
 
 @needs_fork
@@ -163,20 +158,20 @@ def results_of(executor, *jobs, **options):
         slow_case(partial(Failing, 1, Future.cancel), Problem.LOSSES),
     ],
 )
-def test_only_a_job_that_kills_local_workers_has_died(make, problem):
-    (pid, died, last), warnings = results_of(make(), os.getpid, partial(os._exit, 1), lambda: 3)
+def test_only_a_job_that_kills_local_workers_has_died(make, problem, caplog):
+    pid, died, last = results_of(make(), os.getpid, partial(os._exit, 1), lambda: 3)
     assert (died, last) == (DIED, 3)
     assert pid not in (os.getpid(), None, DIED)
-    assert problem.value in warnings
+    assert problem.value in caplog.text
 
 
 @pytest.mark.slow
 @needs_fork
-def test_a_late_job_is_repeated_here_and_the_executor_gets_no_more():
+def test_a_late_job_is_repeated_here_and_the_executor_gets_no_more(caplog):
     executor = Failing(good=1)
-    results, warnings = results_of(executor, *[Timed(0.01)] * 5)
+    results = results_of(executor, *[Timed(0.01)] * 5)
     assert results == [0.01] * 5
-    assert Problem.LATE.value in warnings
+    assert Problem.LATE.value in caplog.text
     assert len(executor.failed) == executor._max_workers + 1  # And one empty task.
 
 
@@ -202,12 +197,12 @@ def test_an_executor_is_used_again_when_it_is_back(monkeypatch):
 @pytest.mark.slow
 @needs_fork
 def test_a_repeated_job_ends_by_the_deadline():
-    (seconds,), _ = results_of(breaking(), Timed(1000), deadline=time.perf_counter() + 20)
+    (seconds,) = results_of(breaking(), Timed(1000), deadline=time.perf_counter() + 20)
     assert 0 < seconds < 20
 
 
 def test_a_lost_job_does_not_start_again_after_the_deadline():
-    results, _ = results_of(Failing(good=1), Timed(1000), deadline=time.perf_counter() + 0.2)
+    results = results_of(Failing(good=1), Timed(1000), deadline=time.perf_counter() + 0.2)
     assert results == []
 
 

@@ -35,7 +35,7 @@ _MODULES = (
 _DIVISORS = {
     "spec.liveness.dead_states._LONG_WORK": 30,
     "spec.liveness.counting._WORK_MIN": 10,
-    "search.stages.beyond_bound._WORK_MIN": 5,
+    "search.stages.beyond_bound._WORK_OF_RUNS": 60,
     "trace.bug_search.PLAN_WORK": 10,
     "trace.bug_search.GUIDED_WORK": 20,
     "trace.whole_scenario_search._TIMED_STATES": 15,

@@ -610,15 +610,15 @@ def test_a_full_disk_is_reported_before_the_search_and_the_old_checkpoint_stays(
 
 @pytest.mark.slow
 def test_a_checkpoint_that_cannot_be_written_later_leaves_the_older_one(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     file = tmp_path / "search.checkpoint"
     interrupted_search(file)
     before = file.read_bytes()
     nowhere = tmp_path / "missing" / "draft"
     monkeypatch.setattr("happysim.search.checkpoint.destination.draft_for", lambda _: nowhere)
-    report = interrupted_search(file, resume=file)
-    assert any("no checkpoint could be written: " in each for each in report.warnings)
+    interrupted_search(file, resume=file)
+    assert "no checkpoint could be written: " in caplog.text
     assert file.read_bytes() == before
 
 

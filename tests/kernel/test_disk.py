@@ -162,13 +162,14 @@ def test_a_full_disk_stops_the_search_and_keeps_its_results(tmp_path: Path) -> N
 
 @pytest.mark.parametrize("reduce", [False, True])
 def test_the_reference_kernel_says_that_it_keeps_all_in_memory(
-    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, reduce: bool
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path, reduce: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     monkeypatch.setenv(VARIABLE, "reference")
     wanted = explore(two_phase.messages, by=bfs(reduce=reduce))
     found = explore(two_phase.messages, by=bfs(disk=tmp_path, spill_mib=FEW_MIB, reduce=reduce))
     assert (found.worlds, found.steps) == (wanted.worlds, wanted.steps)
-    assert any("the reference kernel keeps all states in memory" in each for each in found.warnings)
+    assert "the reference kernel keeps all states in memory" in caplog.text
+    assert found.notes == wanted.notes
 
 
 @needs_native

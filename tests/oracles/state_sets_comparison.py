@@ -297,8 +297,9 @@ class Case:
             if prop in self.properties:
                 self.tally[f"{name} {type(verdict).__name__}"] += 1
                 self._count_outcome(verdict, expected, name)
-        for warning in filter(outside_bound.is_warning, report.warnings):
-            self._require_true_warning(warning, report)
+        for note in report.notes:
+            if isinstance(note.detail, outside_bound.CutOff):
+                self._require_true_cut_off(note, report)
         self.tally[f"{name} decided"] += not any(report[each].unknown for each in self.properties)
 
     def _count_outcome(self, verdict: Verdict, expected: Verdict, name: str) -> None:
@@ -358,12 +359,11 @@ class Case:
             del worlds[len(without_continuation(verdict).schedule) + 1 :]
         self.require(all(map(self.is_inside, worlds)), "it leaves the constraint", verdict)
 
-    def _require_true_warning(self, warning: Any, report: Report) -> None:
-        if warning.detail is None:
+    def _require_true_cut_off(self, warning: Any, report: Report) -> None:
+        if warning.detail.steps is None:
             return
-        (prop,) = [e for e in report.verdicts if warning.startswith(f"{e.name} is violated")]
-        starts = [each for each in prop.scenario.worlds if f", from {each!r}" in warning]
-        *inside, last = worlds = self._worlds_along(starts[0], warning.detail)
+        (prop,) = [e for e in report.verdicts if e.name == warning.subject]
+        *inside, last = worlds = self._worlds_along(*warning.detail)
         self.require(all(map(self.is_inside, inside)) and not self.within(last), warning)
         self.require(self.assuming is None or self.assuming(last), warning)
         self.require(_is_decided_along(prop, worlds[-2:]), warning)

@@ -17,7 +17,7 @@ from happysim import (
     must_break,
     portfolio,
 )
-from happysim.model.note import Note, NoteKind, RunBeyondBound, SampledBeyondBound, info
+from happysim.model.note import Note, NoteKind, SampledBeyondBound, info
 from happysim.runner import seeded_jobs
 from happysim.runner.seeded_jobs import Job, JobError, failures_in, open_in, with_job
 from happysim.search.runs.work import GUIDED_STEP, SECOND
@@ -175,12 +175,11 @@ def test_a_failure_is_an_unexpected_violation_with_a_run():
     assert failures_in(report) == [(SAFE, "it overflows", report[SAFE])]
 
 
-def test_a_proof_within_a_bound_is_open_until_a_run_beyond_it_fails():
+def test_a_proof_within_a_bound_is_open_if_runs_go_beyond_it():
     sampled = Holds(SAFE, notes=(info("runs go beyond it", detail=SampledBeyondBound()),))
     raises = Unknown(no_handler_raises(SAFE.scenario))
-    failed = Note(NoteKind.WARNING, "a run beyond it fails", detail=RunBeyondBound())
     assert open_in(report_of(sampled, Holds(OTHER), raises)) == [SAFE]
-    assert open_in(report_of(sampled, Unknown(OTHER), warnings=(failed,))) == [OTHER]
+    assert open_in(report_of(sampled, Unknown(OTHER))) == [SAFE, OTHER]
 
 
 def test_a_job_decides_only_open_properties_and_only_by_a_run():

@@ -19,6 +19,7 @@ from happysim import (
     dfs,
     explore,
     guided,
+    on,
     portfolio,
     prove,
     replay,
@@ -91,15 +92,13 @@ def test_it_holds_beside_a_bound_and_beyond_it() -> None:
     in_steps = step_always(sound_tank)(lambda before, after: no_leak(after))
     report = explore(sound_tank, stays_dry, in_steps, is_full, within=is_low)
     assert report.worlds == 3
-    assert [note.detail for note in report.warnings if note.kind is NoteKind.WARNING] == [
-        ("act t fill",) * 8
-    ]
+    assert (report[stays_dry].holds, report[in_steps].holds) == (True, True)
+    assert [*map(str, report[is_full].schedule)] == ["act t fill"] * 8
 
 
 def test_the_run_to_a_violation_one_step_beyond_the_bound_obeys_it() -> None:
     prop = always(sound_tank)(lambda world: no_leak(world) and is_low(world))
-    (note,) = (e for e in check(prop, within=is_low).notes if e.kind is NoteKind.WARNING)
-    assert (note.detail, note.fails_strict) == (("act t fill",) * 3, True)
+    assert [*map(str, check(prop, within=is_low).schedule)] == ["act t fill"] * 3
 
 
 def test_the_keyword_replaces_that_of_the_scenario_and_shrinking_obeys_it() -> None:
@@ -161,3 +160,25 @@ def test_errors_name_the_option() -> None:
         check(stays_dry, assuming=lambda world: world["t"].level)
     with pytest.raises(ScenarioError, match="assuming=True"):
         check(stays_dry, assuming=True)
+
+
+class Alarm(Node):
+    has_fired: bool = False
+
+    def on_start(self, host):
+        host.set_timer("ring", seconds=1)
+
+    @on.timer("ring")
+    def ring(self, host):
+        self.has_fired = True
+
+
+def test_a_simulation_never_accuses_by_a_run_that_it_rules_out() -> None:
+    def is_quiet(world: World) -> bool:
+        return not world["a"].has_fired
+
+    by = simulated(runs=1, until=2.0)
+    prop = always(lambda: World.of(Alarm("a")))(is_quiet)
+    assert check(prop, by=by, assuming=lambda world: world["a"].is_up).broken
+    with pytest.raises(ScenarioError, match="simulations cannot obey assuming="):
+        check(prop, by=by, assuming=is_quiet)

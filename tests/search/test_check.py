@@ -244,9 +244,8 @@ def test_within_excludes_states_and_says_so(policy: Any) -> None:
     def outside_bad(world: World) -> bool:
         return bool(world["n"].at != "bad")
 
-    report = explore(
-        fork, is_never_bad, reaches_bad, never_to_bad, ends_well, by=policy, within=outside_bad
-    )
+    properties = is_never_bad, reaches_bad, never_to_bad, ends_well
+    report = explore(fork, *properties, by=policy, within=outside_bad, beyond_bound=False)
 
     assert report.worlds == 3
     for prop in (is_never_bad, never_to_bad, ends_well):

@@ -8,15 +8,11 @@ import pytest
 
 from happysim import always, quiescent, reachable
 from happysim.errors import ScenarioError
-from happysim.model.choice import Choice
 from happysim.search.interleaved.unknown import with_coverage_text
-from happysim.search.outside_bound import warning
-from happysim.search.stages.beyond_bound import warning_beyond_bound
 from happysim.search.stages.option_checks import check_bounds
-from happysim.spec.property import no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
-from happysim.spec.verdict import Broken, Unknown
+from happysim.spec.verdict import Unknown
 from tests.support.kernels import one_kernel
 from tests.support.nodes import chain
 
@@ -26,22 +22,6 @@ pytestmark = one_kernel
 @always(chain)
 def small(world):
     return world["n"].count < 4
-
-
-@pytest.mark.parametrize(
-    ("reason", "start", "steps", "ending"),
-    [
-        ("", "late", None, ""),
-        ("too big", "", None, " (too big)"),
-        ("", "", (), ": an initial state"),
-        ("", "late", (), ", from 'late': an initial state"),
-        ("too big", "", ("act n up", "crash n"), ", after: act n up; crash n (too big)"),
-    ],
-)
-def test_a_violation_outside_the_bound_has_what_is_known_of_its_run(reason, start, steps, ending):
-    note = warning(small, reason, start, steps and [*map(Choice.parse, steps)])
-    assert note == f"small is violated in a state that `within` cuts off{ending}"
-    assert (note.subject, note.detail) == ("small", steps)
 
 
 @pytest.mark.parametrize(
@@ -61,24 +41,6 @@ def test_a_bound_is_rejected_just_beyond_its_range(name, valid, invalid, remedy)
     with pytest.raises(ScenarioError) as caught:
         check_bounds(Bounds(**{name: invalid}))
     assert str(caught.value) == f"{name}={invalid}{remedy}"
-
-
-@pytest.mark.parametrize(
-    ("steps", "details", "text"),
-    [
-        ((), {}, "0 steps"),
-        (("act n up",), {"start": "late"}, "1 step from 'late': act n up"),
-        (("act n up", "crash n"), {"reason": "big:\n  4"}, "2 steps: act n up; crash n (big)"),
-    ],
-)
-def test_a_run_beyond_the_bound_has_its_steps_and_passes_strict_mode(steps, details, text):
-    schedule = tuple(map(Choice.parse, steps))
-    note = warning_beyond_bound(Broken(small, schedule=schedule, **details), "; widen it")
-    assert note == f"small is violated beyond the bound, in a run of {text}; widen it"
-    assert (note.subject, note.detail, note.fails_strict) == ("small", steps, False)
-    raising = Broken(no_handler_raises(small.scenario), schedule=schedule, **details)
-    note = warning_beyond_bound(raising, "")
-    assert (note, note.subject) == (f"a handler raises beyond the bound, in a run of {text}", "")
 
 
 def sampler(runs, summary, outlook=""):

@@ -1,4 +1,4 @@
-"""A violation in a state that `within` cuts off is a warning, with the steps that lead there."""
+"""A violation in a state that `within` cuts off is a counterexample."""
 
 from __future__ import annotations
 
@@ -22,7 +22,8 @@ from happysim import (
     reachable,
     step_always,
 )
-from happysim.notes import Note, NoteKind
+from happysim.search.exhaustive.search import Exhaustive
+from happysim.search.stages import beyond_bound
 
 
 class Log(Node):
@@ -49,10 +50,17 @@ def fits(world):
     return all(each.entries <= 2 or not each.is_marked for each in world.nodes(Log)) or "too long"
 
 
-def warnings_on(prop: Property, **options: Any) -> list[Note]:
+def violation_of(prop: Property, **options: Any) -> Any:
     verdict = check(prop, **options)
-    assert verdict.holds
-    return [note for note in verdict.notes if note.kind is NoteKind.WARNING]
+    assert verdict.broken
+    assert not verdict.shortest
+    assert any("goes beyond `within`" in note for note in verdict.notes)
+    return verdict
+
+
+@pytest.fixture(autouse=True)
+def _no_sample(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(beyond_bound, "_needs_sample", lambda *_: False)
 
 
 @pytest.mark.slow
@@ -62,43 +70,56 @@ def warnings_on(prop: Property, **options: Any) -> list[Note]:
     [portfolio(), dfs(), dfs(deepening=True), bfs("fingerprint without traces"), bfs(reduce=True)],
     ids=["portfolio", "dfs", "deepening", "no traces", "reduce"],
 )
-def test_the_warning_has_steps_that_lead_to_the_violation(by: Any, symmetric: Any) -> None:
-    (note,) = warnings_on(fits.over(logs, symmetric=symmetric), by=by)
-    assert (note.subject, note.kind.fails_strict) == ("fits", True)
-    assert fits(logs().after(*note.detail)) == "too long"
-    assert all(step in note for step in note.detail)
+def test_it_has_steps_that_lead_to_the_violation(by: Any, symmetric: Any) -> None:
+    verdict = violation_of(fits.over(logs, symmetric=symmetric), by=by)
+    assert fits(logs().after(*verdict.schedule)) == verdict.reason == "too long"
 
 
-def test_counts_are_unchanged_and_other_properties_get_no_warning() -> None:
+def test_counts_and_other_verdicts_are_unchanged() -> None:
     fine = always(logs)(lambda world: world["a"].entries <= 3)
     beyond = reachable(logs)(lambda world: world["a"].entries == 3)
-    report = explore(
-        logs, fits, fine, beyond, must_break(fits.over(logs, "expected")), beyond_bound=False
-    )
+    expected = must_break(fits.over(logs, "expected"))
+    report = explore(logs, fits, fine, beyond, expected)
     assert (report.worlds, report.steps) == (25, explore(logs).steps)
-    assert [note.subject for note in report.warnings] == ["fits"]
+    assert [prop for prop in report.verdicts if report[prop].broken] == [fits]
     assert report[beyond].unknown
+    assert not report.warnings
+
+
+def test_it_does_not_count_without_beyond_bound() -> None:
+    assert check(fits, beyond_bound=False).holds
+
+
+def test_a_sample_that_sees_it_is_broken_too() -> None:
+    violation_of(fits, by=bfs(), max_worlds=20)
+
+
+def test_it_is_a_doubt_if_its_run_is_not_known(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Exhaustive, "_path_to_cut_off", lambda *_: ("", None))
+    (doubt,) = check(fits, by=bfs()).doubts
+    assert "widen `within`" in doubt.answer
+    assert check(fits, by=bfs(), within=lambda world: world["a"].entries <= 3).broken
 
 
 def test_a_property_that_raises_only_outside_the_bound_still_holds() -> None:
-    (note,) = warnings_on(always(logs)(lambda world: 1 / (3 - world["a"].entries) > 0))
-    assert "ZeroDivisionError" in note
-    assert note.detail == ("act a append",) * 3
+    verdict = check(always(logs)(lambda world: 1 / (3 - world["a"].entries) > 0))
+    assert verdict.holds
+    assert not any("cuts off" in note for note in verdict.notes)
 
 
 def test_an_initial_state_outside_the_bound_has_no_steps() -> None:
     def starts():
         return {"empty": World.of(Log("a")), "full": World.of(Log("a", 3, True))}
 
-    (note,) = warnings_on(fits.over(starts), within=lambda world: world["a"].entries < 1)
-    assert (note.detail, "'full'" in note) == ((), True)
+    verdict = violation_of(fits.over(starts), within=lambda world: world["a"].entries < 1)
+    assert (verdict.schedule, verdict.start) == ((), "full")
 
 
 @pytest.mark.parametrize("by", [bfs(), dfs("fingerprint without traces")], ids=["bfs", "dfs"])
 def test_a_step_that_leaves_the_bound_is_checked_too(by: Any) -> None:
     never_third = step_always(logs)(lambda before, after: after["a"].entries != 3)
-    (note,) = warnings_on(never_third, by=by)
-    assert logs().after(*note.detail)["a"].entries == 3
+    verdict = violation_of(never_third, by=by)
+    assert logs().after(*verdict.schedule)["a"].entries == 3
 
 
 def test_such_a_step_is_still_a_violation_inside_the_bound() -> None:
@@ -122,7 +143,7 @@ def test_such_a_step_is_still_a_violation_inside_the_bound() -> None:
 
 
 @pytest.mark.parametrize("declare", [always, step_always])
-def test_a_large_model_in_one_node_gets_the_warning(declare: Any) -> None:
+def test_a_large_model_in_one_node_is_checked_there_too(declare: Any) -> None:
     class Counters(Node):
         counts: list[int] = [0, 0]
 
@@ -131,5 +152,5 @@ def test_a_large_model_in_one_node_gets_the_warning(declare: Any) -> None:
             self.counts[at] += 1
 
     prop = declare(World.of(Counters("n")))(lambda *worlds: worlds[-1]["n"].counts != [20, 19])
-    (note,) = warnings_on(prop, by=bfs(), within=lambda world: max(world["n"].counts) < 20)
-    assert len(note.detail) == 39
+    verdict = violation_of(prop, by=bfs(), within=lambda world: max(world["n"].counts) < 20)
+    assert len(verdict.schedule) == 39

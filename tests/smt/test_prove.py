@@ -635,10 +635,11 @@ def test_an_undecided_property_does_not_hide_an_exception_from_a_proved_one() ->
     unsupported = quiescent(fragile, network=duplicating())(lambda world: True)
     report = explore(proved.scenario, proved, unsupported, by=smt())
     assert report[unsupported].unknown
+    assert report[proved].unknown
     assert result_of(proved, report).status is ResultStatus.FAILED
 
 
-def test_a_proof_says_if_exceptions_are_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_it_is_a_doubt_if_exceptions_are_undecided(monkeypatch: pytest.MonkeyPatch) -> None:
     prove = SmtProver.prove
 
     def gives_up(self: SmtProver, prop: Any) -> Any:
@@ -647,7 +648,9 @@ def test_a_proof_says_if_exceptions_are_undecided(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(SmtProver, "prove", gives_up)
     verdict = check(always(fragile, network=duplicating())(not_twice), by=smt())
     assert "whether a handler can raise is undecided: no time" in str(verdict)
-    assert any(note.fails_strict for note in verdict.notes)
+    (doubt,) = verdict.doubts
+    accepting = World.of(Node("a"), network=duplicating(), allows=[doubt.waiver])
+    assert check(always(accepting)(lambda world: world["a"].is_up), by=smt()).holds
 
 
 @reachable(one_token)

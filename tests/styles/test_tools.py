@@ -86,14 +86,14 @@ def test_verify_raises_unless_the_verdict_is_the_expected_one(style):
 
 
 @covers("bounded")
-def test_a_violation_beyond_a_bound_is_a_warning(style):
+def test_a_violation_beyond_a_bound_is_found(style):
     @bounded(within=lambda world: world["primary"].value < 2)
     def one_write(bug):
         return store.store(style, bug)
 
     verdict = check(store.is_linearizable.over(one_write, bug="acks early"))
-    assert verdict.holds
-    assert any("violated beyond the bound" in note for note in verdict.notes)
+    assert verdict.broken
+    assert any("goes beyond `within`" in note for note in verdict.notes)
     assert_is_proved(check(store.is_linearizable.over(one_write, bug="")))
 
 

@@ -121,12 +121,16 @@ suite = suites.state_crdt(Counter, updates=Counter.increment, replicas=2).conver
 
 
 @pytest.mark.slow
-def test_beyond_the_users_own_bound_a_find_is_a_warning():
-    verdict = check(counter(ThreeBits, replicas=2, operations=3).converges)
-    assert verdict.holds
-    (warning,) = [note for note in verdict.notes if "violated beyond the bound" in note]
-    assert "give operations=4" in warning
-    assert not warning.fails_strict
+def test_a_find_beyond_the_users_own_bound_is_a_counterexample():
+    prop = counter(ThreeBits, replicas=2, operations=3).converges
+    verdict = check(prop)
+    assert verdict.broken
+    assert any("goes beyond operations=3" in note for note in verdict.notes)
+
+    def has_three_updates(world):
+        return len({update for node in world.nodes() for update in node.seen}) <= 3
+
+    assert check(prop, assuming=has_three_updates).holds
 
 
 @pytest.mark.slow

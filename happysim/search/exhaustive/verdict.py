@@ -13,7 +13,7 @@ from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.exhaustive.partitions import subsumed_faults
 from happysim.spec import gate
-from happysim.spec.convergence.answers import Answer, why_undecided
+from happysim.spec.convergence.answers import Answer, waiver_for, why_undecided
 from happysim.spec.deadlock import lack_of_ends
 from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.property import Property, Sort
@@ -106,7 +106,8 @@ def _convergence_verdict(search: CheckedSearch, holds: Holds, exploration: Explo
     """Return `holds` if the replicas were seen to agree from each state, or else `Unknown`."""
     prop = holds.of
     if why := why_undecided(prop.name, search.checker.answers):
-        return Unknown(prop, reason=why)
+        is_accepted = waiver_for(prop.name) in search.tables.allows
+        return Unknown(prop, reason=sampled(why) if is_accepted else why)
     is_bounded = exploration.depth_limited or exploration.outside
     if not (is_bounded or search.checker.converging[prop].are_agreements_final()):
         return Unknown(prop, reason=sampled(f"from some states, {Answer.HELD.value}"))

@@ -16,7 +16,7 @@ from itertools import starmap
 from typing import Any, cast
 
 from happysim.content.plain_text import count_of
-from happysim.model.note import assumption, sampled, vacuous
+from happysim.model.note import Note, assumption, doubt, sampled, unexplored, vacuous
 from happysim.search.exhaustive.outlook import Frontier, outlook_of
 from happysim.search.exhaustive.verdict import infinite_space_advice
 from happysim.search.guided.guided_search import GuidedSearch
@@ -436,7 +436,7 @@ class GraphSearch(TemporalTurns):
             return search.conclude(Unknown(search.prop, reason=NO_START))
         search.found = self.found | search.found
         self.exploration.stopped = self.stopped or self.exploration.stopped
-        warnings = [*self.vacuous(), *self.timed_warnings(), *self.limitations]
+        warnings = [*self.vacuous(), *self.doubts_about_bound(), *self.limitations]
         verdict = self.verdict()
         notes = symmetry_notes(search.scenario, self.bounds, "by the graph search")
         report = search.conclude(replace(verdict, notes=(*verdict.notes, *notes)), *warnings)
@@ -509,17 +509,18 @@ class GraphSearch(TemporalTurns):
             is_never_reached = not graph.count(ASKED)
         return f"every run leaves {bounds} before it reaches the goal" if is_never_reached else ""
 
-    def timed_warnings(self) -> list[str]:
-        """Return warnings if the timed runs of the search for dead states have decided little."""
+    def doubts_about_bound(self) -> list[Note]:
+        """Return a doubt if `within` has kept the search for dead states from some timed runs."""
         search, name = self.search, self.search.prop.name
-        found = []
-        if self.space.is_synchronous and self.exploration.outside and search.bounds.has_size_bound:
-            found.append(
-                f"{name} was not checked on timed runs that leave the state constraint, as those "
-                "of a stuck cluster often do"
-                + advice(search.prop.scenario, "; eventual_synchrony() needs no within=")
-            )
-        return [] if search.found else found
+        is_cut = self.exploration.outside and search.bounds.has_size_bound
+        if search.found or not (self.space.is_synchronous and is_cut):
+            return []
+        text = (
+            f"{name} was not checked on timed runs that leave the state constraint, as those of a "
+            "stuck cluster often do"
+        )
+        answer = "remove within=, which eventual_synchrony() does not need"
+        return [doubt(unexplored(text, subject=name), answer, waiver=f"bounded-liveness:{name}")]
 
     def vacuous(self) -> list[str]:
         """Return a warning if the property never had to wait for its goal."""

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from happysim.kernel.contract import Exploration
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import info, sampled
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch
@@ -16,6 +16,7 @@ from happysim.search.runs.work import BUDGET_STUCK
 from happysim.search.schedule import follow_under
 from happysim.spec.liveness.fairness import Liveness, eventual_synchrony
 from happysim.spec.liveness.recovery_search import RecoverySearch, recoveries_in
+from happysim.spec.liveness.stall import maybe_stuck
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.run_rules import UNTIMED
@@ -86,16 +87,21 @@ def with_undecided_recoveries(report: Report) -> Report:
     for prop, verdict in report.verdicts.items():
         for recovery in recoveries_in(prop):
             if reason := recovery.why_undecided(report.scenario.tables):
-                verdicts[prop] = _qualified(verdicts[prop], reason)
+                verdicts[prop] = _qualified(verdicts[prop], reason, recovery, report)
             if (suspicion := recovery.suspicion(report.scenario.tables)) and not verdict.broken:
-                warnings.append(suspicion.warning(prop.name))
+                warnings.append(suspicion.note_on(prop))
     return replace(report, verdicts=verdicts, warnings=tuple(warnings))
 
 
-def _qualified(verdict: Verdict, reason: str) -> Verdict:
-    """Return `verdict` for a search that has left states undecided for this `reason`."""
-    if isinstance(verdict, Holds):
-        return Unknown(verdict.of, reason=reason)
+def _qualified(verdict: Verdict, reason: str, recovery: RecoverySearch, report: Report) -> Verdict:
+    """Return `verdict` of `report`, whose `recovery` has left states undecided for `reason`."""
+    prop = verdict.of
     if isinstance(verdict, Broken):
         return replace(verdict, shortest=verdict.shortest and not verdict.schedule)
-    return replace(verdict, notes=(*verdict.notes, Note(NoteKind.UNEXPLORED, reason)))
+    note = maybe_stuck(prop, reason, "let a run reach the goal from each state")
+    if recovery.is_capped(report.scenario.tables):  # That depends on the machine.
+        note = info(reason)
+    if isinstance(verdict, Holds):
+        is_settled = not note.is_doubt or note.waiver in report.allows
+        verdict = Unknown(prop, reason=sampled(reason) if is_settled else reason)
+    return replace(verdict, notes=(*verdict.notes, note))

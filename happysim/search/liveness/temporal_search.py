@@ -275,6 +275,6 @@ class TemporalSearch(CheckedSearch):
         self.check_monitor_class()
         self.note_size(self.exploration.worlds, Unit.STATES)
         if self.suspicion and not self.found and isinstance(otherwise, Unknown):
-            warnings = (*warnings, self.suspicion.warning(self.prop.name))
+            warnings = (*warnings, self.suspicion.note_on(self.prop))
         report = self.report(self.exploration, {self.prop: otherwise, **self.found}, warnings)
         return replace(report, evaluations=self.space.good.evaluations)

@@ -11,6 +11,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
+from happysim.model.note import info
 from happysim.search.liveness.graph import ASKED, HOT
 from happysim.search.liveness.probe_limit import ProbeLimit
 from happysim.search.liveness.stuck_search import StuckSearch
@@ -108,7 +109,8 @@ class TemporalTurns(TurnLoop):
         super().__init__(search, search.progress)
         self.search = search
         self.how = how
-        self.limitations = [f"{search.prop.name} was searched {each}" for each in how.limitations]
+        name = search.prop.name
+        self.limitations = [info(f"{name} was searched {each}") for each in how.limitations]
         is_guided = how.monitors is not None and not search.tables.has_programs
         self.seeks_dead_states = is_guided and search.prop.is_of_liveness
 

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from happysim.content.prng import Random
 from happysim.kernel.contract import DONE, OUTSIDE
 from happysim.model.choice import Choice, Kind
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, doubt, unexplored
 from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, Offer, OfferKind
 from happysim.model.uncaught import UNCAUGHT
@@ -39,11 +39,13 @@ PATIENCE_SECONDS = 0.5
 # The tables keep every state, so they are replaced after this many steps.
 _STEPS_PER_TABLE = 4096
 _OWN_STEP = Offer(OfferKind.EVENT, "step", "", "step")
-_NOT_REPEATED = Note(
-    NoteKind.WARNING,
-    "a program raised an exception in a random run, but not when that run was repeated; it may "
-    "depend on an address, on a __del__, or on state in a C library",
-    "a failure did not repeat",
+_NOT_REPEATED = doubt(
+    unexplored(
+        "a program raised an exception in a random run, but not when that run was repeated",
+        "a failure did not repeat",
+    ),
+    "look for code that depends on an address, on a __del__, or on state in a C library",
+    waiver="unrepeated-exception",
 )
 # By the `strand` of its offer: the kind of a fault.
 _FAULTS: dict[Hashable, Kind] = {**{each.value: each for each in Kind}, "crash_client": Kind.CRASH}

@@ -14,9 +14,8 @@ from happysim.spec.verdict import Unknown, Verdict
 def with_stop_cause(report: Report, watchdog: Watchdog) -> Report:
     """Return `report` with the time or memory limit as its cause, if `watchdog` stopped it.
 
-    The search itself sees such a stop as an interrupt. The report gets the watchdog's warnings too.
+    The search itself sees such a stop as an interrupt.
     """
-    report = report.with_warnings(watchdog.warnings)
     if report.stopped != "interrupt" or watchdog.ended is None:
         return report
     cause = watchdog.ended

@@ -14,7 +14,7 @@ from itertools import count, islice
 from happysim.content.plain_text import count_of
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, info
 from happysim.model.waivers import UNCONFIRMED_PROOFS
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import bound
@@ -60,7 +60,7 @@ def disagreement(
     reached: Reached,
     work: int,
 ) -> Note | None:
-    """Return a warning if a run of `search` leaves the `extent` of a finished attempt.
+    """Return a note if a run of `search` leaves the `extent` of a finished attempt.
 
     The runs stay within the `limits` that the attempt has cut at. They begin with those that
     `reached` has, and get a part of the `work` that the proof has taken.
@@ -77,10 +77,10 @@ def disagreement(
         runs.repeat(reached.runs, work_max / 2)
         runs.walk(work_max)
     except _Uncovered as uncovered:
-        return _warning(str(uncovered), runs.schedule)
+        return _note(str(uncovered), runs.schedule)
     except BaseException as error:
         raise_unless_of_user_code(error)
-        return _warning(f"an error ({type(error).__name__})", runs.schedule)
+        return _note(f"an error ({type(error).__name__})", runs.schedule)
     return None
 
 
@@ -91,7 +91,7 @@ def _suspects(extent: Extent, reached: Reached) -> list[Path]:
     return list(islice(outside, _SUSPECTS_MAX))
 
 
-def _warning(missing: str, schedule: Sequence[Choice]) -> Note:
+def _note(missing: str, schedule: Sequence[Choice]) -> Note:
     where = "at its start"
     if schedule:
         where = f"in {count_of(len(schedule), 'step')}, of which the last is `{schedule[-1]}`"
@@ -100,7 +100,7 @@ def _warning(missing: str, schedule: Sequence[Choice]) -> Note:
         f"run reaches {where}. This is a bug of happysim and not of your design; please report it. "
         f'To accept the proof anyway, pass allows=["{UNCONFIRMED_PROOFS}"] to World.of'
     )
-    return Note(NoteKind.WARNING, text, detail=UNCONFIRMED_PROOFS)
+    return info(text, detail=UNCONFIRMED_PROOFS)
 
 
 class _Runs:

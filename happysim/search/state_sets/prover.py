@@ -83,7 +83,7 @@ class Prover(CheckedSearch):
         found: The verdict on each property that it has violated or reached first.
         decided: The properties that have a run, from this search or another.
         proved: The verdict on each property for which a finished search has found no run.
-        warnings: The warning that a run has left a proof, if one has; see `confirmation.py`.
+        warnings: The note that a run has left a proof, if one has; see `confirmation.py`.
     """
 
     def __init__(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
@@ -30,6 +31,8 @@ from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
+
+_LOG = logging.getLogger("happysim")
 
 # Seconds from one checkpoint to the next.
 EVERY = 600.0
@@ -186,20 +189,19 @@ class Bfs(TablePolicy):
 
 def report_of(search: Exhaustive, plan: Plan, exploration: Exploration) -> Report:
     """Return the report of the breadth-first `search`, whose `plan` gave `exploration`."""
-    warnings = []
     if plan.disk is not None and kernel().name != "native":
-        warnings.append(
+        _LOG.warning(
             "bfs(disk=...): the reference kernel keeps all states in memory; "
             "`happysim doctor` says why the native one is not in use"
         )
     if isinstance(plan.checkpointer, Checkpointer) and plan.checkpointer.trouble:
-        warnings.append(f"no checkpoint could be written: {plan.checkpointer.trouble}")
+        _LOG.warning("no checkpoint could be written: %s", plan.checkpointer.trouble)
     # A second search for a path must neither read nor write a checkpoint.
     again = replace(plan, checkpointer=None, resume=None)
     verdicts = search.verdicts(exploration, again, is_shortest=search.settled)
     # The depth counts the initial state, and a search that has stopped lacks a part of its last.
     levels = max(0, exploration.depth - (2 if exploration.stopped else 1))
-    return replace(search.report(exploration, verdicts, warnings), levels=levels)
+    return replace(search.report(exploration, verdicts), levels=levels)
 
 
 def _with_disk(plan: Plan, disk: str, spill_mib: float | None) -> Plan:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Callable, Sequence
 from contextlib import closing
@@ -26,6 +27,8 @@ from happysim.spec.stop_reason import NO_START, after_runs
 from happysim.spec.verdict import Unknown, Verdict
 from happysim.spec.witness import DefaultWork
 from happysim.worlds.world import World
+
+_LOG = logging.getLogger("happysim")
 
 # The limits of a search that was given none.
 _RUNS, _QUIET_RUNS = 50_000, 2_000
@@ -75,9 +78,9 @@ class Guided(TablePolicy):
         search = CheckedSearch(scenario, properties, bounds)
         if not search.tables.has_programs:
             return self.report(search, progress)
+        _LOG.warning("guided() is for nodes, so the programs are run by uniform() instead")
         report: Report = self.liveness_search.runs.explore(scenario, properties, bounds, progress)
-        warning = "guided() is for nodes, so the programs were run by uniform() instead"
-        return replace(report, warnings=(*report.warnings, warning))
+        return report
 
     def sampler(self, search: CheckedSearch) -> GuidedSearch:
         """Return an endless series of guided runs that can take turns with `search`.

@@ -69,7 +69,7 @@ class Replay:
             longest = max(longest, len(run.worlds))
             if prop.is_of_liveness and prop.liveness.is_synchronous:
                 run = follow_stall(search.rules, world, schedule, prop)
-                warnings += [run.suspicion.warning(prop.name)] if run.suspicion else []
+                warnings += [run.suspicion.note_on(prop)] if run.suspicion else []
             if run.wrong is None:
                 verdicts[prop] = Unknown(prop, reason="not violated on this schedule")
             elif run.cycle is not None:

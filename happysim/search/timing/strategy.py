@@ -29,7 +29,7 @@ from happysim.content.plain_text import count_of
 from happysim.errors import ProtocolError, ScheduleError, reads_clock
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
-from happysim.model.note import Note, origin
+from happysim.model.note import Note, doubt, origin, unexplored
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.engines import TIMED_RUNS
 from happysim.search.exhaustive.outlook import Frontier
@@ -68,7 +68,16 @@ from happysim.spec.witness import in_runs, is_companion
 _WORK_OF_RUNS, _RUNS = 100 * SECOND, 2000
 # The work that is spent on the hidden checks for vacuity, once the other properties are decided.
 _WORK_FOR_WITNESSES = SECOND // 2
-_NOT_REPLAYED = "a timed run that decided {} did not replay, so it does not count; try simulated()"
+
+
+def _not_replayed(prop: Property) -> Note:
+    text = f"a timed run that decided {prop.name} did not replay, so it does not count"
+    # An exception concerns every property.
+    if prop.sort is Sort.NO_RAISE:
+        note, waiver = unexplored(text), "unrepeated-exception"
+    else:
+        note, waiver = unexplored(text, subject=prop.name), f"unrepeated-run:{prop.name}"
+    return doubt(note, "check it with by=simulated()", waiver="" if prop.is_in_suite else waiver)
 
 
 @dataclass(frozen=True)
@@ -176,8 +185,12 @@ class TimedCheck(TurnLoop):
                 return replace(self.untimed.report, verdicts=verdicts, seconds=self.seconds)
             explored = complete[-1].explored
         handlers = {name: True for runs in self._all_runs for name in runs.handlers}
-        warnings = [e.warning(p.name) for p, e in self._suspicions.items() if e and p in undecided]
-        warnings += [_NOT_REPLAYED.format(e.name) for e in undecided if e in self._unconfirmed]
+        warnings: list[str] = []
+        for prop in undecided:
+            if suspicion := self._suspicions.get(prop):
+                warnings.append(suspicion.note_on(prop))
+            if prop in self._unconfirmed:
+                warnings.append(_not_replayed(prop))
         if not is_of_suite(self.search.scenario):
             for prop in self.search.properties:
                 if prop.is_of_liveness and not verdicts[prop].broken:

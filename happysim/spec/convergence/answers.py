@@ -7,7 +7,7 @@ from collections import Counter
 from typing import NamedTuple
 
 from happysim.content.plain_text import count_of
-from happysim.model.note import Note, assumption, vacuous
+from happysim.model.note import Note, assumption, doubt, vacuous
 
 
 class Answer(enum.Enum):
@@ -98,5 +98,11 @@ def notes_on(answers: Answers) -> list[Note]:
         causes = {counted.answer for counted in undecided}
         is_checked_later = causes == {Answer.READS_CLOCK} and any(it.passes for it in seen)
         make_note = assumption if is_checked_later else vacuous
-        notes.append(make_note(f"{name}: {why}", "some states are undecided", name, cause.answer))
+        note = make_note(f"{name}: {why}", "some states are undecided", name, cause.answer)
+        notes.append(note if is_checked_later else doubt(note, waiver=waiver_for(name)))
     return notes
+
+
+def waiver_for(name: str) -> str:
+    """Return the word of `allows=` that accepts the undecided states of the property `name`."""
+    return f"maybe-diverged:{name}"

@@ -153,6 +153,10 @@ class RecoverySearch:
         """Return why one of those states may be dead, if timed runs from it did not recover."""
         return self._results[tables].suspicion if tables in self._results else None
 
+    def is_capped(self, tables: Tables) -> bool:
+        """Return whether the cap on time has left some of those states undecided."""
+        return tables in self._results and self._results[tables].is_capped
+
     def why_undecided(self, tables: Tables) -> str | None:
         """Return why the search has given up for some states of `tables`, if it has."""
         if not (count := self.undecided(tables)):

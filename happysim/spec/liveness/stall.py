@@ -6,11 +6,15 @@ import re
 from collections.abc import Container, Iterator
 from dataclasses import dataclass, field
 from difflib import SequenceMatcher
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.model.choice import Choice
 from happysim.model.message_class import unwrapped
+from happysim.model.note import Note, doubt, info, unexplored
+
+if TYPE_CHECKING:
+    from happysim.spec.property import Property
 
 # The most steps and fields in each list of a report, and the most characters of a value.
 _STEPS_MAX, _FIELDS_MAX, _WIDTH_MAX = 14, 6, 110
@@ -155,8 +159,15 @@ class Suspicion(NamedTuple):
     changing: tuple[Change, ...] = ()
     schedule: tuple[object, ...] | None = None
 
-    def warning(self, name: str) -> str:
-        """Return the text of a warning about the property called `name`."""
+    def note_on(self, prop: Property) -> Note:
+        """Return the doubt about `prop`, or a plain note if only the budget has left it open."""
+        text = self.text(prop.name)
+        if self.why == NO_BUDGET:
+            return info(text, subject=prop.name)
+        return maybe_stuck(prop, text, "make the wait short enough for a run to decide it")
+
+    def text(self, name: str) -> str:
+        """Return the sentence about the property called `name`."""
         where = "in some state" if self.schedule is None else "from the start"
         if self.schedule:
             shown = "; ".join(_short(str(each)) for each in self.schedule[-_STEPS_MAX:])
@@ -169,6 +180,12 @@ class Suspicion(NamedTuple):
             f"{count_of(self.steps, 'more step')}{f' ({changing})' if changing else ''}; "
             f"but {self.why}"
         )
+
+
+def maybe_stuck(prop: Property, text: str, answer: str) -> Note:
+    """Return the doubt `text` that some state may never reach the goal of `prop`."""
+    waiver = "" if prop.is_in_suite else f"maybe-stuck:{prop.name}"
+    return doubt(unexplored(text, "it may be stuck", prop.name), answer, waiver=waiver)
 
 
 def _repeat_text(repeat: Repeat) -> str:

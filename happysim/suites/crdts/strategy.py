@@ -18,7 +18,7 @@ from typing import Any, ClassVar
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice, Kind
-from happysim.model.note import Note, NoteKind, SampledBeyondBound, hint, info, vacuous
+from happysim.model.note import Note, NoteKind, SampledBeyondBound, doubt, hint, info, vacuous
 from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
@@ -367,7 +367,7 @@ class _Search(TurnLoop):
         if schedule is None:
             return set_aside(f"{text} in a long run, which skipped it; {remedy}")
         run = f"a run of {count_of(len(schedule), 'step')}: {'; '.join(map(str, schedule))}"
-        return set_aside(f"{text}; {remedy}. It ends {run}", is_suspect=True)
+        return doubt(Note(NoteKind.UNHANDLED, f"{text}. It ends {run}"), remedy)
 
     def _vacuity_warnings(self) -> list[str]:
         """Warn of each update function that has changed no replica, in any part of the search."""

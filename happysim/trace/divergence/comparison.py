@@ -176,7 +176,7 @@ def _stale(trace: Trace, world: World, taken: Collection[str]) -> str:
 
 def _drift_of_cycle(trace: Trace, run: Run) -> str:
     if run.suspicion is not None:
-        return f"{cycle_header(trace)}: {run.suspicion.warning('the run')}"
+        return f"{cycle_header(trace)}: {run.suspicion.text('the run')}"
     if run.cycle is None or (run.cycle, len(run.schedule)) == (trace.cycle, len(trace.steps)):
         return ""
     if trace.is_stuck:

@@ -183,7 +183,7 @@ class Stamper(Book):
 def test_the_clock_of_a_connected_object_is_an_assumption_that_strict_mode_accepts(
     monkeypatch,
 ) -> None:
-    for name in ("_WORK_OF_BFS", "_WORK_MIN"):
+    for name in ("_WORK_OF_BFS", "_WORK_OF_RUNS"):
         monkeypatch.setattr(beyond_bound, name, 5000)
     kind = connect(Stamper, receive="receive", timeouts=["tick"])
     prop = always(lambda: World.of(kind("a")))(lambda w: w["a"].impl.votes >= 0)

@@ -167,7 +167,11 @@ def test_a_failure_that_does_not_repeat_is_a_warning(tmp_path, monkeypatch):
     monkeypatch.setattr(LiveWalker, "confirm", lambda *given: flag.touch() or confirm(*given))
     report = explore(lambda: World.of(program("a", main), allows=["files"]), by=RUNS)
     assert not any(verdict.broken for verdict in report.verdicts.values())
-    assert "not when that run was repeated" in str(report.warnings)
+    (doubt,) = (note for note in report.notes if note.is_doubt)
+    assert "not when that run was repeated" in doubt
+    flag.unlink()
+    start = World.of(program("a", main), allows=["files", doubt.waiver])
+    assert not any(note.is_doubt for note in explore(start, by=RUNS).notes)
 
 
 @pytest.mark.slow

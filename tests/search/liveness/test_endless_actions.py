@@ -24,8 +24,6 @@ from happysim import (
     uniform,
     weakly_fair,
 )
-from happysim.model.note import ENDLESS_ACTIONS
-from happysim.search.stages import users_may_stop
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
 
@@ -130,9 +128,9 @@ def advice_on(prop, **options):
     verdict = check(prop, max_worlds=60, **options)
     assert not verdict.broken
     assert not any("was not checked:" in note for note in verdict.notes)
-    notes = [note for note in verdict.notes if note.detail == ENDLESS_ACTIONS]
-    assert not any(note.fails_strict for note in notes)
-    return "".join(note.partition(" add ")[2].partition(" to fair=")[0] for note in notes)
+    answers = [note.answer for note in verdict.notes if "coming" in note]
+    assert not (answers and verdict.holds)
+    return "".join(answer.removeprefix("add ").partition(" to fair=")[0] for answer in answers)
 
 
 @pytest.mark.parametrize(
@@ -152,11 +150,7 @@ def advice_on(prop, **options):
         slow_case(OnlyTicks, 1, ["reprice"]),
     ],
 )
-def test_only_the_actions_that_hide_a_lost_message_are_named(
-    office, drops, names, timing, monkeypatch
-):
-    if timing and names:  # Timed runs are random, and with the least work some seeds miss.
-        monkeypatch.setattr(users_may_stop, "_WORK_MIN", 4 * users_may_stop._WORK_MIN)
+def test_only_the_actions_that_hide_a_lost_message_are_named(office, drops, names, timing):
     options = {"office": office, "drops": drops, "timing": timing}
     assert advice_on(follows(**options)) == (str(unfair(*names)) if names else "")
     if names:
@@ -209,5 +203,5 @@ def test_a_proof_names_it():
 
     declare = leads_to(World.of(Turnstile("t")), lambda world: True, fair=eventual_synchrony())
     prop = declare(lambda world: world["t"].quarter == 0)
-    assert check(prop).exhaustive
+    assert check(prop).withheld.exhaustive
     assert advice_on(prop) == "unfair('push')"

@@ -211,5 +211,10 @@ def test_a_simulation_says_that_it_does_not_check_hot_states() -> None:
         def is_hot(self) -> bool:
             return True
 
-    verdict = check(monitor(World.of(Pinger("a"), Hearer("b")))(Hot), by=simulated(until=1.0))
-    assert "only a search can check whether Hot stays hot" in verdict.notes
+    def verdict_with(*allows: str):
+        start = World.of(Pinger("a"), Hearer("b"), allows=allows)
+        return check(monitor(start)(Hot), by=simulated(until=1.0))
+
+    (doubt,) = verdict_with().doubts
+    assert doubt == "only a search can check whether Hot stays hot"
+    assert not verdict_with(doubt.waiver).doubts

@@ -10,6 +10,7 @@ from happysim import (
     World,
     always,
     bfs,
+    bounded,
     check,
     eventual_synchrony,
     eventually,
@@ -25,11 +26,12 @@ from happysim import (
     weakly_fair,
 )
 from happysim.notes import NoteKind
+from happysim.spec import gate
 from happysim.spec.liveness import dead_states
 from happysim.spec.liveness.counting import Forecast, Outlook
 from tests.models import stalls
 from tests.support.kernels import one_kernel
-from tests.support.liveness import Machine, Sink, Ticker, never, texts
+from tests.support.liveness import Machine, Sink, Ticker, texts
 
 pytestmark = one_kernel
 LINE = ((0, 1), (1, 2), (2, 3))
@@ -229,21 +231,38 @@ def test_a_complete_search_warns_if_the_property_never_had_to_wait(make, options
     assert [(note.kind, str(note)) for note in notes] == expected
 
 
-def test_a_bound_on_timed_runs_gets_a_warning():
-    prop = eventually(World.of(Ticker("a")), fair=TIMELY)(lambda world: False)
-    assert check(prop, by=bfs(), within=lambda world: world["a"].ticks < 3).notes == (
-        "<lambda> was not checked on timed runs that leave the state constraint, as those of a "
-        "stuck cluster often do; eventual_synchrony() needs no within=",
-    )
+def test_a_bound_on_timed_runs_is_a_doubt():
+    def verdict_with(*allows):
+        @leads_to(World.of(Ticker("a"), allows=allows), lambda w: w["a"].ticks != 1, fair=TIMELY)
+        def is_odd(world):
+            return world["a"].ticks % 2 == 1
+
+        return check(is_odd, by=bfs(), within=lambda world: world["a"].ticks < 4)
+
+    (doubt,) = verdict_with().doubts
+    assert "not checked on timed runs that leave the state constraint" in doubt
+    assert verdict_with(doubt.waiver).holds
 
 
-def test_an_undecided_timed_run_gets_a_warning(monkeypatch):
+@pytest.mark.parametrize("allows", [(), ("maybe-stuck:goal",)])
+def test_an_undecided_timed_run_is_a_doubt(monkeypatch, allows):
     monkeypatch.setattr(dead_states, "forecast", lambda run: Forecast(Outlook.UNDECIDED, 0))
-    sampled = check(never(World.of(Ticker("a")), fair=TIMELY), by=uniform(runs=1, steps=1))
-    prop = recovers(World.of(Ticker("a")), calm_worlds=3)(lambda world: False)
-    for verdict in (sampled, check(prop, by=bfs(), max_depth=1)):
-        assert verdict.unknown
-        assert ["may be stuck" in note for note in verdict.notes].count(True) == 1
+
+    def goal(world):
+        return False
+
+    @bounded(unknown_passes=True)
+    def ticker():
+        return World.of(Ticker("a"), allows=allows)
+
+    checks = [
+        (eventually(ticker, fair=TIMELY)(goal), {"by": uniform(runs=1, steps=1)}),
+        (recovers(ticker, calm_worlds=3)(goal), {"by": bfs(), "max_depth": 1}),
+    ]
+    for prop, options in checks:
+        report = explore(ticker, prop, **options)
+        assert ["may be stuck" in note for note in report.notes].count(True) == 1
+        assert gate.passes(report, prop) == bool(allows)
 
 
 def test_recovers_is_unknown_if_its_search_gave_up_anywhere():

@@ -1,9 +1,8 @@
-"""After a `Holds` under `within`, a short sample looks for a violation beyond the bound."""
+"""After a `Holds` under `within`, a sample looks for a failure beyond the bound."""
 
 from __future__ import annotations
 
 import asyncio
-import pickle
 from dataclasses import replace
 from typing import Any
 
@@ -29,9 +28,11 @@ from happysim import (
     quiescent,
     shrink,
     smt,
+    state_sets,
     step_always,
 )
-from happysim.notes import Note, NoteKind
+from happysim.model.choice import Choice
+from happysim.notes import NoteKind
 from happysim.search.stages import beyond_bound
 from properties.support.sizes import sized
 from tests.support.tables import slow_case
@@ -59,26 +60,27 @@ def below_six(world):
     return world["a"].count < 6 or "six"
 
 
-def warnings_on(prop: Property, **options: Any) -> list[Note]:
+def steps_beyond(prop: Property, **options: Any) -> tuple[str, ...]:
     verdict = check(prop, **options)
-    assert verdict.holds
-    assert not verdict.exhaustive
-    return [note for note in verdict.notes if note.kind is NoteKind.WARNING]
+    assert verdict.broken
+    assert any("rule it out with assuming=" in note for note in verdict.notes)
+    return tuple(map(str, verdict.schedule))
 
 
-@pytest.mark.parametrize("by", [portfolio(), bfs(), dfs(), smt()], ids=lambda by: type(by).__name__)
-def test_a_violation_is_a_warning_with_its_run_and_strict_mode_accepts_it(by: Any) -> None:
-    (note,) = warnings_on(below_six, by=by)
-    assert note.detail == ("act a add",) * 6
-    assert note.subject == "below_six"
-    assert all(text in note for text in ("act a add", "(six)", "widen `within`", "assuming="))
-    assert not note.fails_strict
-    assert not pickle.loads(pickle.dumps(note)).fails_strict
+@pytest.mark.parametrize(
+    "by", [portfolio(), bfs(), dfs(), smt(), state_sets()], ids=lambda by: type(by).__name__
+)
+def test_a_violation_is_a_counterexample_unless_an_assumption_rules_it_out(by: Any) -> None:
+    assert steps_beyond(below_six, by=by) == ("act a add",) * 6
+    assert check(below_six, by=by, assuming=lambda world: world["a"].count < 5).holds
 
 
-def test_a_violation_one_step_beyond_has_one_warning_which_fails_strict_mode() -> None:
-    (note,) = warnings_on(always(counters)(lambda world: world["a"].count < 3))
-    assert note.fails_strict
+def test_only_a_search_without_the_bound_calls_a_run_shortest() -> None:
+    # No step of this run can be deleted, but a shorter one leaves the bound too.
+    prop = always(counters)(lambda w: w["a"].count < 6 and w["b"].count < 4)
+    longer = replace(check(prop), schedule=(Choice.parse("act a add"),) * 6, shortest=False)
+    shrunk = shrink(longer)
+    assert (len(shrunk.schedule), shrunk.shortest) == (4, True)
 
 
 @pytest.mark.slow
@@ -88,9 +90,8 @@ def test_runs_find_what_is_too_deep_for_a_breadth_first_search(seed: int) -> Non
     names = "abcdefghij"
     prop = always(counters, names=names)(lambda w: sum(e.count for e in w.nodes()) < 20)
     is_small = lambda world: sum(each.count for each in world.nodes()) < 2  # noqa: E731
-    (note,) = warnings_on(prop, within=is_small, by=portfolio(seed=seed))
-    assert len(note.detail) == 20
-    assert prop(counters(names).after(*note.detail)) is False
+    steps = steps_beyond(prop, within=is_small, by=portfolio(seed=seed))
+    assert prop(counters(names).after(*steps)) is False
 
 
 def test_the_report_is_otherwise_unchanged() -> None:
@@ -99,11 +100,10 @@ def test_the_report_is_otherwise_unchanged() -> None:
         def late(self, host):
             pass
 
-    prop = below_six.over(counters, kind=Late)
+    prop = always(counters, kind=Late)(lambda world: world["a"].count >= 0)
     plain = explore(prop.scenario, prop, coverage=True, beyond_bound=False)
     sampled = explore(prop.scenario, prop, coverage=True)
     assert str(sampled[prop]) == "Holds (exhaustive within the state constraint)"
-    assert len(sampled.warnings) == len(plain.warnings) + 1
     for name in ("worlds", "steps", "runs", "handler_calls", "handlers", "complete", "stopped"):
         assert getattr(sampled, name) == getattr(plain, name)
     assert sampled.coverage.never == plain.coverage.never
@@ -125,7 +125,7 @@ def test_steps_and_quiescent_states_are_checked() -> None:
     small = {"names": "a", "kind": Ending}
     at_rest = quiescent(counters, **small)(lambda world: world["a"].count != 5)
     in_steps = step_always(counters, **small)(lambda before, after: after["a"].count != 5)
-    assert [len(e.detail) for p in (at_rest, in_steps) for e in warnings_on(p)] == [6, 5]
+    assert [len(steps_beyond(prop)) for prop in (at_rest, in_steps)] == [6, 5]
 
 
 def test_a_monitor_is_checked() -> None:
@@ -137,8 +137,7 @@ def test_a_monitor_is_checked() -> None:
             self.peak = max(self.peak, world["a"].count)
             return self.peak < 6
 
-    (note,) = warnings_on(LowPeak)
-    assert note.detail == ("act a add",) * 6
+    assert steps_beyond(LowPeak) == ("act a add",) * 6
 
 
 @pytest.mark.slow
@@ -158,9 +157,10 @@ def test_a_timed_run_obeys_the_timing() -> None:
     def tickers() -> World:
         return World.of(Ticker("a"), Ticker("b"), timing=Timing())
 
-    assert len(warnings_on(below_six.over(tickers))) == 1
+    assert steps_beyond(below_six.over(tickers))
     # Without the timing, b could fire alone.
-    assert not warnings_on(always(tickers)(lambda w: w["b"].count < 6 or w["a"].count > 0))
+    assert check(always(tickers)(lambda w: w["b"].count < 6 or w["a"].count > 0)).holds
+    assert check(always(tickers)(lambda w: w["b"].count < 3 or w["a"].count > 0)).holds
 
 
 STATE = {"count": 0}
@@ -177,8 +177,8 @@ def test_programs_are_sampled() -> None:
         return world["p"].read(lambda: STATE["count"])
 
     prop = always(World.of(program("p", counts_forever)))(lambda world: count(world) < 6)
-    (note,) = warnings_on(prop, within=lambda world: count(world) <= 2)
-    assert not note.fails_strict
+    assert steps_beyond(prop, within=lambda world: count(world) <= 2)
+    assert steps_beyond(prop, within=lambda world: count(world) <= 5)
 
 
 def test_liveness_is_not_sampled(monkeypatch) -> None:
@@ -219,11 +219,12 @@ def at_five(what: Any) -> Property:
     return always(counters, names="a", kind=Odd)(lambda world: world["a"].count >= 0)
 
 
-@pytest.mark.slow
-def test_an_exception_in_a_handler_is_a_warning_that_strict_mode_accepts() -> None:
-    (note,) = warnings_on(at_five(lambda node: 1 / 0))
-    assert "ZeroDivisionError" in note
-    assert (note.detail, note.fails_strict) == (("act a add",) * 5, False)
+def test_an_exception_in_a_handler_is_a_counterexample() -> None:
+    prop = at_five(lambda node: 1 / 0)
+    assert steps_beyond(prop) == ("act a add",) * 5
+    report = explore(prop.scenario, prop)
+    assert report[prop].unknown
+    assert sum(verdict.broken for verdict in report.verdicts.values()) == 1
 
 
 def loops(node: Any) -> None:
@@ -241,13 +242,12 @@ def test_a_hang_or_an_error_only_ends_the_sample(what: Any, monkeypatch) -> None
     verdict = check(at_five(what))
     assert verdict.holds
     assert [note.kind for note in verdict.notes if "ended early" in note] == [NoteKind.INFO]
-    assert not any(note.fails_strict for note in verdict.notes)
 
 
 def test_a_property_that_raises_does_not_hide_another() -> None:
     raises = always(counters)(lambda world: 1 / (5 - world["a"].count) != 0)
     report = explore(counters, raises, below_six)
-    assert [note.subject for note in report.warnings] == ["below_six"]
+    assert report[below_six].broken
     assert report[raises].holds
     assert "ZeroDivisionError" in report[raises].notes[0]
 
@@ -269,19 +269,3 @@ def test_ctrl_c_keeps_the_verdict_and_is_reported() -> None:
     prop = at_five(interrupt)
     report = explore(prop.scenario, prop)
     assert (report[prop].holds, report.stopped) == (True, "interrupt")
-
-
-class Overflowing(Counter):
-    @action
-    def add(self, host):
-        self.count += 1
-        if self.count > 4:
-            raise OverflowError
-
-
-@pytest.mark.slow
-def test_an_exception_that_both_samples_find_is_one_warning() -> None:
-    fine = always(counters, kind=Overflowing)(lambda world: True)
-    report = explore(fine.scenario, fine)
-    assert report[fine].holds
-    assert sum("OverflowError" in warning for warning in report.warnings) == 1

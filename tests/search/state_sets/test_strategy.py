@@ -30,7 +30,6 @@ from happysim.invariants import single_leader_per_term
 from happysim.networks import causal
 from happysim.notes import NoteKind
 from happysim.proofs import state_sets
-from happysim.search import outside_bound
 from happysim.search.state_sets import modes
 from happysim.spec.property import PropertyError, no_handler_raises
 from tests.models.resending import (
@@ -123,12 +122,10 @@ def test_liveness_is_searched_in_the_graph_of_states() -> None:
     assert check(eventually(lambda: World.of(Once("a")))(lambda w: w["a"].done), by=BY).holds
 
 
-def test_a_violation_just_outside_the_bound_is_a_warning_with_its_steps() -> None:
+def test_a_violation_just_outside_the_bound_is_a_counterexample() -> None:
     prop = always(writer_and_disk, most=None)(lambda world: world["writer"].written < 2)
     report = explore(prop.scenario, prop, by=BY, within=lambda w: w["writer"].written < 2)
-    assert report[prop].bounds == "the state constraint"
-    (warning,) = filter(outside_bound.is_warning, report.warnings)
-    assert prop.scenario.worlds[""].after(*warning.detail)["writer"].written == 2
+    assert prop.scenario.worlds[""].after(*report[prop].schedule)["writer"].written == 2
 
 
 def test_a_violation_that_an_assumption_rules_out_is_no_warning() -> None:

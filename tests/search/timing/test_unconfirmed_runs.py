@@ -1,6 +1,6 @@
 """A timed run whose violation does not replay accuses nobody, but is not dropped in silence."""
 
-from happysim import Host, Node, Timing, World, always, explore, on
+from happysim import Host, Node, Timing, World, always, check, on
 from happysim.search.timing.strategy import TimedCheck
 
 
@@ -15,10 +15,16 @@ class Ticker(Node):
         self.is_late = host.now_seconds > 0.5
 
 
-def test_a_violation_that_does_not_replay_gets_a_warning(monkeypatch):
-    prop = always(lambda: World.of(Ticker("a"), timing=Timing()))(lambda w: not w["a"].is_late)
-    assert not explore(prop.scenario, prop).warnings
+def test_a_violation_that_does_not_replay_is_a_doubt(monkeypatch):
+    def verdict_with(*allows):
+        @always(World.of(Ticker("a"), timing=Timing(), allows=allows))
+        def is_early(world):
+            return not world["a"].is_late
+
+        return check(is_early, max_worlds=50)
+
+    assert verdict_with().broken
     monkeypatch.setattr(TimedCheck, "_confirm", lambda *_: False)
-    report = explore(prop.scenario, prop, max_worlds=50)
-    assert report[prop].unknown
-    assert any("did not replay" in each for each in report.warnings)
+    (doubt,) = verdict_with().doubts
+    assert "did not replay" in doubt
+    assert not verdict_with(doubt.waiver).doubts

@@ -126,14 +126,14 @@ FOURTEEN = "; ".join(map(str, range(1, 15)))
     ],
 )
 def test_a_suspicion_says_how_to_get_there(schedule, where):
-    assert Suspicion("it counts", "", 1200, (), schedule).warning("p") == (
+    assert Suspicion("it counts", "", 1200, (), schedule).text("p") == (
         f"p may be stuck {where}: the goal is unmet, also after 1,200 more steps; but it counts"
     )
 
 
 def test_a_suspicion_has_the_message_of_the_property_and_six_fields():
     fields = ", ".join(f"n.f{at}: 0 -> 1" for at in range(6))
-    assert Suspicion("it counts", "no leader", 5, counts(7)).warning("p") == (
+    assert Suspicion("it counts", "no leader", 5, counts(7)).text("p") == (
         f"p may be stuck in some state: no leader, also after 5 more steps ({fields}); "
         "but it counts"
     )
