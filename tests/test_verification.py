@@ -44,7 +44,7 @@ def counting(limit: int = 3) -> World:
 
 @always(counting, limit=4)
 def it_stays_small(world: World) -> bool:
-    return world["n"].count <= 2
+    return world["n"].count <= 4
 
 @always(counting, limit=4)
 def it_stays_smaller(world: World) -> bool:

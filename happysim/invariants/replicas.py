@@ -44,7 +44,7 @@ def converges(
     A state passes if a run from it is seen to reach equal values that stay. In that run each fault
     ends that can, messages arrive promptly, and nothing writes. A node that cannot restart is left
     out, and the others must agree. A state fails if the run gets to where no agreement is possible.
-    Any other is undecided, which gives a warning and forbids a proof. So is a state whose repair
+    Any other is undecided, which is a doubt, so there is no pass. So is a state whose repair
     needs a step that may be a write. The property is vacuous if the values never differ.
 
     Programs and external nodes are compared only in quiescent states.

@@ -374,7 +374,7 @@ def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
     text, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "3000")
     assert (result["status"], result["details"]["budget"]["capped"]) == ("passed", True)
     caps = "0.6 CPU", "1.2 wall-clock"  # The second, if the machine is busy.
-    assert any(f"warning: the cap of {cap} seconds for each budget cut" in text for cap in caps)
+    assert any(f"the cap of {cap} seconds for each budget cut" in text for cap in caps)
 
 
 @pytest.mark.slow

@@ -41,11 +41,12 @@ def test_it_names_the_limit_and_the_part_that_was_made(project):
     command = "check", "p.py::suite.safe[timed]", "--seconds", "600"
     said = project.run(*command)
     assert said.code == 0
-    assert "warning: the time limit of 600 s ended the sample after 1 of 3 runs" in said.flat
+    assert "warning" not in said.flat
     assert "timed stopped, 1 run," in said.flat
     assert "sampled" not in said.out
     assert "1 inconclusive (1 allowed)" in said.out
-    assert project.run(*command, "--strict").code == 3
+    detailed = project.run(*command, "-v").flat
+    assert "the time limit of 600 s ended the sample after 1 of 3 runs" in detailed
 
 
 @pytest.mark.usefixtures("_late")
@@ -78,7 +79,7 @@ def test_every_kind_of_sample_needs_one_run(project, monkeypatch, member, states
     # Only the end of a state budget is followed by further runs.
     monkeypatch.setattr(GraphSearch, "_finish_timed_runs", lambda self: ())
     project.count("p.py", SUITE)
-    said = project.run("check", f"p.py::suite.{member}", "--seconds", "600")
+    said = project.run("check", f"p.py::suite.{member}", "--seconds", "600", "-v")
     assert re.search(f"the time limit of 600 s ended the sample after {made}", said.flat)
     assert "sampled" not in said.out
     assert said.code == code

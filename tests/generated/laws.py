@@ -73,6 +73,8 @@ def _includes(
     for name, seen in trial.findings(narrow).items():
         if kinds is not None and name.removeprefix("my_") not in kinds:
             continue
+        if "goes beyond `within`" in str(trial.results[narrow][name]):  # No proof covers that run.
+            continue
         if seen in ("found", "raised") and trial.findings(wide).get(name) == "proved":
             trial.breach(law, f"{name}: {wide} proved, {narrow} {seen}")
 

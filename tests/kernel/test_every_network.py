@@ -149,7 +149,7 @@ def assert_verdicts_agree(first: World, read: Any, within: Any, by: Any) -> None
 
     expected = {never(always, value): value in allowed.states for value in possible.states}
     expected |= {never(quiescent, value): value in allowed.ends for value in possible.ends}
-    report = explore(first, *expected, by=by, within=within)
+    report = explore(first, *expected, by=by, within=within, beyond_bound=False)
     assert {prop: report.verdicts[prop].broken for prop in expected} == expected
 
 

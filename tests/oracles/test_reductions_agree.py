@@ -110,7 +110,7 @@ def assert_sees(
     for options in searches(protocol, reads_messages):
         if declare is step_always and protocol.drops and options["by"] == bfs(reduce=True):
             continue
-        report = explore(scenario, *seen, no_other, **options)
+        report = explore(scenario, *seen, no_other, beyond_bound=False, **options)
         assert all(report[each].broken for each in seen), (protocol, options)
         assert not report[no_other].broken, (protocol, options)
     for each in seen[-1:]:
@@ -196,8 +196,9 @@ def test_monitors_see_all_fields_under_patient_timers() -> None:
         plain = Plain(protocol, patient=True)
         assert plain.enumerate(STATES_MAX)
         expected = dict.fromkeys(fields(state.nodes) for state in plain.steps)
-        assert not check(avoids(protocol, lambda seen, all_=expected: seen not in all_)).broken
+        no_other = avoids(protocol, lambda seen, all_=expected: seen not in all_)
+        assert not check(no_other, beyond_bound=False).broken
         for value in [*expected][sized(-2, 0) :]:
-            verdict = check(avoids(protocol, value.__eq__), by=bfs())
+            verdict = check(avoids(protocol, value.__eq__), by=bfs(), beyond_bound=False)
             assert verdict.broken, (protocol, value)
             assert run_of(shrink(verdict, effort_max=50)).wrong is not None, (protocol, value)

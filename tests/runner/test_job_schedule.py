@@ -31,7 +31,7 @@ class Pool:
 
     def __init__(self):
         self.now, self.seconds, self.pauses = 100.0, 1.0, False
-        self.results, self.jobs, self.warnings = {}, [], []
+        self.results, self.jobs = {}, []
 
     def perf_counter(self):
         return self.now
@@ -215,7 +215,7 @@ def queued(prop, has_ended=True, policy=None):
     ("stops", "jobs"), [(False, ["a1", "b1", "a2", "b2", "b3"]), (True, ["a1", "b1", "a2"])]
 )
 def test_the_front_end_hears_of_each_search_and_then_only_of_news(pool, stops, jobs):
-    pool.results, pool.warnings = {"a2": result_of(violation(A))}, ["a worker was lost"]
+    pool.results = {"a2": result_of(violation(A))}
     queue, observer = [queued(A), queued(B), queued(invariant("c"), policy=bfs())], Recorder()
     running = RunningJobs(LongCheck(105, 1), observer, queue, stops)
     running.finish(is_interrupted=False)
@@ -225,7 +225,6 @@ def test_the_front_end_hears_of_each_search_and_then_only_of_news(pool, stops, j
         stops,
     )
     assert queue[0].report[A].broken
-    assert [len(entry.report.warnings) for entry in queue] == [1, 1, 0]
 
 
 def test_no_job_starts_after_a_violation_that_ends_all_work(pool):

@@ -160,7 +160,7 @@ def test_ctrl_c_stops_the_workers_and_keeps_the_reports_that_they_have_made(monk
         ahead.report(searches, lambda search: object())
     ahead.close()
     ended.close.assert_called_once_with()
-    assert (pool.deadline, pool.warnings is ahead.warnings) == (7, True)
+    assert pool.deadline == 7
     assert [*map(ahead.so_far, searches)] == [None, report]
 
 

@@ -280,7 +280,7 @@ def test_a_violation_that_a_job_finds_ends_the_searches_but_is_not_an_interrupt(
 
 
 def test_workers_get_the_later_searches_that_suit_them(monkeypatch):
-    ahead, offered = mock.Mock(warnings=["a worker was lost"]), []
+    ahead, offered = mock.Mock(), []
     monkeypatch.setattr(runner, "SearchesAhead", lambda workers, executor: ahead)
     rig = Rig(monkeypatch, "abcde")
     rig.queue[4].skip()
@@ -298,7 +298,6 @@ def test_workers_get_the_later_searches_that_suit_them(monkeypatch):
     assert [call.args[0](2.4) for call in context.__enter__().update.call_args_list] == [
         f"on a worker, {done} of 4 searches done, 2 s" for done in (1, 3, 4)
     ]
-    assert rig.queue[0].report.warnings == ("a worker was lost",)
 
 
 def test_after_ctrl_c_a_report_that_a_worker_has_made_in_advance_counts(monkeypatch):
@@ -315,7 +314,7 @@ def test_after_ctrl_c_a_report_that_a_worker_has_made_in_advance_counts(monkeypa
 def test_in_a_long_check_a_worker_gets_its_deadline_but_no_search_with_a_known_violation(
     monkeypatch,
 ):
-    ahead = mock.Mock(warnings=[], report=mock.Mock(return_value=None))
+    ahead = mock.Mock(report=mock.Mock(return_value=None))
     monkeypatch.setattr(runner, "SearchesAhead", lambda workers, executor: ahead)
     rig = Rig(monkeypatch, seconds=60)
     known, other = rig.properties

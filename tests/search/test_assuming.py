@@ -110,7 +110,7 @@ def test_the_keyword_replaces_that_of_the_scenario_and_shrinking_obeys_it() -> N
 
 
 def test_a_simulation_says_that_it_ignores_it() -> None:
-    verdict = check(stays_dry, by=simulated(runs=1, until=1))
+    verdict = check(always(sound_tank)(lambda w: w["t"].level >= 0), by=simulated(runs=1, until=1))
     assert [note.detail for note in verdict.notes if note.kind is NoteKind.IGNORED] == ["assuming"]
     assert "assuming no_leak" not in verdict.notes
 
@@ -162,23 +162,8 @@ def test_errors_name_the_option() -> None:
         check(stays_dry, assuming=True)
 
 
-class Alarm(Node):
-    has_fired: bool = False
-
-    def on_start(self, host):
-        host.set_timer("ring", seconds=1)
-
-    @on.timer("ring")
-    def ring(self, host):
-        self.has_fired = True
-
-
 def test_a_simulation_never_accuses_by_a_run_that_it_rules_out() -> None:
-    def is_quiet(world: World) -> bool:
-        return not world["a"].has_fired
-
-    by = simulated(runs=1, until=2.0)
-    prop = always(lambda: World.of(Alarm("a")))(is_quiet)
-    assert check(prop, by=by, assuming=lambda world: world["a"].is_up).broken
+    by = simulated(runs=1, until=1)
+    assert check(stays_dry, by=by, assuming=lambda world: world["t"].is_up).broken
     with pytest.raises(ScenarioError, match="simulations cannot obey assuming="):
-        check(prop, by=by, assuming=is_quiet)
+        check(stays_dry, by=by)

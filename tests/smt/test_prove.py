@@ -744,8 +744,9 @@ def two_after_three(world: World) -> bool:
 @pytest.mark.parametrize("depth", [5, 6, 9])
 def test_a_step_that_enters_the_bound_late_counts_within_max_depth(depth: int) -> None:
     """The last of five steps is found in round 2, but is only inside the bound from round 4."""
-    searched = check(never_two, by=bfs(), within=two_after_three, max_depth=depth)
-    solved = check(never_two, by=smt(), within=two_after_three, max_depth=depth)
+    bounds = {"within": two_after_three, "max_depth": depth, "beyond_bound": False}
+    searched = check(never_two, by=bfs(), **bounds)
+    solved = check(never_two, by=smt(), **bounds)
     assert searched.broken == (depth > 5)
     assert not (searched.broken and solved.holds)
 
@@ -756,7 +757,7 @@ def test_a_bound_that_relates_two_nodes_gives_unknown() -> None:
     def not_both(world: World) -> bool:
         return not (world["giver"].given and world["taker"].taken == 1)
 
-    assert check(prop, by=bfs(), within=not_both).holds
+    assert check(prop, by=bfs(), within=not_both, beyond_bound=False).holds
     verdict = check(prop, by=smt(), within=not_both)
     assert str(verdict) == "Unknown (the bound `within` relates the states of several processes)"
 

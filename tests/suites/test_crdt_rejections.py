@@ -47,11 +47,12 @@ def notes_of(suite):
 
 
 @pytest.mark.slow
-def test_an_exception_that_first_appears_in_the_sample_is_a_warning_with_its_run():
-    (note,) = notes_of(counter(most=5))
-    assert note.kind.fails_strict
-    assert "Full: no room" in note
-    assert "pass rejects=Full. It ends a run of 6 steps: " in note
+def test_an_exception_that_first_appears_in_the_sample_is_a_doubt_with_its_run():
+    first, *_ = counter(most=5)
+    (doubt,) = check(first, by=CrdtSearch(runs=50, workers=1)).doubts
+    assert "Full: no room" in doubt
+    assert "It ends a run of 6 steps: " in doubt
+    assert doubt.answer.endswith("pass rejects=Full")
 
 
 @pytest.mark.parametrize("most", [1, 5])

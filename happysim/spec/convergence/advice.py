@@ -1,4 +1,4 @@
-"""Words the notes on steps that may be writes: a warning, and the assumption of each pass."""
+"""Words the notes on steps that may be writes: a doubt, and the assumption of each pass."""
 
 from __future__ import annotations
 

@@ -72,6 +72,6 @@ class Decision:
         if replicas.are_equal(replicas.values(drained.states)):
             return True
         is_timely = self._agrees_under_timing(drained)
-        # One such state suffices for the warning, and each costs several long runs.
+        # One such state suffices for the doubt, and each costs several long runs.
         self._checks_timing = is_timely
         return is_timely

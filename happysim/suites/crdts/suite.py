@@ -152,7 +152,7 @@ def state_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
         replicas: The number of replicas, which are named "a", "b" and so on, or their names. If
             you give it, no execution has more.
         operations: The most updates in one execution of the exhaustive search, over all replicas.
-            If you give it, a violation that needs more is only a warning.
+            The random executions have more.
         rejects: The class, or a tuple of classes, of the exceptions with which an update says that
             its precondition is false. Such a call is skipped.
 

@@ -262,9 +262,7 @@ def test_a_step_out_of_the_bound_is_checked_and_not_counted(compared: Compare) -
     within = lambda world: max(world["grid"].x, world["grid"].y, world["grid"].z) < 3  # noqa: E731
     report = compared(grid, short, by=bfs(), within=within).result
     assert (report.worlds, report.steps) == (27, 54)
-    assert [each.detail for each in report.warnings if each.subject == short.name] == [
-        ("act grid east",) * 3
-    ]
+    assert [*map(str, report[short].schedule)] == ["act grid east"] * 3
 
 
 def test_growth_is_seen_in_the_states_that_the_kernel_keeps() -> None:

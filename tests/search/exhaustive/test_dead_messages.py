@@ -125,6 +125,7 @@ def agrees(case: Case) -> None:
             explore(case.scenario, by=bfs(reduce=True))
         return
     options: dict[str, Any] = {"history": case.history, "within": bound(case)}
+    options["beyond_bound"] = False
     counted = explore(case.scenario, max_worlds=WORLDS_MAX, **options)
     depth = options["max_depth"] = None if counted.complete else counted.depth - 1
     if depth == 0:

@@ -156,9 +156,9 @@ def test_the_replay_strategy_asks_whether_the_last_state_is_dead(kind):
 
 
 @pytest.mark.slow
-def test_timed_runs_that_decide_little_get_a_warning():
+def test_timed_runs_that_decide_little_give_a_doubt():
     bounded = check(KINDS["eventually"](), within=lambda world: world["client"].attempt < 3)
-    assert any("needs no within=" in each for each in bounded.notes)
+    assert any("remove within=" in each.answer for each in bounded.doubts)
 
     def world():
         server = m.Server("server", forgets_retries=True, has_granted=True)
@@ -166,7 +166,7 @@ def test_timed_runs_that_decide_little_get_a_warning():
 
     verdict = check(eventually(world, fair=TIMELY)(m.is_done), max_worlds=2000)
     assert verdict.unknown
-    assert any("too long to decide" in each for each in verdict.notes)
+    assert any("too long to decide" in each for each in verdict.doubts)
 
 
 def test_a_delay_that_doubles_for_ever_is_no_excuse():

@@ -77,7 +77,7 @@ def test_a_violation_is_a_counterexample_unless_an_assumption_rules_it_out(by: A
 
 def test_only_a_search_without_the_bound_calls_a_run_shortest() -> None:
     # No step of this run can be deleted, but a shorter one leaves the bound too.
-    prop = always(counters)(lambda w: w["a"].count < 6 and w["b"].count < 4)
+    prop = always(counters)(lambda w: max(2 * w["a"].count, 3 * w["b"].count) < 12)
     longer = replace(check(prop), schedule=(Choice.parse("act a add"),) * 6, shortest=False)
     shrunk = shrink(longer)
     assert (len(shrunk.schedule), shrunk.shortest) == (4, True)

@@ -193,7 +193,7 @@ def test_a_growing_field_is_named_even_if_runs_went_ahead() -> None:
 
 def test_runs_keep_to_within_and_go_beyond_max_depth() -> None:
     prop = always(dials, count=5)(lambda world: turns(world) < 15)
-    assert check(prop, by=EAGER, within=lambda world: turns(world) < 7).holds
+    assert check(prop, by=EAGER, within=lambda world: turns(world) < 7, beyond_bound=False).holds
     assert check(prop, by=EAGER, max_depth=7).broken
 
 
