@@ -371,7 +371,7 @@ def test_a_verdict_says_if_the_cap_has_cut_it(checked, monkeypatch):
     monkeypatch.setattr(budgets, "CAP_FACTOR", 0.0002)
     monkeypatch.setattr(budgets, "_REFERENCE_SLOWDOWN", 1)
     monkeypatch.setattr(budgets, "_CAP_SECONDS_MIN", 0)
-    text, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "3000")
+    text, (result,) = checked(f"prop = {STYLES['nodes']}", "--budget", "3000", "-v")
     assert (result["status"], result["details"]["budget"]["capped"]) == ("passed", True)
     caps = "0.6 CPU", "1.2 wall-clock"  # The second, if the machine is busy.
     assert any(f"the cap of {cap} seconds for each budget cut" in text for cap in caps)

@@ -19,7 +19,6 @@ from happysim import (
     dfs,
     explore,
     guided,
-    on,
     portfolio,
     prove,
     replay,

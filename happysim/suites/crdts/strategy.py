@@ -327,9 +327,12 @@ class _Search(TurnLoop):
         scenario = broken.of.scenario
         rules = RunRules(RunKind.UNTIMED, self.bounds.assumption)
         if rules.constraint is not None:
-            if follow_under(rules, scenario.worlds[""], broken.schedule, broken.of).wrong is None:
+            start = scenario.worlds[""]
+            run = follow_under(rules, start, broken.schedule, broken.of, skip_missing=True)
+            if run.wrong is None:
                 return
-            broken = replace(broken, within=combined(few_operations, self.bounds.assuming))
+            within = combined(few_operations, self.bounds.assuming)
+            broken = replace(broken, reason=run.wrong, schedule=run.schedule, within=within)
         definition = self._data_type.definition
         arguments = dict(scenario.arguments)
         notes = []

@@ -199,13 +199,13 @@ def test_a_hang_gets_a_trace_and_is_then_known(project):
 
 
 @pytest.mark.slow
-def test_jobs_that_are_mostly_cut_do_not_pass_in_strict_mode(project, monkeypatch):
+def test_jobs_that_are_mostly_cut_are_a_smaller_sample(project, monkeypatch):
     monkeypatch.setattr(seeded_jobs, "_WORK_MIN", 10**12)
     monkeypatch.setattr(long_check, "_JOB_SECONDS_MAX", 0.05)
     said, _ = night(project, verdict="a >= 0")
     assert said.code == 0
     assert "5 jobs (5 cut)" in said.err
-    assert night(project, "--strict", verdict="a >= 0")[0].code == 3
+    assert "warning" not in said.err
 
 
 @pytest.mark.slow

@@ -2,11 +2,24 @@
 
 import pytest
 
-from happysim import Faults, Timing, World, bfs, check, explore, guided, shrink, simulated, uniform
+from happysim import (
+    Faults,
+    Timing,
+    World,
+    bfs,
+    bounded,
+    check,
+    explore,
+    guided,
+    shrink,
+    simulated,
+    uniform,
+)
 from happysim.faults import Crash, at
 from happysim.invariants import converges
 from happysim.proofs import state_sets
 from happysim.search.guided import batches, episode, guided_search
+from happysim.spec import gate
 from happysim.spec.property import PropertyError
 from tests.invariants.test_gossip import Replica, Ring
 from tests.invariants.test_updates import Eager, agree, cluster, vacuity
@@ -103,3 +116,22 @@ def test_the_count_of_undecided_states_does_not_depend_on_the_workers(strategy, 
     one, two = (explore(prop.scenario, prop, by=strategy(runs=runs, workers=n)) for n in (1, 2))
     assert any("no lasting agreement" in warning for warning in one.warnings)
     assert one.warnings == two.warnings
+
+
+@pytest.mark.parametrize("strategy", ["bfs", "uniform", "guided", "simulated"])
+def test_a_state_without_a_lasting_agreement_is_a_doubt(strategy):
+    def passes(updates, **options):
+        @bounded(unknown_passes=True)
+        def pair():
+            return cluster(breaks_ties=False, **options)
+
+        prop = converges(pair, value="entry", updates=updates)
+        report = explore(pair, prop, **STRATEGIES[strategy])
+        return gate.passes(report, prop), report[prop]
+
+    is_passing, verdict = passes(None)
+    (doubt,) = verdict.doubts
+    assert not is_passing
+    assert 'updates="write"' in doubt
+    assert passes("write")[1].broken
+    assert passes(None, allows=[doubt.waiver])[0]

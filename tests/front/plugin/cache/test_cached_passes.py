@@ -248,7 +248,7 @@ def test_a_sample_that_the_clock_has_cut_is_not_stored(project, session):
 
 
 @pytest.mark.slow
-def test_a_capped_sample_keeps_its_warning_and_grows(project, session, monkeypatch):
+def test_a_capped_sample_keeps_its_note_and_grows(project, session, monkeypatch):
     monkeypatch.setattr("happysim.sandbox.cap.WALL_CLOCK_SHARE", 600)
     project.write("test_a.py", f"{MODELS}prop = always(beating)(fine)")
     first = session()
