@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from happysim.errors import ScenarioError
 from happysim.model.disk import STALE_LIMIT
 from happysim.model.note import Note, assumption, info
 from happysim.model.program_control import STALE_CLOCK
+from happysim.search.engines import engine_for
 from happysim.search.stages.coverage import coverage_of, handlers_run
 from happysim.search.stages.fault_limits import with_fault_limits
 from happysim.search.stages.option_notes import with_assumption, with_ignored
@@ -16,13 +18,15 @@ from happysim.search.state_sets.obstacles import with_obstacle_notes
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.hasty_clients import hasty_clients
 from happysim.search.vacuity.notes import with_vacuity_notes
+from happysim.search.verdict_run import run_of
+from happysim.spec.continuation_rule import checked_predicate
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.policy import capabilities
 from happysim.spec.property import PropertyError
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Holds
+from happysim.spec.verdict import Broken, Holds
 from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
@@ -48,6 +52,7 @@ def annotated_report(search: EndedSearch) -> Report:
 def with_notes_on_options(report: Report, bounds: Bounds) -> Report:
     """Add to `report` what has hindered its strategy, what it assumes, and the ignored options."""
     report = with_obstacle_notes(report, bounds.by)
+    _reject_ruled_out_runs(report, bounds)
     report = with_assumption(report, bounds)
     report = with_fault_limits(report, bounds.by)
     report = _with_rollback_limit(report)
@@ -67,6 +72,26 @@ def _notes_on_repairs(report: Report, tables: Tables) -> list[Note]:
         if passes and prop.divergence is not None and prop.divergence.covers(tables):
             notes += prop.divergence.new_continuations(tables).notes_on_repairs(prop.name)
     return notes
+
+
+def _reject_ruled_out_runs(report: Report, bounds: Bounds) -> None:
+    """Raise `ScenarioError` for a counterexample that an ignored `assuming` rules out.
+
+    A pass that has ignored the assumption has only checked more runs, so it stands.
+    """
+    if bounds.assuming is None:
+        return
+    is_possible = checked_predicate("assuming", bounds.assuming)
+    for prop, verdict in report.verdicts.items():
+        if not isinstance(verdict, Broken) or verdict.schedule is None:
+            continue
+        engine = engine_for(report.scenario, bounds.by, prop)
+        if "within" not in engine.obeys and not all(map(is_possible, run_of(verdict).worlds)):
+            raise ScenarioError(
+                f"{prop.name}: {engine.name} cannot obey assuming=, and found a violation in a run "
+                "that it rules out; leave assuming= out and limit the faults instead, or use a "
+                "search that obeys it (`happysim guide properties`)"
+            )
 
 
 def _with_rollback_limit(report: Report) -> Report:

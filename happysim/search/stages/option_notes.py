@@ -9,18 +9,15 @@ from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Any
 
-from happysim.errors import ScenarioError
 from happysim.model.note import Note, NoteKind, assumption
 from happysim.sandbox.annotations import signature
 from happysim.search.engines import ALWAYS_OBEYED, BOUND_OPTIONS, Engine, engine_for
-from happysim.search.verdict_run import run_of
-from happysim.spec.constraint import Predicate, parts_of
-from happysim.spec.continuation_rule import checked_predicate
+from happysim.spec.constraint import parts_of
 from happysim.spec.policy import POLICIES, capabilities
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
-from happysim.spec.verdict import Broken, Holds, Verdict
+from happysim.spec.verdict import Holds, Verdict
 from happysim.spec.witness import PEERS
 
 
@@ -36,11 +33,7 @@ def symmetry_notes(scenario: Scenario, bounds: Bounds, why: str) -> tuple[Note, 
 
 
 def with_assumption(report: Report, bounds: Bounds) -> Report:
-    """Return `report` in which each verdict says whether its engine has obeyed `assuming`.
-
-    A pass that has ignored it has only checked more. Raises `ScenarioError` if an engine has
-    ignored it, and has found a counterexample that it rules out.
-    """
+    """Return `report` in which each verdict says whether its engine has obeyed `assuming`."""
     _, assuming = parts_of(bounds.constraint)
     if assuming is None or not (report.worlds or report.runs or report.complete):
         return report
@@ -50,22 +43,9 @@ def with_assumption(report: Report, bounds: Bounds) -> Report:
         if "within" in engine.obeys:
             verdicts[prop] = assumed_in(verdict, assuming)
         else:
-            if isinstance(verdict, Broken) and _is_ruled_out(verdict, assuming):
-                raise ScenarioError(
-                    f"{prop.name}: {engine.name} cannot obey assuming=, and found a violation in a "
-                    "run that it rules out. Leave assuming= out and limit the faults instead, or "
-                    "check the scenario without a simulation and without a timing for programs"
-                )
             note = ignored("assuming", f"by {engine.name}")
             verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
     return replace(report, verdicts=verdicts)
-
-
-def _is_ruled_out(verdict: Broken, assuming: Predicate) -> bool:
-    if verdict.schedule is None:
-        return False
-    is_possible = checked_predicate("assuming", assuming)
-    return not all(map(is_possible, run_of(verdict).worlds))
 
 
 def assumed_in(verdict: Verdict, assuming: Callable[..., bool]) -> Verdict:
