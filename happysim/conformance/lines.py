@@ -22,7 +22,8 @@ _START = re.compile(r'\{\s*"|\{\}$')
 # The opening brace of anything but a part of a prefix, such as `{app.py:12} `.
 _BRACE = re.compile(r"\{(?![\w./:-]+\}\s)")
 _TORN = re.compile(f'{_BRACE.pattern}|":')
-_KEY = re.compile(r"""["']([\w.@-]+)\\?["']\s*:""")
+# A key, also with the escaped or doubled quotes of a line that was quoted as a whole.
+_KEY = re.compile(r"""["']([\w.@-]+)\\?["']+\s*:""")
 # Python names a thread `Thread-1 (target)`, and some functions `<lambda>` or `<module>`.
 _WORD = re.compile(r"Thread-\d+ \(\S+\)|<(lambda|module)>|[\w./+-]+")
 _FRAME = re.compile(r'File "[^"]*", line \d')

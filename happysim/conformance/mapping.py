@@ -305,6 +305,8 @@ class Log:
                 is_read = not is_guess
         if part.has_damaged_bytes:
             self._warn_of_damage(part, "has bytes that are not UTF-8 text")
+        elif not entries and "\N{REPLACEMENT CHARACTER}" in part.source:
+            self._warn_of_damage(part, "has lost a character, and may have been an event")
         elif entries and part.written.is_garbled:
             self._warn_of_damage(part, "has lost a character where Docker split it")
         elif entries and is_guess:

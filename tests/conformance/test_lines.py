@@ -176,6 +176,8 @@ def test_a_last_line_that_is_cut_anywhere_keeps_a_log_from_passing(prefix, check
         b"\xff" * 40,
         b"{9}",
         b"{event: sold, total: 9}",
+        b'"{""event"": ""sold"", ""total"": 9}"',
+        '{"event": "so\ufffdd", "total": 9}'.encode(),
     ],
 )
 def test_a_line_with_lost_or_changed_bytes_keeps_a_log_from_passing(damaged, tmp_path):

@@ -1,5 +1,6 @@
 """A search writes a checkpoint at every stop, and replaces only one that it has resumed."""
 
+import json
 import os
 import shutil
 import signal
@@ -188,6 +189,13 @@ def test_the_command_says_how_to_resume_and_that_works_after_a_violation(project
     assert (rest.code, rest.err) == (1, "")
     assert "1,000 states" in rest.out
     assert "checkpoint:" not in rest.out
+
+
+def test_the_json_document_names_the_checkpoint(project):
+    project.write("dials.py", MODEL)
+    done = project.run("check", "dials.py", "--checkpoint=saved", "--max-states=100", "--json")
+    results = json.loads(done.out)["results"]
+    assert {result["details"]["checkpoint"] for result in results} == {"saved"}
 
 
 SIGNALLED = """

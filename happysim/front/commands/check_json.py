@@ -52,6 +52,7 @@ def add_result(
         details={
             **_details(result.prop, mark),
             "stopped": report.stopped,
+            "checkpoint": report.checkpoint,
             "violated": verdict.of.name if verdict.broken and not is_error else None,
             "evidence": evidence_fields(result.prop, report),
             "budget": _budget_fields(verdict),
@@ -96,6 +97,7 @@ def _unsearched(mark: Expectation | None) -> Fields:
     return {
         "mark": None if mark is None else str(mark),
         "stopped": None,
+        "checkpoint": None,
         "violated": None,
         "evidence": None,
         "budget": None,

@@ -28,6 +28,12 @@ def lines_of(text: str) -> list[str]:
     return ["" if _COMMENT.match(line) else _plain(line) for line in lines]
 
 
+def comments_of(text: str) -> list[str]:
+    """Return the comment lines of `text`, without their indent."""
+    lines = _ENDS.split(text.removeprefix("\ufeff"))
+    return [line.lstrip(" \t") for line in lines if _COMMENT.match(line)]
+
+
 def _plain(line: str) -> str:
     if "\t" in line:
         line = _INDENT.sub(INDENT, line, count=1) if line[0] in " \t" else line

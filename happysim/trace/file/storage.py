@@ -8,7 +8,6 @@ import re
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
-from itertools import takewhile
 from pathlib import Path
 
 from happysim._files import write_file
@@ -24,7 +23,7 @@ from happysim.trace.file.format import (
     dumps,
     portable,
 )
-from happysim.trace.file.normalize_lines import lines_of
+from happysim.trace.file.normalize_lines import comments_of, lines_of
 from happysim.trace.file.parser import loads
 from happysim.trace.file.project_settings import project_of
 
@@ -167,11 +166,10 @@ def _with_same_run(path: Path, trace: Trace) -> Trace | None:
 def overwrite(path: Path, old: Trace, new: Trace) -> Path:
     """Replace the trace `old` at `path` by `new`, and return its path.
 
-    A file that is named by its digest gets a new name, and any other keeps its name. Comments
-    before the first line are kept. Raises `TraceError` as `save` does.
+    A file that is named by its digest gets a new name, and any other keeps its name. All
+    comments are kept, above the first line. Raises `TraceError` as `save` does.
     """
-    lines = _text_of(path).splitlines(keepends=True)
-    comments = "".join(takewhile(lambda line: line.startswith("#") or not line.strip(), lines))
+    comments = "".join(f"{comment}\n" for comment in comments_of(_text_of(path)))
     target = path.with_name(Path(new.name).name) if old.is_as_saved else path
     may_replace = target == path or _with_same_run(target, new) is not None
     _write(target, comments + dumps(new), may_replace)

@@ -12,7 +12,7 @@ import pytest
 from happysim.front.discovery.source_files import TRACE_FOLDER
 from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
-from happysim.trace.file.storage import is_trace, read, save
+from happysim.trace.file.storage import is_trace, overwrite, read, save
 
 TEXT = """happysim trace 1
 property: properties.lock:unfenced
@@ -119,3 +119,12 @@ def test_an_unwritable_folder_is_reported(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(TraceError, match=r"file/lock/unfenced--\w+\.trace: cannot be written: "):
         save(loads(TEXT), tmp_path / "file")
+
+
+def test_an_overwritten_trace_keeps_each_comment(tmp_path: Path) -> None:
+    path = tmp_path / "a.trace"
+    path.write_text("# above\n" + TEXT.replace("\ndeliver", "\n  # inside\ndeliver") + "# below\n")
+    old = read(path)
+    saved = overwrite(path, old, replace(old, reason="other"))
+    assert saved.read_text().startswith("# above\n# inside\n# below\nhappysim trace")
+    assert read(saved).reason == "other"
