@@ -111,7 +111,7 @@ class Problem(NamedTuple):
 
 PROBLEMS = {
     "none": Problem(""),
-    "global": Problem("outside its fields|SEEN", in_handler="SEEN.add(self.count)"),
+    "global": Problem("SEEN", in_handler="SEEN.add(self.count)"),
     "stateful property": Problem("planted state"),
     "no start": Problem("no initial state", within="lambda world: world['a'].count > 5"),
     "exception": Problem("ZeroDivisionError|handler", in_handler="self.count //= 0"),

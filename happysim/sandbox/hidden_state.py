@@ -1,7 +1,8 @@
 """Hidden state detection: finds globals, closures and class attributes that handlers change.
 
-`places_of` follows the names in a class's methods through modules, closures and defaults.
-`HiddenState` records the values there before a check and compares them afterwards.
+`HiddenState` records the value of each such variable, and compares it after a check. It watches
+those that a node's class names from the start, and those of any other function from the moment at
+which a handler is seen to call it.
 """
 
 from __future__ import annotations
@@ -12,8 +13,9 @@ import gc
 import logging
 import reprlib
 import sys
-from collections import deque
-from collections.abc import Callable, Collection, Iterator
+from builtins import hash, id  # A check for determinism replaces these builtins.
+from collections import ChainMap, UserDict, UserList, deque
+from collections.abc import Callable, Collection, Container, Iterable, Iterator
 from contextlib import suppress
 from contextvars import ContextVar
 from functools import cached_property, lru_cache, partial
@@ -21,10 +23,14 @@ from itertools import count, cycle
 from opcode import opmap
 from pathlib import PurePath
 from threading import local
+from traceback import walk_stack
 from types import (
     BuiltinFunctionType,
+    CodeType,
+    FrameType,
     FunctionType,
     GeneratorType,
+    MappingProxyType,
     MethodType,
     MethodWrapperType,
     ModuleType,
@@ -35,11 +41,23 @@ from typing import Any, NamedTuple, TypeVar
 from happysim.errors import DeterminismError
 from happysim.sandbox.annotations import is_annotation_code
 from happysim.sandbox.class_cache import cache_by_node_class
-from happysim.sandbox.cpython import ATOMS, attributes_of, names_in, slots_of
+from happysim.sandbox.code_observer import CodeObserver
+from happysim.sandbox.cpython import (
+    ATOMS,
+    attributes_of,
+    imports_in,
+    names_in,
+    nested_code,
+    slots_of,
+)
 from happysim.sandbox.function_marks import HANDLES
-from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.other_tools import namespace_of
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file, package_of
 from happysim.sandbox.place_names import ONE_PLACE, Place, is_named_by, shortest_name
+from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.saved_values import Attribute, Global, Undo, saved_contents
+from happysim.sandbox.stacks import function_of, variables_of
 
 _T = TypeVar("_T")
 # Only the first part of a larger value is inspected, so that the check stays fast.
@@ -51,6 +69,17 @@ _CACHED = type(lru_cache(lambda: None))
 _CONTAINERS = (list, dict, set, deque, bytearray)
 _CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, staticmethod})
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
+# Standard classes whose attributes are all of their state.
+_PLAIN_HOLDERS = (local, SimpleNamespace, ChainMap, UserDict, UserList)
+# The modules that call the user's code inside a handler, but for a purpose of their own.
+_ASIDE = (
+    "happysim.sandbox.watchdog",
+    "happysim.sandbox.finalizers",
+    "happysim.sim.runtime.route",
+    "happysim.model.alterations",
+)
+# The module that calls an adopted object.
+_ADOPTED = "happysim.model.adoption.adopted_state"
 # Prefixes of class attributes that the user did not define.
 _RESERVED = ("__", "_abc_", "happysim_", "_happysim")
 # Attributes that decorators set on a function once.
@@ -64,6 +93,10 @@ _OF_STANDARD_BASES: dict[type, Collection[str]] = {
     logging.Logger: ("_cache",),
     PurePath: slots_of(PurePath),
 }
+
+
+class UndoneChange(DeterminismError):
+    """A step has changed hidden state. No replay raises this, so it cannot be a counterexample."""
 
 
 class Change(NamedTuple):
@@ -80,86 +113,156 @@ class _AttributeNames:
 
     kind: type
 
-    def __call__(self) -> list[str]:
-        return list(_attributes(self.kind))
+    def __call__(self) -> list[Place]:
+        return [_class_attribute(self.kind, name) for name in _attributes(self.kind)]
 
 
 # For each variable: a function that reads its current value.
 _Places = dict[Place, Callable[[], Any]]
 
 
-class HiddenState:
-    """A snapshot of the globals and other non-field state that the node classes `kinds` reach.
+class _Watched(NamedTuple):
+    """A variable that the handlers of `kind` reach, and the function that reads it."""
 
-    Only the user's code is followed, as `ownership` defines it: libraries keep caches of their own.
+    kind: type
+    place: Place
+    look: Callable[[], Any]
+
+
+class HiddenState:
+    """A snapshot of the globals and other non-field state that the node classes `kinds` use.
+
+    Only the user's code is watched, as `ownership` defines it: libraries keep caches of their own.
     The places that `allows` names may change.
 
     Attributes:
         guards_steps: Whether each new step is made by `guarded`, which is slow.
+        unwatched: Names the state that handlers can reach but that is not compared, such as that
+            of a library.
     """
 
     def __init__(
         self, kinds: Collection[type], ownership: Ownership, allows: Collection[str]
     ) -> None:
-        self.kinds, self._ownership = tuple(kinds), ownership
+        self.kinds = tuple(kinds)
+        self.guards_steps = False
+        self.unwatched: set[str] = set()
+        self._ownership = ownership
         self._allowed = [
             word.removeprefix(ONE_PLACE) for word in allows if word.startswith(ONE_PLACE)
         ]
-        self._places = {kind: places_of(kind, ownership) for kind in kinds}
-        self._all_places = [place for places in self._places.values() for place in places]
-        self._before = {kind: self._summaries(kind) for kind in self._places}
-        self.guards_steps = False
+        # By place and by the address of its holder, because two closures can have one name.
+        self._watched: dict[tuple[Place, int], _Watched] = {}
+        self._places: set[Place] = set()
+        # Each variable that must not change, with its first summary.
+        self._before: list[tuple[_Watched, Any]] = []
+        # The classes and functions whose places are among those.
+        self._visited: set[Any] = set()
+        # The functions that handlers have called, and the code that is nested in them, by address.
+        self._called: set[FunctionType] = set()
+        self._inner_code: dict[int, CodeType] = {}
+        self._observers: dict[type, CodeObserver] = {}
         self._undo: list[Undo] | None = None
+        walks = {kind: walk_of(kind, ownership) for kind in kinds}
+        self._add(walks)
+
+    def observer_of(self, kind: type) -> CodeObserver:
+        """Return the observer under which the handlers of the node class `kind` must run."""
+        if self._observers.get(kind) is None:
+            self._observers[kind] = CodeObserver(partial(sandboxed, None, self._on_call, kind))
+        return self._observers[kind]
+
+    def watch(self, kind: type, roots: Iterable[object]) -> None:
+        """Also watch what `roots` reach, which the handlers of `kind` can use."""
+        walk = _Walk(self._ownership, self._visited)
+        walk.follow(roots)
+        self._add({kind: walk})
+
+    def _on_call(self, kind: type, frame: FrameType) -> bool:
+        """Watch the variables of the function that begins in `frame`, in a handler of `kind`.
+
+        Return False if another call of the same code may have other variables.
+        """
+        code = frame.f_code
+        owner = self._ownership.of_frame(frame)
+        if owner is Owner.LIBRARY:
+            if _is_aside(frame):
+                return is_free_module(frame.f_globals.get("__name__"))
+            self.unwatched.add(f"the package `{package_of(frame)}`")
+        if owner is not Owner.USER:
+            return True
+        if id(code) in self._inner_code:  # Its globals are watched, and its cells end with a step.
+            return True
+        function = function_of(frame)
+        if function not in self._called:
+            if _is_aside(frame):
+                return False
+            if _may_be_temporary(frame):
+                function = None
+            self._watch_call(kind, frame, function)
+        return function is None or set(code.co_freevars) <= {"__class__"}
+
+    def _watch_call(self, kind: type, frame: FrameType, function: FunctionType | None) -> None:
+        walk = _Walk(self._ownership, self._visited)
+        walk.follow_call(frame, function)
+        self._add({kind: walk})
+        _, *inner = nested_code(frame.f_code)
+        self._inner_code |= {id(code): code for code in inner}
+        if function is not None:
+            self._called.add(function)
 
     def values(self) -> Iterator[tuple[str, Any]]:
         """Yield the description and the present value of each global or other place."""
-        for places in self._places.values():
-            for place, look in places.items():
-                yield place.text, look()
+        for _, place, look in self._watched.values():
+            yield place.text, look()
 
-    def _summaries(self, kind: type) -> dict[Place, Any]:
-        left = [_PARTS_MAX]
-        values = [
-            (place, value) for place, value in self._variables(kind) if not self._is_allowed(place)
-        ]
+    def _add(self, walks: dict[type, _Walk]) -> None:
+        """Record the new variables of `walks`, each of which is for the handlers of a class."""
+        new: dict[tuple[Place, int], _Watched] = {}
+        for kind, walk in walks.items():
+            self._places.update(walk.places)
+            for place, look in walk.places.items():
+                key = place, id(_holder_of(look))
+                if key not in self._watched:
+                    new.setdefault(key, _Watched(kind, place, look))
+        guarded = [each for each in new.values() if not self._is_allowed(each.place)]
+        self._before += [(each, self._summary_of(each.look)) for each in guarded]
+        if self._undo is not None:
+            self._undo += self._saved(new.values())
+        self._watched |= new
+        for walk in walks.values():
+            self._visited |= walk.visited
+            self.unwatched |= walk.unwatched
+
+    def _summary_of(self, look: Callable[[], Any]) -> Any:
+        if isinstance(look, _AttributeNames):
+            return {place for place in look() if not self._is_allowed(place)}
+        value = look()
         # Functions, classes and modules are ignored, because a module may be imported lazily.
-        return {
-            place: None if type(value) in _CODE else _summary(value, left, self._ownership)
-            for place, value in values
-        }
-
-    def _variables(self, kind: type) -> Iterator[tuple[Place, Any]]:
-        """Yield each place that `kind` reaches with its value, or with True for a new attribute."""
-        places = self._places[kind]
-        for place, look in places.items():
-            if not isinstance(look, _AttributeNames):
-                yield place, look()
-                continue
-            for name in look():
-                attribute = _class_attribute(look.kind, name)
-                if attribute not in places:
-                    yield attribute._replace(text=place.text), True
+        return None if type(value) in _CODE else _summary(value, [_PARTS_MAX], self._ownership)
 
     def _is_allowed(self, place: Place) -> bool:
-        return any(is_named_by(place, name, self._all_places) for name in self._allowed)
+        return any(is_named_by(place, name, self._places) for name in self._allowed)
 
     def changed(self) -> Change | None:
-        """Return the first change since this record was made, if there is one."""
-        for kind, before in self._before.items():
-            after = self._summaries(kind)
+        """Return the first change since the places were recorded, if there is one."""
+        for (kind, place, look), before in self._before:
+            after = self._summary_of(look)
             if after != before:
-                places = [*before, *after]
-                place = next(each for each in places if after.get(each) != before.get(each))
-                return Change(kind, place, shortest_name(place, self._all_places))
+                named = min(before ^ after) if isinstance(look, _AttributeNames) else place
+                return Change(kind, place, shortest_name(named, self._places))
         return None
 
     def save(self) -> None:
         """Prepare for `restore`, because handlers will run in states that may be unreachable."""
-        if self._undo is not None:
-            return
-        looks = [look for places in self._places.values() for look in places.values()]
-        self._undo = [look.saved() for look in looks if isinstance(look, Global | Attribute)]
-        pending = deque(look() for look in looks)
+        if self._undo is None:
+            self._undo = self._saved(self._watched.values())
+
+    def _saved(self, variables: Iterable[_Watched]) -> list[Undo]:
+        """Return functions that restore `variables`, and the contents of their values."""
+        looks = [variable.look for variable in variables]
+        undo = [look.saved() for look in looks if isinstance(look, Global | Attribute)]
+        pending = deque(look() for look in looks if not isinstance(look, _AttributeNames))
         seen: dict[int, Any] = {}
         while pending and len(seen) < _PARTS_MAX:
             value = pending.popleft()
@@ -167,15 +270,17 @@ class HiddenState:
                 continue
             if id(value) not in seen and (parts := _parts(value, self._ownership)) is not None:
                 seen[id(value)] = value
-                self._undo.append(saved_contents(value))
+                undo.append(saved_contents(value))
                 pending += parts[:_PARTS_MAX]
+        return undo
 
     def restore(self) -> bool:
         """Undo the changes since `save`. Return False if one is left, as that of an iterator is."""
         if self._undo is None:
             return False
         try:
-            for undo in self._undo:
+            # A later place may share an object with an earlier one, which has its first contents.
+            for undo in reversed(self._undo):
                 undo()
         except (AttributeError, TypeError):  # An object rejects the assignment.
             return False
@@ -190,7 +295,7 @@ class HiddenState:
         finally:
             if change := self.changed():
                 self.restore()
-                raise hidden_state_error(change)
+                raise UndoneChange(*hidden_state_error(change).args)
 
 
 def hidden_state_error(change: Change) -> DeterminismError:
@@ -204,39 +309,113 @@ def hidden_state_error(change: Change) -> DeterminismError:
     )
 
 
+def _holder_of(look: Callable[[], Any]) -> object:
+    """Return the object that has the variable which `look` reads."""
+    if isinstance(look, Global):
+        return look.space
+    return look.owner if isinstance(look, Attribute) else look
+
+
+def _is_aside(frame: FrameType) -> bool:
+    """Return whether `frame` is no part of the handler inside which it runs.
+
+    That goes for imports, logging, finalizers, progress reports, latencies and `mutate=`.
+    """
+    for caller, _ in walk_stack(frame):
+        module = caller.f_globals.get("__name__")
+        if module == CodeObserver.__module__:
+            break
+        if is_free_module(module) or module in _ASIDE or caller.f_code.co_name == "__del__":
+            return True
+    return False
+
+
+def _may_be_temporary(frame: FrameType) -> bool:
+    """Return whether the function in `frame` may belong to an object that each step copies."""
+    code = frame.f_code
+    if "<locals>" not in code.co_qualname:
+        return False
+    callers = (caller.f_globals.get("__name__") for caller, _ in walk_stack(frame))
+    return "self" in code.co_freevars or _ADOPTED in callers
+
+
 @cache_by_node_class
-def places_of(kind: type, ownership: Ownership) -> _Places:
-    """Return a getter for each global, closure variable and class attribute that `kind` uses."""
-    found: _Places = {}
-    seen: set[Any] = set()
-    pending: list[Any] = [kind]
-    holders: dict[int, Any] = {}
-    while pending:
-        value = pending.pop()
-        if type(value) in ATOMS:
-            continue
-        if isinstance(value, (classmethod, staticmethod)):
-            pending.append(value.__func__)
-        elif isinstance(value, property):
-            pending += [value.fget, value.fset]
-        elif type(value) is _CACHED:
-            # Caching is allowed, but mutating a cached result is not.
-            if _is_followed(value.__module__, ownership):
-                look = partial(_mutated_results, value, ownership)
-                found[_part_of(value, "cache", f"the cache of `{value.__qualname__}`")] = look
-            pending.append(value.__wrapped__)
-        elif not isinstance(value, (type, FunctionType)):
-            if id(value) not in holders and len(holders) < _PARTS_MAX:
+def walk_of(kind: type, ownership: Ownership) -> _Walk:
+    """Return the finished walk from the class `kind`."""
+    walk = _Walk(ownership)
+    walk.follow([kind])
+    return walk
+
+
+class _Walk:
+    """Collects the globals, closure variables and class attributes that some code names.
+
+    It skips the classes and functions that are `known`.
+    """
+
+    def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
+        self.places: _Places = {}
+        self.visited: set[Any] = set()
+        self.unwatched: set[str] = set()
+        self._ownership = ownership
+        self._known = known
+
+    def follow_call(self, frame: FrameType, function: FunctionType | None) -> None:
+        """Follow the call in `frame`. Without its `function`, only the globals are known."""
+        code = frame.f_code
+        if function is None:
+            self.follow(_in_globals(code, frame.f_globals, self.places, self._ownership))
+            return
+        if function not in self._known:
+            self.visited.add(function)
+            self.follow(_named(function, self.places, self._ownership))
+        if code.co_argcount:  # A method can change its class through `self` or `cls`.
+            first = variables_of(frame).get(code.co_varnames[0])
+            self.follow([first if issubclass(type(first), type) else type(first)])
+
+    def follow(self, roots: Iterable[Any]) -> None:
+        """Follow `roots` through attributes and containers, and code through its names."""
+        ownership = self._ownership
+        pending = list(roots)
+        holders: dict[int, Any] = {}
+        while pending:
+            value = pending.pop()
+            if type(value) in ATOMS:
+                continue
+            if isinstance(value, (classmethod, staticmethod)):
+                pending.append(value.__func__)
+            elif isinstance(value, property):
+                pending += [value.fget, value.fset]
+            elif type(value) is _CACHED:
+                self._add_cache(value)
+                pending.append(value.__wrapped__)
+            elif isinstance(value, (type, FunctionType)):
+                pending += self._in_code(value)
+            elif id(value) not in holders and len(holders) < _PARTS_MAX:
                 holders[id(value)] = value
-                pending += [type(value), *(_parts(value, ownership) or [])[:_PARTS_MAX]]
-        elif value not in seen:
-            seen.add(value)
-            if _is_followed(value.__module__, ownership) and not _is_stateless(value):
-                if isinstance(value, type):
-                    pending += _in_class(value, found)
-                else:
-                    pending += _named(value, found, ownership)
-    return found
+                parts = _parts(value, ownership)
+                if parts is None and hasattr(type(value), "__next__"):
+                    self.unwatched.add(f"an iterator of the class `{type(value).__name__}`")
+                pending += [type(value), *(parts or [])[:_PARTS_MAX]]
+
+    def _add_cache(self, cached: Any) -> None:
+        """Add the results of the function `cached`. Caching is allowed, but mutating one is not."""
+        if _is_followed(cached.__module__, self._ownership):
+            text = f"the cache of `{cached.__qualname__}`"
+            look = partial(_mutated_results, cached, self._ownership)
+            self.places[_part_of(cached, "cache", text)] = look
+            self.unwatched.add(text)  # Only some of its results are compared.
+
+    def _in_code(self, code: type | FunctionType) -> list[Any]:
+        """Add the places of a class or a function, and return the objects to visit."""
+        if code in self.visited or code in self._known:
+            return []
+        self.visited.add(code)
+        if not _is_followed(code.__module__, self._ownership) or _is_stateless(code):
+            return []
+        if isinstance(code, type):
+            return _in_class(code, self.places)
+        return _named(code, self.places, self._ownership)
 
 
 def _is_stateless(function: type | FunctionType) -> bool:
@@ -294,24 +473,53 @@ def _attributes(kind: type) -> dict[str, Any]:
     }
 
 
-def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
-    """Add the non-local variables that `function` names to `found`, and return their values."""
-    known, where = function.__globals__, function.__qualname__
-    module = str(known.get("__name__"))
-    names = names_in(function.__code__)
-    values = []
+def _in_globals(
+    code: CodeType, space: dict[str, Any], found: _Places, ownership: Ownership
+) -> list[Any]:
+    """Add the globals that `code` names to `found`, and return their values.
+
+    They are those in its own globals `space`, and in the user's modules that it names or imports.
+    """
+    names = names_in(code)
+    own = names & space.keys()
     # A function that assigns to a global may be the first to do so.
-    assigns = opmap["STORE_GLOBAL"] in function.__code__.co_code[::2]
-    for name in sorted(names if assigns else names & known.keys()):
-        values.append(known.get(name))
-        found[_global(module, name)] = Global(known, name)
-        if isinstance(values[-1], ModuleType) and _is_followed(values[-1].__name__, ownership):
-            inside = vars(known[name])
-            for each in names & inside.keys():
-                values.append(inside[each])
-                found[_global(known[name].__name__, each)] = Global(inside, each)
+    if any(opmap["STORE_GLOBAL"] in part.co_code[::2] for part in nested_code(code)):
+        own = names
+    if "globals" in names:  # The name is usually one of its strings.
+        own |= space.keys() & {each for each in code.co_consts if type(each) is str}
+    values = []
+    spaces = [(space, own), *((inside, names & inside.keys()) for inside in _imported(code, space))]
+    seen: set[int] = set()
+    for inside, named in spaces:
+        module = str(inside.get("__name__"))
+        if inside is not space and not _is_followed(module, ownership):
+            continue
+        for name in sorted(named):
+            value = inside.get(name)
+            values.append(value)
+            found[_global(module, name)] = Global(inside, name)
+            if issubclass(type(value), ModuleType) and id(value) not in seen:
+                seen.add(id(value))
+                spaces.append((namespace_of(value), names & namespace_of(value).keys()))
     if "decimal" in sys.modules and not names.isdisjoint(("getcontext", "setcontext")):
         found[Place("decimal", "context", "the context of `decimal`")] = _decimal_context
+    return values
+
+
+def _imported(code: CodeType, space: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    """Yield the globals of the loaded modules that `code` imports."""
+    for name, _, level in imports_in(code):
+        package = str(space.get("__package__")).rsplit(".", level - 1)[0] if level else ""
+        module = sys.modules.get(f"{package}.{name}".strip("."))
+        if type(module) is ModuleType:
+            yield vars(module)
+
+
+def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
+    """Add the non-local variables that `function` names to `found`, and return their values."""
+    where = function.__qualname__
+    module = str(function.__globals__.get("__name__"))
+    values = _in_globals(function.__code__, function.__globals__, found, ownership)
     outer = f"{module}.{function.__code__.co_qualname}".rpartition(".<locals>")[0]
     for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
         look = Attribute(cell, "cell_contents")
@@ -397,7 +605,7 @@ def _summary(value: Any, left: list[int], ownership: Ownership, depth: int = 0) 
 def _parts(value: Any, ownership: Ownership) -> list[Any] | None:
     """Return the objects that `value` holds, or None for a library's object, which is opaque."""
     kind = type(value)
-    if isinstance(value, dict):
+    if isinstance(value, dict) or kind is MappingProxyType:
         return [part for pair in value.items() for part in pair]
     if isinstance(value, _COLLECTIONS):
         return list(value)
@@ -405,7 +613,7 @@ def _parts(value: Any, ownership: Ownership) -> list[Any] | None:
         return _PARTS_OF[kind](value)
     if issubclass(kind, PurePath):  # Its text is the state that `_fields` leaves out.
         return [PurePath.__str__(value), *_fields(value, kind)]
-    if kind in (local, SimpleNamespace) or _is_followed(kind.__module__, ownership):
+    if kind in _PLAIN_HOLDERS or _is_followed(kind.__module__, ownership):
         return _fields(value, kind)
     is_iterator = kind.__module__ == "builtins" and hasattr(kind, "__length_hint__")
     return [value.__length_hint__()] if is_iterator else None

@@ -163,6 +163,8 @@ class _Patches:
         self.on_fake: Callable[[Any], None] = lambda fake: None
         # Each is called once, when the next check begins with no patch in place.
         self.resets: list[Callable[[], None]] = []
+        # Each is called once, when the last check ends.
+        self.at_end: list[Callable[[], None]] = []
         self._by_level: list[dict[Hashable, Patch]] = [{} for _ in range(SHIMS + 1)]
         # The patches that may be in place, in order, and what else to undo with the shims.
         self._applied: dict[Patch, None] = {}
@@ -287,6 +289,8 @@ class _Patches:
         with self._lock:
             self._checks -= 1
             if not self._checks:
+                while self.at_end:
+                    self.at_end.pop()()
                 if self._freezes:
                     self._move_to(NOTHING)
                     self._thawed.close()

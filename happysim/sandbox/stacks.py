@@ -141,6 +141,31 @@ def variables_of(frame: FrameType) -> dict[str, Any]:
     return found
 
 
+def function_of(frame: FrameType) -> types.FunctionType | None:
+    """Return the function that the running `frame` is a call of, or None if that is unreadable."""
+    offset = _function_offset()
+    if offset is None:
+        return None
+    function: types.FunctionType = _object_at(_header_word(frame, offset))
+    return function
+
+
+@cache
+def _function_offset() -> int | None:
+    """Return the byte offset at which a frame has its function."""
+
+    def probe() -> int | None:
+        frame = sys._getframe()
+        offsets = range(0, _TOP, _WORD)
+        return next((at for at in offsets if _header_word(frame, at) == _id(probe)), None)
+
+    return probe() if is_supported() else None
+
+
+def _header_word(frame: FrameType, offset: int) -> int:
+    return ctypes.c_size_t.from_address(_base(frame) + offset).value & ~1
+
+
 def loop_indexes(frame: FrameType) -> list[int]:
     """Return the positions of the loops in the suspended `frame` that have no iterator.
 

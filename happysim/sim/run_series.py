@@ -270,7 +270,13 @@ class RunSeries:
                 stack.enter_context(covered.tracing(world.tables, ownership))
             checked = self._without(self.dropped)
             simulation, broken = run_once(
-                world, checked, knobs, trace=covered is not None, is_limited=True, observer=observer
+                world,
+                checked,
+                knobs,
+                trace=covered is not None,
+                is_limited=True,
+                observer=observer,
+                observes_code=number == 0,
             )
             doubts = self._doubts_on_history(simulation, tables)
         if programs and self._log.ends_at_violation:

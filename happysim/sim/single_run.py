@@ -77,7 +77,7 @@ def start_of(scenario: Scenario, number: int) -> tuple[str, World]:
     return name, worlds[name]
 
 
-def run_once(
+def run_once(  # noqa: PLR0913 - the options are keywords
     world: World,
     properties: Sequence[Property],
     knobs: Knobs,
@@ -86,15 +86,20 @@ def run_once(
     is_limited: bool = False,
     may_be_cut: bool = True,
     observer: RunObserver | None = None,
+    observes_code: bool = False,
 ) -> tuple[LossRecordingSimulation, list[tuple[Property, str]]]:
     """Make one run with `knobs`. Return it, and its violated properties with their messages.
 
     With `trace`, the run is recorded, including lost messages. If `is_limited`, it raises
     `OutOfBudget` once a budget of the search is used up. If it `may_be_cut`, endless retries end it
-    early: its `cut_short` then says why, and its liveness properties are undecided.
+    early: its `cut_short` then says why, and its liveness properties are undecided. If it
+    `observes_code`, the guard against hidden state sees which functions its handlers call.
     """
     simulation = _simulation(world, properties, knobs, trace)
     simulation.observer = observer
+    if observes_code:
+        for live in simulation.nodes:
+            live.code_observer = live.process.site.observer
     clients = [each for each in simulation.processes.values() if isinstance(each, LiveClient)]
     patience = 0.0 if is_limited else math.inf
     uncollected = no_collection(world.tables.has_programs)

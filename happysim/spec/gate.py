@@ -23,7 +23,7 @@ from typing import Protocol
 
 from happysim.model.note import Note, NoteKind, answered, as_notes
 from happysim.spec.budget import budget_sample_of
-from happysim.spec.determinism.hidden_state import check_hidden_state
+from happysim.spec.determinism.hidden_state import check_hidden_state, check_unwatched_state
 from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -105,6 +105,7 @@ def audit(
     check_hidden_state(scenario, tables)
     if is_interrupted:
         return
+    check_unwatched_state(tables)
     tables.confirm_steps()
     for evaluator in evaluators:
         evaluator.check_stateless()

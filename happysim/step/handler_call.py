@@ -25,6 +25,7 @@ from happysim.step.announcements import MomentLog
 from happysim.step.copied_constants import copy_warnings
 from happysim.step.guards import action_arguments
 from happysim.step.handler_result import Picks, reject_result
+from happysim.step.handler_sandbox import runs_only_shipped_code
 from happysim.step.local_step import Event, NodeState, hidden_error, raised_in_handler
 from happysim.step.node_setup import NodeSetup
 
@@ -92,14 +93,17 @@ def call_handler(
     is_delivery = event.kind == "deliver"
     arguments = () if is_delivery else _arguments(process, host, state, event)
 
+    is_shipped = runs_only_shipped_code(process.kind, state, event)
+    run = sandbox.run_unobserved if is_shipped else sandbox.run
+
     result = None
     raised: BaseException | None = None
     try:
         if is_delivery:
             # Each run gets its own copy, because a value with freeze hooks may be mutable.
-            result = sandbox.run(handler, host, event.source, thaw(event.what))
+            result = run(handler, host, event.source, thaw(event.what))
         else:
-            result = sandbox.run(handler, host, *arguments)
+            result = run(handler, host, *arguments)
     except (exception_or_panic(), SystemExit, Unwind) as error:
         raised = error
 

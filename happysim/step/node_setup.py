@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from happysim.content.freeze import Frozen, thaw_attributes
 from happysim.model.adoption.adopted import assumed_of
@@ -16,9 +16,10 @@ from happysim.model.raised import AfterRaise
 from happysim.model.site import Site, SiteOwner
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
-from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.call_limit import limited
 from happysim.step.copied_constants import compared_by, comparer_in, copy_warnings
+from happysim.step.handler_sandbox import HandlerSandbox
+from happysim.step.local_step import Event, NodeState, Outcome
 from happysim.step.node_disk import NodeDisk
 from happysim.step.node_fields import freeze_fields
 from happysim.step.usage.caught_calls import watch_wrong_calls
@@ -26,8 +27,18 @@ from happysim.step.usage.declarations import check_class
 
 _T = TypeVar("_T")
 # A handler's first runs are all checked for determinism, then one in `CHECKED_EVERY`.
-_CHECKED_FIRST = 8
+CHECKED_FIRST = 8
 CHECKED_EVERY = 61
+
+
+class FirstRun(NamedTuple):
+    """One of the first runs of the handler `name`: its input, and its `outcome`."""
+
+    state: NodeState
+    event: Event
+    name: str
+    picks: tuple[int, ...]
+    outcome: Outcome
 
 
 @dataclass
@@ -66,9 +77,11 @@ class NodeSetup(SiteOwner):
         # How often each handler or guard has run, and the actions that have been taken.
         self._calls: dict[Hashable, int] = {}
         self._actions_taken: set[str] = set()
+        # The first runs of each handler, which `confirm_first_runs` repeats.
+        self.first_runs: list[FirstRun] = []
         # Whether every run is checked for determinism, because a difference has been seen.
         self.is_suspect = False
-        self._sandboxes: dict[str, RejectingSandbox] = {}
+        self._sandboxes: dict[str, HandlerSandbox] = {}
         handlers = self.kind.happysim_handlers
         self.site.timers = handlers.timers
         # The name of the handler for each class of messages.
@@ -98,7 +111,7 @@ class NodeSetup(SiteOwner):
         """Count a run of the handler or guard `call`. Return whether to rerun and compare it."""
         count = self._calls.get(call, 0)
         self._calls[call] = count + 1
-        return count < _CHECKED_FIRST or count % CHECKED_EVERY == 0 or self.is_suspect
+        return count < CHECKED_FIRST or count % CHECKED_EVERY == 0 or self.is_suspect
 
     def limited(self, handler: Callable[..., _T]) -> Callable[..., _T]:
         """Return `handler` under the limit `call_seconds`, if there is one and it applies."""
@@ -121,12 +134,12 @@ class NodeSetup(SiteOwner):
         """Return the description of the handler `name` for error messages."""
         return self._sandbox_of(name).where
 
-    def _sandbox_of(self, name: str) -> RejectingSandbox:
+    def _sandbox_of(self, name: str) -> HandlerSandbox:
         """Return the sandbox in which the handler `name` runs."""
         sandbox = self._sandboxes.get(name)
         if sandbox is None:
             where = self.kind.happysim_where(name, self.name)
-            sandbox = self._sandboxes[name] = RejectingSandbox(where, self.site.allows)
+            sandbox = self._sandboxes[name] = HandlerSandbox(where, self.site)
         return sandbox
 
     # `FieldCache` and `HandlerReads` replace these two, to see which fields a handler reads.

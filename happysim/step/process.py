@@ -22,6 +22,8 @@ from functools import partial
 from operator import attrgetter
 
 from happysim.content.freeze import Frozen
+from happysim.content.snapshots.snapshot import are_equal_but_for_copying
+from happysim.errors import DeterminismError
 from happysim.model.actions import Action, action_name
 from happysim.model.node import Node
 from happysim.model.program_node import is_searched_program
@@ -35,7 +37,7 @@ from happysim.step.handler_call import call_handler, data_timer, ignore_unknown,
 from happysim.step.handler_result import HandlerResult, Picks, other_picks
 from happysim.step.local_step import DISABLED, NEW, UP, Event, NodeState, Outcome
 from happysim.step.node_faults import NodeFaults
-from happysim.step.node_setup import CHECKED_EVERY
+from happysim.step.node_setup import CHECKED_EVERY, CHECKED_FIRST, FirstRun
 from happysim.step.nondeterminism import confirmed
 from happysim.step.outcomes import result_of, result_of_failure
 from happysim.step.program_steps import step_programs
@@ -182,9 +184,25 @@ class NodeProcess(NodeFaults):
         if self._should_rerun(name):
             run_again = partial(self._run_once, state, event, name, picks)
             run = confirmed(self, name, run, run_again)
+            if self._calls[name] <= CHECKED_FIRST:
+                self.first_runs.append(FirstRun(state, event, name, picks, run.outcome))
         if event.kind == "act" and run.outcome is not DISABLED:
             self._actions_taken.add(name)  # A verdict warns of actions that were never taken.
         return run
+
+    def confirm_first_runs(self, suspect: str) -> None:
+        """Repeat the first runs of each handler, and raise `DeterminismError` if one differs now.
+
+        Later steps have then changed state that cannot be inspected, such as that in `suspect`.
+        """
+        for state, event, name, picks, outcome in self.first_runs:
+            again = self._run_once(state, event, name, picks).outcome
+            if again != outcome and not are_equal_but_for_copying(outcome, again):
+                raise DeterminismError(
+                    f"{self._where(name)} gave another result after other steps had run, so it "
+                    f"depends on state outside its fields, probably in {suspect}. The search "
+                    "cannot save or restore that state; keep it in a field or in an adopted object"
+                )
 
     def _run_once(self, state: NodeState, event: Event, name: str, picks: Picks) -> HandlerResult:
         """Thaw the node from `state`, call its handler `name` for `event`, and freeze it again.

@@ -108,11 +108,11 @@ ORDERS = {
         "debugger finalizers source_files sqlite_guard",
         "log_files open_files",
         "real_files saved_values",
-        "current_handler early_bindings hidden_state output reachable_code stacks",
+        "current_handler code_observer early_bindings output reachable_code stacks",
         "cap",
         "watchdog",
         "logged_imports outside_reads rejecting_sandbox virtual_system",
-        "type_calls signals",
+        "hidden_state type_calls signals",
     ],
     "programs": [
         "comprehensions horizon library",

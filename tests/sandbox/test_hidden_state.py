@@ -39,7 +39,7 @@ from happysim import (
     uniform,
 )
 from happysim.clients import choose
-from happysim.sandbox.hidden_state import places_of
+from happysim.sandbox.hidden_state import walk_of
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.policy import Policy
 from tests.support.tables import slow_case
@@ -365,7 +365,7 @@ def test_the_constructor_that_happysim_gives_a_node_is_not_watched() -> None:
     class Plain(Node):
         count: int = 0
 
-    places = places_of(Plain, Ownership.of(Plain))
+    places = walk_of(Plain, Ownership.of(Plain)).places
     assert [place.text for place in places] == ["Plain.count", "the attributes of Plain"]
 
 

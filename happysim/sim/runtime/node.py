@@ -31,6 +31,7 @@ from happysim.model.raised import AfterRaise
 from happysim.model.script import Operation
 from happysim.model.timer import DataTimer
 from happysim.model.waiting.text import is_answer
+from happysim.sandbox.code_observer import CodeObserver
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sim.runtime.disk import Disk, LiveDisk
 from happysim.sim.runtime.event_queue import NS, EventQueue, LivelockDetector
@@ -66,6 +67,8 @@ Interrupt = Callable[["LiveNode", StepDetails], bool]
 Gate = Callable[[Route, Any, Operation | None, int], bool]
 # Cached, because looking up an enum member takes longer than a typical send.
 _DELIVER, _FIRE = Kind.DELIVER, Kind.FIRE
+# On Python 3.11, an observed handler takes twice as long.
+_OBSERVED_CALLS = 2000
 
 
 class LiveNode:
@@ -82,6 +85,7 @@ class LiveNode:
         "actions",
         "borrows_disk",
         "calls",
+        "code_observer",
         "crashing",
         "event_queue",
         "fail",
@@ -142,6 +146,8 @@ class LiveNode:
         # What it announced in a handler that was cut short, until `LivePasts` has seen that.
         self.sent_in: Announced | None = None
         self.calls = 0
+        # If set, it sees the code that the first `_OBSERVED_CALLS` handlers run.
+        self.code_observer: CodeObserver | None = None
         self._audit_at = 1
         self._livelock_detector = LivelockDetector()
         # The actions in the event queue.
@@ -240,7 +246,10 @@ class LiveNode:
             if host.was_used:
                 host.forget()
             try:
-                result = handler(host, source, message)
+                if live.code_observer is None:
+                    result = handler(host, source, message)
+                else:
+                    result = live._observed(handler, host, source, message)
             except (exception_or_panic(), SystemExit, Unwind) as error:
                 live._handle_exception(error, live.kind.happysim_handlers.handler_of(kind) or "")
                 result = None
@@ -300,7 +309,7 @@ class LiveNode:
             call = self.process.limited(call)
         try:
             try:
-                result = call(host)
+                result = call(host) if self.code_observer is None else self._observed(call, host)
             except (exception_or_panic(), SystemExit, Unwind) as error:
                 self._handle_exception(error, self._name_of(kind, what, call), kind)
                 result = None
@@ -320,6 +329,13 @@ class LiveNode:
             raise
         if self.guards or host.is_slow or self.observe is not None:
             self._finish_step(kind, "", what, None)
+
+    def _observed(self, handler: Callable[..., Any], *arguments: Any) -> Any:
+        observer = self.code_observer
+        assert observer is not None
+        if self.calls >= _OBSERVED_CALLS:
+            self.code_observer = None
+        return observer.run(handler, *arguments)
 
     def _name_of(self, kind: Kind, what: str, call: Callable[[Any], Any]) -> str:
         """Return the name of the handler for these arguments of `run`."""

@@ -6,20 +6,23 @@ and in several processes.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from types import FunctionType
 from typing import Any
 from weakref import WeakKeyDictionary
 
+from happysim.content.freeze import Frozen
 from happysim.content.snapshots.snapshot import classes_in
 from happysim.errors import DeterminismError
 from happysim.model.node import Node
+from happysim.model.program_node import is_program
 from happysim.sandbox.hidden_state import Change, HiddenState, hidden_state_error
 from happysim.sandbox.older_threads import describe_sharing, footprint_of, older_threads
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
+from happysim.step.process import NodeProcess
 from happysim.worlds.tables.tables import Tables
 
 # For each scenario whose handlers changed hidden state: its node classes, and the change.
@@ -51,16 +54,38 @@ def record_hidden_state(
     reuses the snapshot. That of an `earlier` run is reused if it covers the same classes.
     """
     if tables.hidden_state is None and "state" not in tables.allows:
-        kinds = _node_classes(tables) + classes_in(tuple(node.made_with for node in tables.nodes))
+        fields = tuple(node.made_with for node in tables.nodes)
+        kinds = _node_classes(tables) + classes_in(fields)
         if earlier is None or earlier.kinds != kinds:
             ownership = ownership_of(scenario, tables, properties)
             earlier = HiddenState(kinds, ownership, tables.allows)
+            for node in tables.nodes:
+                earlier.watch(node.kind, _constants_in(node.made_with))
             if "threads" not in tables.allows:
                 _reject_older_threads(kinds, ownership)
             guard_in_memory_databases(earlier, earlier.values())
             if "files" not in tables.allows:
                 reject_unguarded(earlier.values(), "a handler", DeterminismError)
         tables.hidden_state = earlier
+    if tables.hidden_state is not None:
+        for process in _versions_of_nodes(tables):
+            process.site.observer = tables.hidden_state.observer_of(process.kind)
+
+
+def _versions_of_nodes(tables: Tables) -> Iterator[NodeProcess]:
+    """Yield the process of each class that a node may have. Programs have their own globals."""
+    for node in tables.nodes:
+        if not is_program(node.kind):
+            yield from (node, *node.upgrades)
+
+
+def _constants_in(frozen: Frozen) -> Iterator[object]:
+    """Yield the classes and functions in `frozen`."""
+    if type(frozen) is tuple:
+        for part in frozen:
+            yield from _constants_in(part)
+    elif isinstance(frozen, type | FunctionType):
+        yield frozen
 
 
 def _reject_older_threads(kinds: tuple[type, ...], ownership: Ownership) -> None:
@@ -93,6 +118,17 @@ def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
     kinds, changed = _CHANGES.get(scenario.function, ((), None))
     if changed and kinds == hidden.kinds:
         raise hidden_state_error(changed)
+
+
+def check_unwatched_state(tables: Tables) -> None:
+    """Raise `DeterminismError` if the cached steps depend on state that cannot be watched.
+
+    A library's globals are mostly caches, so a change counts only if it changes a step.
+    """
+    hidden = tables.hidden_state
+    if hidden is not None and hidden.unwatched:
+        for process in _versions_of_nodes(tables):
+            process.confirm_first_runs(" or ".join(sorted(hidden.unwatched)))
 
 
 def guard_each_step(scenario: Scenario, properties: Sequence[Property]) -> bool:

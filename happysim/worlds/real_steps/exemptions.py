@@ -3,7 +3,6 @@
 - A thawed set iterates in sorted order, and so does a thawed dict of symmetric names. A live node
   keeps the container that its handler has built, and a built-in set has the order of the hash seed.
   Neither order is wrong.
-- A loop without an await may change its set in the model, as it may in a plain handler.
 - If the model makes an assumption in a step, the verdict says so already.
 - The limit on recursion depends on the depth of the stack.
 - `sys.exit` is a violation at once, even if a `finally` block would wait first.
@@ -22,9 +21,9 @@ from typing import Any
 from happysim.content.names import Name
 from happysim.content.overriding import overriding
 from happysim.model.host import Host
-from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.step.handler_sandbox import HandlerSandbox
 from happysim.step.local_step import DOWN, Outcome
-from happysim.worlds.real_steps.differences import class_raised, difference
+from happysim.worlds.real_steps.differences import class_raised
 from happysim.worlds.real_steps.live_node import LiveNode
 from happysim.worlds.real_steps.recorded_step import RecordedStep
 
@@ -34,8 +33,7 @@ _SET_ITERATOR = type(iter(set[Any]()))
 _OUTSIDE = (type, ModuleType, CodeType, Host)
 
 
-class _OrderNotingSandbox(RejectingSandbox):
-    expects_builtin_sets = True
+class _OrderNotingSandbox(HandlerSandbox):
     has_ordered_set = False
 
     def note_set_order(self) -> None:
@@ -49,13 +47,13 @@ def is_exempt_before(live: LiveNode, step: RecordedStep) -> bool:
         return True
     process = step.process
     assumed: set[str] = set()
-    sandbox = _OrderNotingSandbox(process._where(step.handler), process.site.allows)
+    sandbox = _OrderNotingSandbox(process._where(step.handler), process.site)
     with (
         overriding(process, "_sandboxes", {step.handler: sandbox}),
         overriding(process.site, "assumed", assumed),
     ):
-        strict = process._run_once(step.state, step.event, step.handler, step.picks).outcome
-    if assumed or difference(process, step.outcome, strict) is not None:
+        process._run_once(step.state, step.event, step.handler, step.picks)
+    if assumed:
         return True
     has_builtin_set = any(type(value) in (set, frozenset) and len(value) > 1 for value in held)
     return has_builtin_set and sandbox.has_ordered_set

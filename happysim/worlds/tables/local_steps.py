@@ -36,7 +36,7 @@ from happysim.model.program_node import ProgramNode
 from happysim.model.raised import AfterRaise, Misused
 from happysim.model.script import Operation
 from happysim.model.waivers import UNCONFIRMED_HANDLERS
-from happysim.sandbox.hidden_state import HiddenState
+from happysim.sandbox.hidden_state import HiddenState, UndoneChange
 from happysim.sandbox.internal_errors import raise_if_internal
 from happysim.sandbox.watchdog import end_if_out_of_memory
 from happysim.step.announcements import Announced, Moment, announced
@@ -652,7 +652,7 @@ class LocalSteps:
         """
         raise_if_internal(error)
         raise_if_external(error)
-        if self.errors is None or isinstance(error, NoClock | RunsDiffer):
+        if self.errors is None or isinstance(error, NoClock | RunsDiffer | UndoneChange):
             raise error
         end_if_out_of_memory(error)
         self.errors[str(error)] = error

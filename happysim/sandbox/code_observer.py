@@ -1,0 +1,122 @@
+"""Reports each Python function that begins while a handler runs.
+
+From Python 3.12 on, that takes `sys.monitoring`. On 3.11 it takes a trace function without line
+events, or a profile function if a debugger or a coverage tool is tracing already.
+"""
+
+from __future__ import annotations
+
+import sys
+import threading
+from builtins import id  # A check for determinism replaces the builtin.
+from collections.abc import Callable
+from functools import cache, partial
+from types import CodeType, FrameType
+from typing import Any, TypeVar
+
+from happysim.sandbox.cpython import profiling
+from happysim.sandbox.ownership import Owner, owner_of_file
+from happysim.sandbox.patching import PATCHES
+
+_T = TypeVar("_T")
+_MONITORING: Any = getattr(sys, "monitoring", None)
+# Python reserves the other ids for debuggers, coverage tools, profilers and optimizers.
+_TOOL_IDS = (3, 4)
+_NOT_REPORTED = (Owner.ENGINE, Owner.PROTOCOL, Owner.PYTHON)
+
+
+class _Here(threading.local):
+    observer: CodeObserver | None = None
+
+
+_HERE = _Here()
+
+
+class CodeObserver:
+    """Calls `report` with the frame of each function of the user or a library, before it runs.
+
+    Once `report` has returned True, it gets no further frame of that code.
+    """
+
+    def __init__(self, report: Callable[[FrameType], bool]) -> None:
+        self._report = report
+        # By address, with the code, so that the address is not reused.
+        self._reported: dict[int, CodeType] = {}
+        self._skipped_modules: set[object] = set()
+        self._trace = self._on_call
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle as None, because another process observes its own code."""
+        return type(None), ()
+
+    def run(self, function: Callable[..., _T], *args: Any) -> _T:
+        """Return `function(*args)`, and report the functions that begin meanwhile."""
+        if _MONITORING is not None and _start_monitoring():
+            outer = _HERE.observer
+            _HERE.observer = self
+            try:
+                return function(*args)
+            finally:
+                _HERE.observer = outer
+        if sys.gettrace() is not None:
+            with profiling(partial(self._on_profile_event, sys.getprofile())):
+                return function(*args)
+        try:
+            sys.settrace(self._trace)
+            return function(*args)
+        finally:
+            if sys.gettrace() is self._trace:  # A breakpoint installs that of its debugger.
+                sys.settrace(None)
+
+    def _on_profile_event(self, outer: Any, frame: FrameType, event: str, argument: Any) -> None:
+        if event == "call":
+            self._on_call(frame, event, argument)
+        if callable(outer):
+            outer(frame, event, argument)
+
+    def _on_call(self, frame: FrameType, event: str, argument: Any) -> None:
+        # The module comes first, because `f_code` and `id` both call the audit hooks.
+        module = frame.f_globals.get("__name__")
+        if module in self._skipped_modules:
+            return
+        code = frame.f_code
+        if id(code) in self._reported:
+            return
+        if owner_of_file(code.co_filename) not in _NOT_REPORTED:
+            if self._report(frame):
+                self._reported[id(code)] = code
+        elif frame.f_globals.get("__file__") == code.co_filename:
+            self._skipped_modules.add(module)
+        else:
+            self._reported[id(code)] = code
+
+
+@cache
+def _tool_id() -> int | None:
+    """Claim an id of `sys.monitoring`. Return None if other tools have all of them."""
+    for tool in _TOOL_IDS:
+        if _MONITORING.get_tool(tool) is None:
+            _MONITORING.use_tool_id(tool, "happysim handlers")
+            _MONITORING.register_callback(tool, _MONITORING.events.PY_START, _on_start)
+            _MONITORING.register_callback(tool, _MONITORING.events.PY_RESUME, _on_start)
+            return tool
+    return None
+
+
+def _start_monitoring() -> bool:
+    """Turn the events on until the check ends, because each switch instruments all code again."""
+    tool = _tool_id()
+    if tool is None:
+        return False
+    if not _MONITORING.get_events(tool):
+        _MONITORING.set_events(tool, _MONITORING.events.PY_START | _MONITORING.events.PY_RESUME)
+        PATCHES.at_end.append(partial(_MONITORING.set_events, tool, 0))
+    return True
+
+
+def _on_start(code: CodeType, offset: int) -> Any:
+    if owner_of_file(code.co_filename) in _NOT_REPORTED:
+        return _MONITORING.DISABLE
+    if _HERE.observer is not None:
+        _HERE.observer._on_call(sys._getframe(1), "call", None)
+    return None

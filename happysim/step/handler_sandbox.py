@@ -1,0 +1,63 @@
+"""The sandbox of a node's handlers and guards, which also observes the code that they run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import lru_cache
+from typing import Any, TypeVar
+
+from happysim.content.names import Name
+from happysim.model.site import Site
+from happysim.model.timer import DataTimer
+from happysim.sandbox.cpython import FIELD_ATOMS
+from happysim.sandbox.ownership import Owner, Ownership
+from happysim.sandbox.rejecting_sandbox import RejectingSandbox
+from happysim.step.local_step import Event, NodeState
+
+_T = TypeVar("_T")
+_PROTOCOLS = "happysim.protocols."
+_SHIPPED = (Owner.PROTOCOL, Owner.ENGINE, Owner.PYTHON)
+_PLAIN = FIELD_ATOMS | {Name}
+
+
+class HandlerSandbox(RejectingSandbox):
+    """The sandbox of the handler `where` of the node at `site`."""
+
+    def __init__(self, where: str, site: Site) -> None:
+        super().__init__(where, site.allows)
+        self._site = site
+
+    def run(self, function: Callable[..., _T], *args: Any) -> _T:
+        observer = self._site.observer
+        if observer is None:
+            return super().run(function, *args)
+        return observer.run(super().run, function, *args)
+
+    def run_unobserved(self, function: Callable[..., _T], *args: Any) -> _T:
+        """Like `run`, for a step that `runs_only_shipped_code`."""
+        return super().run(function, *args)
+
+
+def runs_only_shipped_code(kind: type, state: NodeState, event: Event) -> bool:
+    """Return whether the step of a node of the class `kind` can call no code of the user.
+
+    A protocol of happysim gets such code only with the classes and functions in its values.
+    Observing its handlers would double their time on Python 3.11.
+    """
+    if not kind.__module__.startswith(_PROTOCOLS):
+        return False
+    pending: list[Any] = [state.fields, event.what, *state.timers]
+    for value in pending:
+        of_value = type(value)
+        if of_value is tuple:
+            pending += value
+        elif of_value is DataTimer:
+            pending.append(value.data)
+        elif of_value not in _PLAIN and not (isinstance(value, type) and _is_shipped(value)):
+            return False
+    return True
+
+
+@lru_cache(maxsize=1024)
+def _is_shipped(kind: type) -> bool:
+    return Ownership().of_module(kind.__module__) in _SHIPPED
