@@ -33,6 +33,7 @@ def in_order(elements: Iterable[Any], text: Callable[[Any], str]) -> list[Any]:
 
 # Elements that all have one of these classes are sorted naturally.
 COMPARABLE = frozenset({str, int, bytes})
+_SIZE_CHANGED = "Set changed size during iteration"
 
 
 def elements_in_order(elements: Iterable[Any]) -> list[Any]:
@@ -94,11 +95,11 @@ class StableSet(set[Any]):
         sandbox = here.sandbox
         if sandbox is not None and len(self) > 1:
             sandbox.note_set_order()
-        if sandbox is not None and sandbox.expects_builtin_sets:
+        if sandbox is not None and sandbox.copies_iterators:
             return _SizeCheckingIterator(self)
         for sort in _Ordering.faster:
-            return iter(sort(set.__iter__(self)))
-        return iter(in_order(set.__iter__(self), _Ordering.text))
+            return _while_same_size(self, sort(set.__iter__(self)))
+        return _while_same_size(self, in_order(set.__iter__(self), _Ordering.text))
 
     def __repr__(self) -> str:
         return f"{{{', '.join(map(repr, self))}}}" if self else "set()"
@@ -147,8 +148,19 @@ class StableSet(set[Any]):
         return _stable(set.__rxor__(self, other))  # type: ignore[attr-defined]
 
 
+def _while_same_size(elements: StableSet, order: list[Any]) -> Iterator[Any]:
+    """Yield `order`, and raise as Python does if the number of `elements` changes."""
+    size = len(order)
+    for element in order:
+        if len(elements) != size:
+            break
+        yield element
+    if len(elements) != size:
+        raise RuntimeError(_SIZE_CHANGED)
+
+
 class _SizeCheckingIterator:
-    """Iterates over `elements` in order, and raises as Python does if their number changes."""
+    """Like `_while_same_size`, and slower, but a snapshot can copy it."""
 
     __slots__ = ("_elements", "_rest", "_size")
 
@@ -161,7 +173,7 @@ class _SizeCheckingIterator:
 
     def __next__(self) -> Any:
         if self._elements is not None and len(self._elements) != self._size:
-            raise RuntimeError("Set changed size during iteration")
+            raise RuntimeError(_SIZE_CHANGED)
         try:
             return next(self._rest)
         except StopIteration:

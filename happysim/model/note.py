@@ -203,7 +203,9 @@ def doubt(note: Note, answer: str = "", *, waiver: str = "", place: str = "World
 
 def answered(note: Note, allows: Collection[str]) -> Note:
     """Return `note`, or the record of its acceptance if `allows` has its waiver."""
-    if not note.waiver or note.waiver not in allows:
+    # The side effect "state" covers each variable, such as "state:acks".
+    is_of_state = note.waiver.startswith("state:") and "state" in allows
+    if not note.waiver or not (note.waiver in allows or is_of_state):
         return note
     return Note(NoteKind.ACCEPTED, f"{note.text} ({note.waiver})", note.brief, note.subject)
 

@@ -31,7 +31,9 @@ DOUBTS = (
     "repairs:ACTION",
     "only-quiescent",
     # A node differs from Python.
-    #
+    "identity:NAME",
+    "one-pid",
+    "sleep",
     # A program differs from the real system.
     #
 )

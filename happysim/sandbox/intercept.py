@@ -58,8 +58,8 @@ class Sandbox:
 
     # Whether the calls in `LOGGED` are made and logged as they are outside any sandbox.
     logs_clocks = False
-    # Whether the code was written for Python's own sets, which must not change during a loop.
-    expects_builtin_sets = False
+    # Whether the code may keep an iterator in an object, which is then copied.
+    copies_iterators = False
     # Whether the code gets the real time, although nobody has declared that to be harmless.
     has_real_clocks = False
     # If the code is a scenario's function: that function and its arguments.

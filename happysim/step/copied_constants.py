@@ -1,4 +1,4 @@
-"""Warns if a node uses `is` on a record of which its state or a message has only a copy.
+"""Doubts a node that uses `is` on a record of which its state or a message has only a copy.
 
 A state keeps only values, so `self.lease is NOBODY` is false for a record from an earlier step, and
 so is `self.current is self.pending`.
@@ -19,7 +19,7 @@ from happysim.content.freeze import Frozen, freeze
 from happysim.content.snapshots.identity_use import compared_globals, compares_variables, is_trusted
 from happysim.errors import FreezeError
 from happysim.model.node import Node, own_fields
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, NoteKind, doubt
 from happysim.model.program_node import is_program
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.intercept import sandboxed
@@ -28,10 +28,10 @@ from happysim.step.usage.declarations import users_methods
 
 
 class Compared(NamedTuple):
-    """A `frozen` constant that follows an `is`, and the `warning` for a copy of it."""
+    """A `frozen` constant that follows an `is`, and the `doubt` about a copy of it."""
 
     frozen: Frozen
-    warning: Note
+    doubt: Note
 
 
 @cache_by_node_class
@@ -46,7 +46,7 @@ def compared_by(kind: type[Node]) -> tuple[Compared, ...]:
         for value, name in compared_globals(function):
             if _is_copied(value):
                 with suppress(FreezeError):  # Then no state can have it.
-                    found.append(Compared(freeze(value), _warning(function.__qualname__, name)))
+                    found.append(Compared(freeze(value), _copied(function.__qualname__, name)))
     return tuple(found)
 
 
@@ -57,23 +57,24 @@ def _is_copied(value: object) -> bool:
     return is_dataclass(value) or (isinstance(value, tuple | frozenset) and len(value) > 0)
 
 
-def _warning(function: str, name: str) -> Note:
+def _copied(function: str, name: str) -> Note:
     text = (
         f"{function} tests `is {name}`, but a field or a message has only a copy of {name}, for "
-        f"which that is false; write `== {name}`"
+        "which that is false"
     )
-    return Note(NoteKind.WARNING, text, f"`is {name}` is false for a copy")
+    note = Note(NoteKind.WARNING, text, f"`is {name}` is false for a copy")
+    return doubt(note, f"write `== {name}`", waiver=f"identity:{name}")
 
 
-def copy_warnings(kind: type[Node], fields: tuple[Frozen, ...], message: Frozen) -> Iterator[Note]:
-    """Yield the warnings for a step of `kind` that begins with these `fields` and `message`."""
+def copy_doubts(kind: type[Node], fields: tuple[Frozen, ...], message: Frozen) -> Iterator[Note]:
+    """Yield the doubts about a step of `kind` that begins with these `fields` and `message`."""
     # While a handler waits, the fields keep their identities.
     by_name = dict(zip(kind.happysim_fields, fields, strict=True))
     if kind.happysim_routines is not None and by_name["awaiting"] != freeze(()):
         fields = ()
     for constant in compared_by(kind):
         if _holds((*fields, message), constant.frozen):
-            yield constant.warning
+            yield constant.doubt
 
 
 def _holds(whole: Frozen, part: Frozen) -> bool:
@@ -93,8 +94,8 @@ def comparer_in(kind: type[Node]) -> str:
     return ""
 
 
-def sharing_warnings(node: Any) -> Iterator[Note]:
-    """Yield a warning if a step leaves one record in two places in the fields of `node`."""
+def sharing_doubts(node: Any) -> Iterator[Note]:
+    """Yield a doubt if a step leaves one record in two places in the fields of `node`."""
     kind = type(node)
     if kind.happysim_routines is not None and node.awaiting:
         return
@@ -111,9 +112,10 @@ def sharing_warnings(node: Any) -> Iterator[Note]:
 def _shared(function: str, record: str, places: str) -> Note:
     text = (
         f"{function} uses `is`, but a {record} that is twice in {places} becomes two copies after "
-        "a step, for which that is false; write `==`"
+        "a step, for which that is false"
     )
-    return Note(NoteKind.WARNING, text, "`is` is false for a copy")
+    note = Note(NoteKind.WARNING, text, "`is` is false for a copy")
+    return doubt(note, "write `==`", waiver=f"identity:{record}")
 
 
 def _records_in(value: Any) -> Iterator[Any]:

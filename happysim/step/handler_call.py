@@ -22,7 +22,7 @@ from happysim.model.tcp.connections import FIRST
 from happysim.model.timer import DataTimer
 from happysim.sandbox.panics import exception_or_panic
 from happysim.step.announcements import MomentLog
-from happysim.step.copied_constants import copy_warnings
+from happysim.step.copied_constants import copy_doubts
 from happysim.step.guards import action_arguments
 from happysim.step.handler_result import Picks, reject_result
 from happysim.step.handler_sandbox import runs_only_shipped_code
@@ -65,7 +65,7 @@ def new_host(
         event.drawing,
     )
     if process._compares_constants:
-        process.site.assumed.update(copy_warnings(process.kind, state.fields, event.what))
+        process.site.assumed.update(copy_doubts(process.kind, state.fields, event.what))
     if event.readings:
         host._readings = Readings(event.readings)
     if process.site.needs is not None:

@@ -8,6 +8,7 @@ from typing import NamedTuple, TypeVar
 
 from happysim.content.freeze import Frozen, thaw_attributes
 from happysim.model.adoption.adopted import assumed_of
+from happysim.model.adoption.adopted_sharing import lost_at_restart
 from happysim.model.caught_assertions import watch_assertions
 from happysim.model.faults import Faults
 from happysim.model.node import Node, may_share_values
@@ -17,11 +18,12 @@ from happysim.model.site import Site, SiteOwner
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
 from happysim.step.call_limit import limited
-from happysim.step.copied_constants import compared_by, comparer_in, copy_warnings
+from happysim.step.copied_constants import compared_by, comparer_in, copy_doubts
 from happysim.step.handler_sandbox import HandlerSandbox
 from happysim.step.local_step import Event, NodeState, Outcome
 from happysim.step.node_disk import NodeDisk
 from happysim.step.node_fields import freeze_fields
+from happysim.step.stopped_clocks import stopped_clocks
 from happysim.step.usage.caught_calls import watch_wrong_calls
 from happysim.step.usage.declarations import check_class
 
@@ -73,7 +75,7 @@ class NodeSetup(SiteOwner):
         self._compares_constants = bool(compared_by(self.kind))
         self._compares_variables = bool(comparer_in(self.kind))
         if self._compares_constants:
-            self.site.assumed.update(copy_warnings(self.kind, self.made_with, None))
+            self.site.assumed.update(copy_doubts(self.kind, self.made_with, None))
         # How often each handler or guard has run, and the actions that have been taken.
         self._calls: dict[Hashable, int] = {}
         self._actions_taken: set[str] = set()
@@ -105,7 +107,10 @@ class NodeSetup(SiteOwner):
 
         An example is the randomness that they draw, which no search varies.
         """
-        return {*assumed_of(self.made_with), *self.site.assumed}
+        notes = {*assumed_of(self.made_with), *self.site.assumed}
+        if self.faults.restarts and self._may_crash:
+            notes |= set(lost_at_restart(notes))
+        return notes | stopped_clocks(self.kind, notes)
 
     def _should_rerun(self, call: Hashable) -> bool:
         """Count a run of the handler or guard `call`. Return whether to rerun and compare it."""

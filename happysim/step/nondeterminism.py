@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 
 from happysim.content.describe import describe
@@ -77,12 +78,26 @@ def describe_difference(handler: str, kind: type[Node], first: Outcome, second: 
             same = next((at for at, each in enumerate(was) if each != now[at : at + 1]), len(was))
             cut = same - 30 if same > 50 else 0
             shown = " and ".join(f"{'...' if cut else ''}{each[cut:]:.60}" for each in (was, now))
-            return f"{where}: field `{path}` became {shown} in two identical runs; {advice}"
+            part = _innermost_object(was[:same]) if cut else ""
+            place = f"`{part}` in field `{path}`" if part else f"field `{path}`"
+            return f"{where}: {place} became {shown} in two identical runs; {advice}"
     timers = (first.state, first.delays) != (second.state, second.delays)
     part = "its timers" if timers else "the messages it sent"
     if first._replace(progress=None) == second._replace(progress=None):
         part = "the data it synced"
     return f"{where}: {part} differed in two identical runs; {advice}"
+
+
+def _innermost_object(text: str) -> str:
+    """Return the last object that the start of a value's `text` leaves open: `prng=Random(...)`."""
+    opened: list[str] = []
+    for bracket in re.finditer(r"(?:(?:\w+=)?\w+)?\(|\)", text):
+        if bracket[0] != ")":
+            opened.append(bracket[0])
+        elif opened:
+            opened.pop()
+    named = [start for start in opened if start != "("]
+    return f"{named[-1]}...)" if named else ""
 
 
 def _remade_class(first: Outcome, second: Outcome) -> type | None:

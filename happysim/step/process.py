@@ -31,7 +31,7 @@ from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
 from happysim.model.waiting.text import is_answer
 from happysim.sandbox.watchdog import OutOfBudget, name_interrupted_work
-from happysim.step.copied_constants import sharing_warnings
+from happysim.step.copied_constants import sharing_doubts
 from happysim.step.guards import enabled_steps
 from happysim.step.handler_call import call_handler, data_timer, ignore_unknown, new_host
 from happysim.step.handler_result import HandlerResult, Picks, other_picks
@@ -216,7 +216,7 @@ class NodeProcess(NodeFaults):
             return result_of_failure(self, failure, node, host, state, event, name)
         fields = self._freeze(node, self.name, host._where, state.fields)
         if self._compares_variables:
-            self.site.assumed.update(sharing_warnings(node))
+            self.site.assumed.update(sharing_doubts(node))
         return result_of(self, fields, host, state, event, name)
 
 

@@ -307,7 +307,8 @@ def test_an_iterator_or_a_generator_of_draws_is_the_objects_own(key, take):
             if len(self.taken) < SOURCES["most"]:
                 self.taken.append(take(self.source))
 
-    assert check(always(world_of(Server, "work"))(lambda world: True)).exhaustive
+    scenario = world_of(Server, "work", allows=["state:SOURCES"])
+    assert check(always(scenario)(lambda world: True)).exhaustive
 
 
 def test_a_growing_cache_does_not_have_the_module_read_again(monkeypatch):

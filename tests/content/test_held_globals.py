@@ -25,6 +25,7 @@ from happysim import (
 )
 from happysim.content.snapshots import global_objects
 from happysim.content.snapshots.snapshot import Snapshot
+from happysim.model.note import NoteKind
 from happysim.sans_io import Timeout, connect
 
 
@@ -142,7 +143,10 @@ def never_sees(scenario, seen):
 
 
 def warnings_of(verdict):
-    return " ".join(note for note in verdict.notes if note.fails_strict)
+    """Return the text of its doubts, also of those that the scenario accepts."""
+    kinds = NoteKind.UNEXPLORED, NoteKind.ACCEPTED
+    doubts = (note for note in verdict.notes if note.kind in kinds)
+    return " ".join(note for note in doubts if "no other code uses" not in note)
 
 
 def is_proved(prop):
@@ -410,7 +414,7 @@ def test_a_message_holds_the_original_too(kind):
 
 
 @pytest.mark.parametrize("other", [lambda: ROLES[1], lambda: deepcopy(ROLES[0])])
-def test_messages_that_differ_only_in_identity_count_as_one_with_a_warning(other):
+def test_messages_that_differ_only_in_identity_count_as_one_with_a_doubt(other):
     class Server:
         def __init__(self, name, peers):
             self.peers = peers
@@ -422,8 +426,11 @@ def test_messages_that_differ_only_in_identity_count_as_one_with_a_warning(other
 
     node = connect(Server, receive=lambda it, role: None, outbox="outbox", timeouts=["work"])
     verdict = check(always(lambda: World.of(node("a"), node("b")))(lambda world: True))
-    assert verdict.exhaustive
+    assert verdict.unknown
     assert "identity of an object in `ROLES`" in warnings_of(verdict)
+    allows = [doubt.waiver for doubt in verdict.doubts]
+    accepted = always(lambda: World.of(node("a"), node("b"), allows=allows))
+    assert check(accepted(lambda world: True)).exhaustive
 
 
 PEERS = ["a", "b", "c"]

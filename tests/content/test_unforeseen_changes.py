@@ -272,7 +272,8 @@ def test_the_disk_and_the_messages_of_that_call_get_the_changed_object():
 
     kind = connect(Server, receive="receive", timeouts=["step"], durable="term")
     faults = Faults(crashes=1, restarts=1)
-    invariant = always(lambda: World.of(kind("a", ["b"]), kind("b", ["a"]), faults=faults))
+    nodes = kind("a", ["b"]), kind("b", ["a"])
+    invariant = always(lambda: World.of(*nodes, faults=faults, allows=["state:terms"]))
     assert check(invariant(lambda world: True)).exhaustive
     for name, steps in [("heard", 2), ("recovered", 3)]:
         is_zero = invariant(lambda world, name=name: not getattr(world["a"].impl, name, 0))
@@ -297,7 +298,8 @@ def test_a_handler_gets_the_copy_if_that_call_returns_the_object():
         def step(self, host):
             assert self.server.raised()[1].count
 
-    assert check(always(lambda: World.of(Owner("a")))(lambda world: True)).exhaustive
+    scenario = always(lambda: World.of(Owner("a"), allows=["state:terms"]))
+    assert check(scenario(lambda world: True)).exhaustive
 
 
 def test_a_global_that_is_the_result_of_that_call_keeps_its_original():

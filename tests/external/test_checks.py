@@ -59,7 +59,8 @@ def test_a_random_run_is_shrunk() -> None:
 @pytest.mark.slow
 def test_a_verdict_says_that_it_rests_on_keys() -> None:
     verdict = check(always(alone, arguments=("bell", 3, "whole"))(lambda world: True))
-    assert str(verdict) == "Holds (exhaustive, assuming that the audited state keys are complete)"
+    assert verdict.holds
+    assert "the audited state keys are complete" in verdict.notes
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Node, World, action, adopt, always, bfs, check, uniform
+from happysim import Node, World, action, adopt, always, bfs, check, simulated, uniform
 from happysim.sans_io import connect
 
 USES = {
@@ -69,4 +69,20 @@ class Hub:
 def test_a_set_that_changes_size_in_a_loop_raises_as_in_python(loop, peers):
     server = connect(lambda name: Hub(loop, peers), timeouts=["close"])
     verdict = check(always(lambda: World.of(server("a")))(lambda world: True), max_depth=3)
+    assert ("Set changed size" in getattr(verdict, "reason", "")) is LOOPS[loop][1]
+
+
+@pytest.mark.parametrize("by", [bfs(), simulated(runs=1)], ids=["search", "simulation"])
+@pytest.mark.parametrize("loop", LOOPS)
+def test_so_does_a_set_in_a_field(loop, by):
+    class Detector(Node):
+        peers: set = {"a", "b", "c"}
+        is_done: bool = False
+
+        @action(when=lambda self: not self.is_done)
+        def sweep(self, host):
+            self.is_done = True
+            LOOPS[loop][0](self.peers)
+
+    verdict = check(always(lambda: World.of(Detector("n")))(lambda world: True), by=by)
     assert ("Set changed size" in getattr(verdict, "reason", "")) is LOOPS[loop][1]

@@ -1,4 +1,4 @@
-"""A state keeps only values, so `is` with a constant gets a warning if it may meet a copy."""
+"""A state keeps only values, so `is` with a constant is a doubt if it may meet a copy."""
 
 from dataclasses import dataclass
 
@@ -79,26 +79,26 @@ class WhileWaiting(Node):
         self.is_free = self.lease is NOBODY
 
 
-def warnings_on(kind, by):
+def doubts_on(kind, by):
     prop = always(lambda: World.of(kind("n")))(lambda world: True)
     notes = check(prop, by=by, workers=1).notes
-    return [note for note in notes if note.fails_strict and "`is NOBODY`" in note]
+    return [note for note in notes if note.is_doubt and "`is NOBODY`" in note]
 
 
 @pytest.mark.parametrize("kind", [ByDefault, ByAssignment, ByMessage, AfterWaiting])
-def test_a_copy_of_the_constant_gets_a_warning(kind):
-    [warning] = warnings_on(kind, bfs())
-    assert "write `== NOBODY`" in warning
+def test_a_copy_of_the_constant_is_a_doubt(kind):
+    [doubt] = doubts_on(kind, bfs())
+    assert "write `== NOBODY`" in doubt.answer
 
 
 @pytest.mark.parametrize("kind", [ByDefault, AfterWaiting])
 def test_a_simulation_begins_with_copies_too(kind):
-    assert warnings_on(kind, Simulated(runs=1))
+    assert doubts_on(kind, Simulated(runs=1))
 
 
 @pytest.mark.parametrize("kind", [AsSentinel, WhileWaiting])
 def test_a_constant_that_keeps_its_identity_gets_none(kind):
-    assert not warnings_on(kind, bfs())
+    assert not doubts_on(kind, bfs())
 
 
 class Twice(Node):
@@ -119,7 +119,7 @@ class Twice(Node):
 
 
 @pytest.mark.parametrize("shares", [True, False])
-def test_a_record_in_two_fields_gets_a_warning_if_the_node_uses_is(shares):
+def test_a_record_in_two_fields_is_a_doubt_if_the_node_uses_is(shares):
     never_same = always(lambda: World.of(Twice("n", shares)))(lambda world: not world["n"].is_same)
     notes = check(never_same, by=bfs(), workers=1).notes
     assert any("twice in current and pending" in note for note in notes) == shares

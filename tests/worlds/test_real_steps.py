@@ -300,6 +300,11 @@ class PlainLoopChangesItsSet(Meddled):
         await host.sleep(1)
 
 
+def test_both_sides_raise_if_a_plain_loop_changes_its_set():
+    found = verdict(anything, PlainLoopChangesItsSet("n"))
+    assert "Set changed size during iteration" in found.reason
+
+
 class FinallyWaits(Meddled):
     async def run(self, host):
         try:
@@ -351,7 +356,6 @@ class ChoicesLocksAndCancels(Meddled):
         SetInAFieldAndALocal,
         SetInAnOperand,
         LoopOverANewSet,
-        PlainLoopChangesItsSet,
         FinallyWaits,
         BareExceptInALoop,
         BareExceptLeadsToErrors,

@@ -17,7 +17,7 @@ from happysim.errors import DeterminismError, FreezeError, ProtocolError, Search
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
-from happysim.model.note import MAY_ACCUSE, assumption, unexplored
+from happysim.model.note import MAY_ACCUSE, assumption, doubt, unexplored
 from happysim.model.site import OLD_CLOCKS
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
 from happysim.sandbox.output import Output, mute_streams
@@ -30,15 +30,30 @@ from happysim.sandbox.virtual_system import (
     VirtualSystem,
 )
 
+_WORLD_OR_SUITE = "World.of or the suite"
 CLOCK_ASSUMED = assumption("the clocks of adopted objects moved only when a handler advanced them")
 CONNECTED_CLOCK_ASSUMED = assumption(
     "each connected object read its own clock, which only its ticks and timeouts advance by more "
     "than a microsecond, so the clocks can drift apart without a bound",
     "each connected object has its own clock, with any drift",
 )
-SLEEP_ASSUMED = (
-    "no message arrived during the time.sleep() of an adopted object; if it waits for a reply "
-    "there, check it with program(...)"
+# These join the two above if nothing can advance that clock.
+STOPPED_CLOCK = doubt(
+    unexplored("an adopted object read a clock that nothing advances, so no deadline passes"),
+    "pass timing= to World.of, or call adopt.advance(field, seconds) from a timer",
+    waiver="time",
+)
+STOPPED_CONNECTED_CLOCK = doubt(
+    unexplored("a connected object read a clock that nothing advances, so no deadline passes"),
+    "pass tick= to connect, or timing= to World.of",
+    waiver="time",
+    place=_WORLD_OR_SUITE,
+)
+SLEEP_ASSUMED = doubt(
+    unexplored("no message arrived during the time.sleep() of an adopted object"),
+    "if it waits for a reply there, check it with program(...)",
+    waiver="sleep",
+    place=_WORLD_OR_SUITE,
 )
 # A violation can be due to these, as when a lease outlasts an election.
 CLOCKS_ASSUMED = (CLOCK_ASSUMED, CONNECTED_CLOCK_ASSUMED, SLEEP_ASSUMED)
@@ -53,7 +68,12 @@ RANDOMNESS_ASSUMED = unexplored(
 SET_ORDER_ASSUMED = assumption(
     "only one iteration order was tried for the sets of adopted objects", "one order of sets"
 )
-PID_ASSUMED = assumption("all adopted objects had the same process id", detail=MAY_ACCUSE)
+PID_ASSUMED = doubt(
+    unexplored("all adopted objects had the same process id", detail=MAY_ACCUSE),
+    "pass each an id of its own",
+    waiver="one-pid",
+    place=_WORLD_OR_SUITE,
+)
 # A search of the stack for the handler skips their frames, because reading a frame is slow.
 PROXY_MODULES = frozenset(
     {
@@ -125,7 +145,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         "such as tick= or timeouts= of happysim.sans_io.connect",
         "state": "open that database in the adopted object's constructor",
     }
-    expects_builtin_sets = True
+    copies_iterators = True
 
     def __init__(
         self,

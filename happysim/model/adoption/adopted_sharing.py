@@ -24,9 +24,10 @@ from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_outside import PROXY_MODULES
 from happysim.model.host import Host
 from happysim.model.node import Node
-from happysim.model.note import MAY_ACCUSE, Note, assumption, unexplored
+from happysim.model.note import MAY_ACCUSE, Note, assumption, doubt, unexplored
 from happysim.model.site import SiteOwner
 from happysim.sandbox.cpython import FIELD_ATOMS, attributes_of, nested_code
+from happysim.sandbox.place_names import ONE_PLACE
 from happysim.sandbox.reachable_code import ReachableCode
 
 # The fields that are loaded. `vars` would load all fields of a node that logs its reads.
@@ -158,13 +159,7 @@ class Sharing:
             if is_same and _overwrite(each.part, value):
                 each.before = Snapshot.of(each.part)
             elif (host := on_stack(Host)) is not None:
-                host._site.assumed.add(
-                    unexplored(
-                        f"an adopted {type(owner).__name__} kept its copy of the field "
-                        f"`{each.field}` after that had changed; pass the field to each call, or "
-                        "pass a copy if that is intended"
-                    )
-                )
+                host._site.assumed.add(_stale_field(type(owner).__name__, each.field))
 
     def check(self, owner: Any, is_final: bool = False) -> None:
         """Raise `ProtocolError` if the adopted object `owner` has made a write that a field misses.
@@ -234,6 +229,12 @@ class Sharing:
                     yield from ((field, "", it) for it in (*originals, *value._happysim.parts()))
 
 
+def _stale_field(owner: str, field: str) -> Note:
+    text = f"an adopted {owner} kept its copy of the field `{field}` after that had changed"
+    answer = "pass the field to each call, or pass a copy if that is intended"
+    return doubt(unexplored(text), answer, waiver=f"{ONE_PLACE}{field}")
+
+
 def note_copied_globals(snapshot: Snapshot) -> None:
     """Have the verdict name each global of which `snapshot` holds a part only as a copy."""
     if snapshot.held is not None and snapshot.held.copied:
@@ -241,21 +242,22 @@ def note_copied_globals(snapshot: Snapshot) -> None:
 
 
 def note_copies_from(names: Iterable[str]) -> None:
-    """Have the verdict warn that an adopted object uses copies from the globals `names`."""
-    warnings = map(copied_global_warning, names)
+    """Give the verdict a doubt, because an adopted object uses copies from the globals `names`."""
+    doubts = map(copied_global_doubt, names)
     if (host := on_stack(Host)) is not None:
-        host._site.assumed.update(warnings)
+        host._site.assumed.update(doubts)
     elif (process := on_stack(SiteOwner)) is not None:
-        process.site.assumed.update(warnings)
+        process.site.assumed.update(doubts)
 
 
-def copied_global_warning(name: str, subject: str = "") -> Note:
-    """Return the warning about a copy from the global `name`, for the property `subject` or all."""
+def copied_global_doubt(name: str, subject: str = "") -> Note:
+    """Return the doubt about a copy from the global `name`, for the property `subject` or all."""
     text = (
         f"an adopted object used its own copy of an object in `{name}`, so the original missed "
-        "its changes, and `is` was false; keep that object in one place"
+        "its changes, and `is` was false"
     )
-    return unexplored(text, subject=subject, detail=MAY_ACCUSE)
+    note = unexplored(text, subject=subject, detail=MAY_ACCUSE)
+    return doubt(note, "keep that object in one place", waiver=f"{ONE_PLACE}{name}")
 
 
 def note_left_behind(snapshot: Snapshot) -> None:
@@ -265,8 +267,12 @@ def note_left_behind(snapshot: Snapshot) -> None:
 
 
 def unshared_globals(snapshot: Snapshot) -> Iterator[Note]:
-    """Yield an assumption for each global from which the new object `snapshot` has a copy."""
+    """Yield an assumption for each global from which the new object `snapshot` has a copy.
+
+    If the object seems to change that copy, the note has a `waiver`; see `lost_at_restart`.
+    """
     parts = snapshot.left_behind
+    changed = {part.name for part in parts if part.is_changed and not part.is_of_template}
     differing = {part.name for part in parts if part.is_changed or part.has_identity}
     # A change through a variable or a parameter is not foreseen.
     for name in sorted({part.name for part in parts} - differing):
@@ -274,7 +280,21 @@ def unshared_globals(snapshot: Snapshot) -> Iterator[Note]:
     for name in sorted(differing):
         brief = f"no other code uses the objects in `{name}` that an adopted object has copied"
         text = f"{brief}; the originals miss its changes, also across a restart"
-        yield assumption(text, brief, detail=MAY_ACCUSE)
+        waiver = f"{ONE_PLACE}{name}" if name in changed else ""
+        yield assumption(text, brief, detail=MAY_ACCUSE, waiver=waiver)
+
+
+def lost_at_restart(assumed: Iterable[str]) -> Iterator[Note]:
+    """Yield a doubt for each changed copy among the `unshared_globals` in `assumed`.
+
+    They concern a node that may restart, because its global may stand for a disk.
+    """
+    for note in assumed:
+        if isinstance(note, Note) and note.waiver.startswith(ONE_PLACE) and not note.is_doubt:
+            name = note.waiver.removeprefix(ONE_PLACE)
+            text = f"an adopted object changes a copy of an object in `{name}`, which a crash loses"
+            answer = "make what must survive durable, or give each object a new one"
+            yield doubt(unexplored(text, detail=MAY_ACCUSE), answer, waiver=note.waiver)
 
 
 def parts_of(value: Any, interns: bool) -> list[Any]:

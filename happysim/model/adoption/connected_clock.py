@@ -3,7 +3,7 @@
 This is about untimed searches. In a simulation and under a timing, it reads its node's clock.
 
 Ticks before the object's first reading count too. So they advance the clock if the object's code
-can reach a clock function (`may_read_clock`). If that misses a reading, the verdict says so.
+can reach a clock function (`may_read_clock`). If that misses a reading, that is a doubt.
 A search first tries whether they need to (`search/stages/stopped_clocks.py`).
 
 An object may order events by their timestamps, so later calls must not get a reading that it has
@@ -24,7 +24,7 @@ from happysim.content.snapshots.tree import constants_in
 from happysim.model.adoption.adopted_outside import MOMENT_NS
 from happysim.model.adoption.connected_calls import Effects
 from happysim.model.adoption.connected_loop import ClockLoop
-from happysim.model.note import unexplored
+from happysim.model.note import doubt, unexplored
 from happysim.sandbox.annotations import methods_of
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.intercept import FUNCTIONS
@@ -33,9 +33,12 @@ from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.sandbox.rejecting_sandbox import is_free_module
 
-LATE_CLOCK = unexplored(
-    "ticks and timeouts did not advance the clock of a connected object before its first reading; "
-    "call time.time() once in its constructor"
+LATE_CLOCK = doubt(
+    unexplored(
+        "ticks and timeouts did not advance the clock of a connected object before its "
+        "first reading"
+    ),
+    "call time.time() once in its constructor",
 )
 _OF_TIME = frozenset(FUNCTIONS["time"]["time"].split()) - {"sleep"}
 _OF_DATETIME = frozenset({"now", "utcnow"})

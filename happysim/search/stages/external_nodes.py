@@ -10,14 +10,14 @@ from dataclasses import replace
 from happysim.content.overriding import overriding
 from happysim.errors import ExternalError, HappysimError
 from happysim.model.external_control import THIS_THREAD, ExternalControl, RepliesDiffer
-from happysim.model.note import unexplored
+from happysim.model.note import assumption
 from happysim.sandbox.watchdog import interruptible
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import Stop
 from happysim.spec.verdict import Unknown
 
-_KEYS = unexplored("assuming that the audited state keys are complete")
+_KEYS = assumption("the audited state keys are complete")
 _SECONDS_MIN = 5.0
 # A simulated run may have thousands of steps.
 _STEPS_SHOWN = 20

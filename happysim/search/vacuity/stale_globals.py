@@ -11,7 +11,7 @@ from happysim.content.snapshots.identity_use import identity_use
 from happysim.content.snapshots.left_behind import LeftBehind
 from happysim.content.snapshots.snapshot import Snapshot, snapshots_in
 from happysim.content.snapshots.tree import address_of
-from happysim.model.adoption.adopted_sharing import copied_global_warning
+from happysim.model.adoption.adopted_sharing import copied_global_doubt
 from happysim.model.note import Note
 from happysim.search.vacuity.absent_classes import classes_in
 from happysim.search.vacuity.misspelled_texts import roots_of
@@ -23,7 +23,7 @@ from happysim.worlds.world import World
 
 
 def stale_globals(properties: Sequence[Property], starts: list[World]) -> Iterator[Note]:
-    """Yield a warning for each such global of the objects in the initial states `starts`."""
+    """Yield a doubt for each such global of the objects in the initial states `starts`."""
     snapshots = (snapshot for start in starts for snapshot in _snapshots_of(start))
     originals = [original for snapshot in snapshots for original in snapshot.left_behind]
     if not originals:
@@ -46,12 +46,12 @@ def _snapshots_of(start: World) -> Iterator[Snapshot]:
 def _notes(
     code: Iterable[object], originals: list[LeftBehind], subject: str = ""
 ) -> Iterator[Note]:
-    """Yield the warnings on the `originals` that `code` can look up, for the property `subject`."""
+    """Yield doubts on the `originals` that `code` can look up, for the property `subject`."""
     roots = [root for root in code if isinstance(root, type | FunctionType)]
     uses_is = identity_use(*roots).depends
     differing = [part for part in originals if part.is_changed or (uses_is and part.has_identity)]
     for name in sorted(_read_by(roots, differing)):
-        yield copied_global_warning(name, subject)
+        yield copied_global_doubt(name, subject)
 
 
 def _read_by(roots: list[Any], originals: list[LeftBehind]) -> set[str]:

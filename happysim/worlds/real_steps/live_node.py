@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from happysim.content.overriding import overriding
 from happysim.errors import HappysimError, ProtocolError
 from happysim.model.host import Host
 from happysim.model.raised import Raised
@@ -50,9 +49,7 @@ class LiveNode:
             setattr(host, slot, getattr(fresh, slot))
         host.resumed_at = None
 
-        # Otherwise a loop over a thawed set would read a copy.
-        with overriding(process._sandbox_of(step.handler), "expects_builtin_sets", True):
-            failure = call_handler(process, step.handler, node, host, state, step.event)
+        failure = call_handler(process, step.handler, node, host, state, step.event)
         call = host, state, step.event, step.handler
         if failure is not None:
             return result_of_failure(process, failure, node, *call).outcome

@@ -10,7 +10,7 @@ from happysim.content.freeze import Frozen
 from happysim.content.snapshots.snapshot import are_equal_but_for_copying, snapshots_in
 from happysim.errors import ProtocolError
 from happysim.model.network import Stamp
-from happysim.model.note import MAY_ACCUSE, Note, unexplored
+from happysim.model.note import MAY_ACCUSE, Note, doubt, unexplored
 from happysim.model.script import Operation
 from happysim.model.tcp.connections import FIRST
 from happysim.model.tcp.notices import queue_number
@@ -37,8 +37,8 @@ def _same_requests(received: Sequence[Iterable[type]]) -> dict[tuple[int, Any], 
     return found
 
 
-def _merge_warning(first: Frozen, second: Frozen, text: str) -> Note:
-    """Return the warning that two messages count as one, because a step has only their `text`.
+def _merge_doubt(first: Frozen, second: Frozen, text: str) -> Note:
+    """Return the doubt that two messages count as one, because a step has only their `text`.
 
     Raises `ProtocolError` if they differ in more than which of their parts are globals.
     """
@@ -51,10 +51,12 @@ def _merge_warning(first: Frozen, second: Frozen, text: str) -> Note:
             f"two different messages are both written as {text}; give the two classes different "
             "names"
         )
-    return unexplored(
-        f"messages that differ only in the identity of an object in `{min(names)}` counted as "
-        "one; give its class an __eq__, or each such object a global name",
-        detail=MAY_ACCUSE,
+    name = min(names)
+    text = f"messages that differ only in the identity of an object in `{name}` counted as one"
+    return doubt(
+        unexplored(text, detail=MAY_ACCUSE),
+        "give its class an __eq__, or each such object a global name",
+        waiver=f"identity:{name}",
     )
 
 
@@ -99,7 +101,7 @@ class Envelopes(Numbering):
                 self.rank[number] = self._queue_key(source, message, FIRST), text
                 self._by_text[source, target, text] = number
             elif self.values[number] != envelope:
-                self.assumed.add(_merge_warning(self.values[number].message, message, text))
+                self.assumed.add(_merge_doubt(self.values[number].message, message, text))
             # Cache it last, so that a call that failed or was interrupted is repeated.
             known = self._sent[source, target, what] = number
         return known

@@ -196,7 +196,7 @@ def test_a_generator_method_runs_as_far_as_it_is_consumed(kind):
                 self.got.append(event[0])
                 break
 
-    @always(lambda: World.of(Reader("a")))
+    @always(lambda: World.of(Reader("a"), allows=["time"]))
     def in_order(world):
         return world["a"].got + world["a"].parser.waiting == [1, 2, 3, 4]
 

@@ -16,7 +16,6 @@ from happysim import (
     always,
     check,
     durable,
-    explore,
     simulate,
 )
 from happysim.invariants import monotonic
@@ -228,9 +227,8 @@ def test_a_verdict_says_that_a_copy_has_missed_a_change():
 
     node = server([], by_position, work)
     unchanged = always(lambda: World.of(node))(lambda world: not world["a"].other)
-    report = explore(unchanged.scenario, unchanged)
-    assert report[unchanged].holds
-    assert any("copy of the field `disk`" in each for each in report.warnings)
+    assert "copy of the field `disk`" in check(unchanged).doubts[0]
+    assert check(unchanged.over(lambda: World.of(node, allows=["state:disk"]))).holds
 
 
 @both

@@ -359,7 +359,7 @@ def test_readings_that_are_not_kept_leave_a_cycle_finite():
         returns=True,
         start=lambda it: (PEERS, "token"),
     )
-    goal = always(lambda: World.of(*map(kind, "ab")))(lambda world: True)
+    goal = always(lambda: World.of(*map(kind, "ab"), allows=["time"]))(lambda world: True)
     assert check(goal, max_worlds=200).holds
 
 

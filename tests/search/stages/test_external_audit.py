@@ -42,7 +42,7 @@ def test_only_a_decided_verdict_without_a_run_needs_the_audit(verdict, audits):
 
 def test_merged_states_are_an_assumption_and_ctrl_c_leaves_no_proof():
     found = audited(report(Holds(SAFE)), [Control(), Control(has_merged=True)])
-    assert found.held_fixed == ("assuming that the audited state keys are complete",)
+    assert found.held_fixed == ("the audited state keys are complete",)
     found = audited(report(Holds(SAFE)), [Control(is_interrupted=True)])
     assert (found[SAFE].unknown, found.complete, found.stopped) == (True, False, "interrupt")
     assert "during the audit of external nodes" in found[SAFE].reason
