@@ -110,9 +110,10 @@ def _unwind(catcher: FrameType) -> None:
     if not any(frame is catcher for frame, _ in walk_stack(sys._getframe())):
         raise Unwind
     outer = sys.gettrace()
+    profile = sys.getprofile()
 
     def resume_tracing(frame: FrameType, event: str, argument: object) -> None:
-        sys.setprofile(None)
+        sys.setprofile(profile)
         sys.settrace(outer)
 
     def trace(frame: FrameType, event: str, argument: object) -> Any:
@@ -120,7 +121,7 @@ def _unwind(catcher: FrameType) -> None:
             return None
         # An exception at this instruction would leave the error marked as being handled.
         if event == "line" and frame.f_code.co_code[frame.f_lasti] != opmap["PUSH_EXC_INFO"]:
-            if outer is not None and sys.getprofile() is None:
+            if outer is not None and (profile is None or callable(profile)):
                 sys.setprofile(resume_tracing)
             raise Unwind  # Python then stops tracing.
         if event == "return":
