@@ -111,7 +111,7 @@ class KnownFailures:
             current = renamed(trace, base)
             loaded = [_as_loaded(current, base, search) for search, _ in searches]
             searches = [pair for pair, own in zip(searches, loaded, strict=True) if own]
-            if not searches or trace.raises_caught_assertions:  # That is only a warning.
+            if not searches:
                 return
             own = next(filter(None, loaded))
             if own != current or base != saved.root:

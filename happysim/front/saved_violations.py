@@ -287,8 +287,6 @@ def _replay_command(path: Path) -> str:
 
 def _is_of(trace: Trace, prop: Property) -> bool:
     """Return True if `trace` has the arguments of `prop`. A simulation may add drawn arguments."""
-    if trace.raises_caught_assertions:
-        return False  # It belongs to a warning.
     wanted = tuple((key, _as_named(value)) for key, value in own_arguments(prop.scenario))
     given = trace.arguments
     if len(wanted) < len(prop.scenario.arguments) and not trace.test:

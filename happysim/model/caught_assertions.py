@@ -12,15 +12,13 @@ import re
 import traceback
 from collections.abc import Callable
 from functools import cache, lru_cache
-from types import FrameType
 
-from happysim.model.note import CAUGHT_ASSERTION, Note, NoteKind
 from happysim.sandbox.cpython import is_in_c, set_special_method
 from happysim.sandbox.ownership import Owner, Ownership, package_of
 from happysim.sandbox.source_files import nodes_in, source_of
 
-# A frame, and its line that has raised.
-Raiser = tuple[FrameType, int]
+# It follows the text of the assertion.
+CAUGHT_ADVICE = "; it was caught, but only `except AssertionError` or pytest.raises expects it"
 # These get each new `AssertionError`, once `watch_assertions` has been called.
 ASSERTION_WATCHERS: list[Callable[[AssertionError], None]] = []
 _EXPECTS = re.compile(r"AssertionError|[rR]aises")
@@ -56,23 +54,13 @@ def watch_assertions() -> None:
             type.__delattr__(kind, "__init__")
 
 
-def warning_of(process: str, place: str) -> Note:
-    """Return the warning that `process` has caught the assertion that failed at `place`."""
-    text = (
-        f"an assertion failed in {process} ({place}), but was caught; to make "
-        "that a failure, use --strict (pytest: --happysim-strict), or let it propagate"
-    )
-    brief = f"a failed assertion was caught ({place})"
-    return Note(NoteKind.UNHANDLED, text, brief, detail=CAUGHT_ASSERTION)
-
-
-def fate_of(error: AssertionError, ownership: Ownership) -> tuple[Fate, Raiser | None]:
-    """Return the fate of `error`, and the user's line that raised it. A library's is expected."""
+def fate_of(error: AssertionError, ownership: Ownership) -> Fate:
+    """Return the fate of `error`. One that a library has raised counts as expected."""
     lines = [*traceback.walk_tb(error.__traceback__)]
     # Helpers such as `assertEqual` raise on behalf of their caller.
     raisers = [each for each in lines if ownership.of_frame(each[0]) is not Owner.PYTHON]
     if not raisers or ownership.of_frame(raisers[-1][0]) is not Owner.USER:
-        return Fate.EXPECTED, None
+        return Fate.EXPECTED
     catcher, line = lines[0]
     owner, package = ownership.of_frame(catcher), package_of(catcher)
     if owner is Owner.USER:
@@ -85,7 +73,7 @@ def fate_of(error: AssertionError, ownership: Ownership) -> tuple[Fate, Raiser |
         fate = Fate.CAUGHT
     if fate is Fate.STORED and _INSPECTS.search(source_of(raisers[-1][0].f_code.co_filename)):
         fate = Fate.EXPECTED
-    return fate, raisers[-1]
+    return fate
 
 
 @lru_cache(maxsize=256)

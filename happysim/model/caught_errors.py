@@ -13,18 +13,13 @@ import sys
 from builtins import id  # A check for determinism replaces the builtin.
 from collections.abc import Callable, Iterator
 from dis import opmap
-from pathlib import Path
 from traceback import walk_stack
 from types import FrameType, FunctionType, ModuleType
 from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 from happysim.errors import DiskFull, HappysimError
-from happysim.model.caught_assertions import (
-    ASSERTION_WATCHERS,
-    Fate,
-    fate_of,
-    warning_of,
-)
+from happysim.model.caught_assertions import ASSERTION_WATCHERS, CAUGHT_ADVICE, Fate, fate_of
+from happysim.model.raised import Tolerated
 from happysim.model.site import Site
 from happysim.sandbox import error_marks
 from happysim.sandbox.cpython import locals_of
@@ -140,8 +135,7 @@ def has_hidden(log: ErrorLog) -> bool:
 def caught_errors(log: ErrorLog, site: Site | None) -> Iterator[BaseException]:
     """Yield the exceptions in `log` that the code of the process at `site` has hidden.
 
-    A failed assertion only adds a warning to `site`, unless its scenario raises those. Raises
-    `InternalError` for a bug of happysim.
+    Raises `InternalError` for a bug of happysim.
     """
     for entry in log:
         error = entry.error
@@ -149,19 +143,14 @@ def caught_errors(log: ErrorLog, site: Site | None) -> Iterator[BaseException]:
             continue
         raise_if_internal(error)
         if isinstance(error, AssertionError):
-            fate, raiser = fate_of(error, _OWNERSHIP)
-            if site is None or raiser is None or fate is Fate.EXPECTED:
+            if site is None or Tolerated.CAUGHT_ASSERTIONS in site.tolerated:
                 continue
-            if not site.raises_caught_assertions:
-                site.assumed.add(warning_of(site.name, _place(*raiser)))
+            if fate_of(error, _OWNERSHIP) is Fate.EXPECTED:
                 continue
+            error_marks.ADVICE.put(error, CAUGHT_ADVICE)
             if entry.where:
                 error_marks.WHERE.put(error, entry.where)
         yield error
-
-
-def _place(frame: FrameType, line: int) -> str:
-    return f"{Path(frame.f_code.co_filename).name}, line {line}, in {frame.f_code.co_name}"
 
 
 def _is_hidden(entry: LoggedError) -> bool:

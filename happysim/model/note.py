@@ -138,7 +138,7 @@ class Note(str):
     @property
     def may_accuse(self) -> bool:
         """For the engine: whether this may make correct code fail, so that a failure names it."""
-        return self.kind is NoteKind.APPROXIMATION or self.detail in (MAY_ACCUSE, OWN_FOLDER)
+        return self.kind is NoteKind.APPROXIMATION or self.detail == MAY_ACCUSE
 
     def concerns(self, name: str) -> bool:
         """Return whether this note qualifies the verdict on the property `name`."""
@@ -148,10 +148,10 @@ class Note(str):
 # The `detail` of an assumption that all programs had one random value, and of the assumption that
 # each UUID was unique.
 SHARED_DRAW, UNIQUE_DRAWS = "shared random value", "unique random values"
+# The `detail` of a `SAMPLED` note that comes from no random draw, so that new values do not help.
+FEWER_ORDERS = "fewer orders"
 # The `detail` of an assumption under which a run may do what no real one does.
 MAY_ACCUSE = "may accuse"
-# That of one such assumption: programs that name the same folder do not share it.
-OWN_FOLDER = "own folder"
 # The `detail` of the assumption that the daemons' horizon has cut a run. Its `brief` is the bound.
 HORIZON = "horizon"
 # The `detail` of the assumption that a server's polls may oversleep.
@@ -166,8 +166,6 @@ BEYOND_BOUND = "beyond the bound"
 SET_ASIDE = "exception set aside"
 # In its place, if the note is not a warning although the exception looks like an accident.
 LIKELY_BUG = "likely bug set aside"
-# The `detail` of the warning that a program has caught a failed assertion.
-CAUGHT_ASSERTION = "caught assertion"
 # The `detail` of the assumption that the steps which `converges` takes for repairs do not write.
 REPAIRS = "repairs"
 # The `detail` of a note on the handlers that run only beyond the user's bound.

@@ -11,7 +11,7 @@ from typing import Any, Protocol
 
 from happysim.errors import DeterminismError, HappysimError, SearchRestart
 from happysim.model.choice import Choice
-from happysim.model.note import Note, approximation
+from happysim.model.note import Note, approximation, doubt
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
 
@@ -22,10 +22,14 @@ Branched = tuple[str, tuple[Any, ...] | Exception, Sequence[tuple[str, str, Any]
 # By the names of a program and of its state: each expression that was read, with its value as text.
 ValuesRead = dict[tuple[str, str], dict[str, str]]
 # A violation with this note may come from the old time alone, so it becomes an error.
-STALE_CLOCK = approximation(
-    "a property called code that reads a program's clock, which stands still while the program "
-    "waits; read a flag that the program sets for as long as it acts on the time",
-    "a property read an old time",
+STALE_CLOCK = doubt(
+    approximation(
+        "a property called code that reads a program's clock, which stands still while the program "
+        "waits; read a flag that the program sets for as long as it acts on the time",
+        "a property read an old time",
+    ),
+    waiver="old-times",
+    place="program",
 )
 
 
@@ -159,7 +163,11 @@ class ProgramControl(Protocol):
         """Keep the patches of locks in force in this context, so that no step must swap them."""
 
     def approximations(self) -> list[Note]:
-        """Return the notes on approximations and on caught assertions, from this process."""
+        """Return the doubts, and the notes on approximations and exceptions, of this process."""
+
+    @property
+    def has_large_draws(self) -> bool:
+        """True if a random draw had too many outcomes to try them all."""
 
     def learned(self) -> object:
         """Return what this process has gathered for the notes of verdicts, to pass to `learn`."""

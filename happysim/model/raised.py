@@ -34,6 +34,15 @@ class AfterRaise(enum.Enum):
     FREEZE = "freeze"
 
 
+class Tolerated(enum.Flag):
+    """The errors after which a run goes on, because it did in the release that saved its trace."""
+
+    NOTHING = 0
+    # They end a task, a thread or a job of a program, and nothing retrieves them.
+    UNCAUGHT_EXCEPTIONS = enum.auto()
+    CAUGHT_ASSERTIONS = enum.auto()
+
+
 # The setting of the process that is taking a step of programs, which several scenarios may share.
 AFTER_RAISE = ContextVar("AFTER_RAISE", default=AfterRaise.END)
 

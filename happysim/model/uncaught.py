@@ -29,16 +29,21 @@ LIKELY_BUGS = (
 
 
 def set_aside(text: str, error: BaseException | None = None) -> Note:
-    """Return the note `text` on an exception that is not a violation. It is shown without -v.
-
-    It is a warning if `error` can only be a bug.
-    """
-    is_of_module = type(error) is AttributeError and isinstance(error.obj, ModuleType)
-    if is_of_module or type(error) in _TYPOS:
-        return Note(NoteKind.UNHANDLED, text, detail=SET_ASIDE)
-    if error is not None and type(error) in LIKELY_BUGS and not _is_deliberate(error):
+    """Return the note `text` on an exception that is not a violation. It is shown without -v."""
+    if error is not None and is_accident(error):
         return Note(NoteKind.INFO, text, detail=LIKELY_BUG)
     return Note(NoteKind.INFO, text, detail=SET_ASIDE)
+
+
+def is_typo(error: BaseException) -> bool:
+    """Return whether `error` can only be a bug."""
+    is_of_module = type(error) is AttributeError and isinstance(error.obj, ModuleType)
+    return is_of_module or type(error) in _TYPOS
+
+
+def is_accident(error: BaseException) -> bool:
+    """Return whether `error` is a likely bug that the user's code has not raised on purpose."""
+    return type(error) in LIKELY_BUGS and not _is_deliberate(error)
 
 
 def _is_deliberate(error: BaseException) -> bool:
@@ -50,14 +55,15 @@ def _is_deliberate(error: BaseException) -> bool:
 
 
 class Fate(enum.Enum):
-    """What became of such an exception. The value says so in a warning."""
+    """What became of such an exception. The value says so in a message."""
 
     THREAD = "ended a thread"
     TASK = "ended a task or callback that was never awaited"
     # Python would not log it yet, because the program still has the task.
     HELD = "ended a task that was never awaited"
+    # The program's own hook or handler has got it, or its code has called `call_exception_handler`.
+    REPORTED = "ended a task or a thread, and was only reported"
     JOB = "ended an executor's job whose result was never read"
-    AWAITED = "was awaited"
     # The `submit=` of a suite has raised it: by accident, or perhaps to refuse the request.
     SUBMIT = "was raised by submit="
     REFUSED = "was raised by submit=, perhaps on purpose"
@@ -76,51 +82,17 @@ class Uncaught:
         return f"{self.name}{self.place and f' ({self.place})'} {self.fate.value}"
 
 
-@dataclass(frozen=True)
-class Answered:
-    """The `submit=` of the program `server` has returned, or has refused a request."""
-
-    server: str
-
-
-@dataclass(frozen=True)
-class NotReady:
-    """The `submit=` of `server` has raised `uncaught` before its first answer since its start.
-
-    That is a bug only if the server never answers, because it may still have been starting.
-    """
-
-    server: str
-    uncaught: Uncaught
-
-
-Record = Uncaught | Answered | NotReady
-
-
 class _CurrentRun:
     """Collects such exceptions. A process makes one run at a time.
 
     `holding` has, by its name, the event loop of each program that holds a failed task or job.
-    `so_far` outlasts the runs, for a progress line: it has the last fate by class and place.
     """
 
     def __init__(self) -> None:
-        self.found: dict[Record, None] = {}
+        self.found: dict[Uncaught, None] = {}
         self.holding: WeakValueDictionary[str, Any] = WeakValueDictionary()
-        self.so_far: dict[tuple[str, str], Uncaught] = {}
 
-    def see(self, uncaught: Uncaught) -> None:
-        """Add `uncaught` to `so_far`. A task that is held for now may be awaited, as before."""
-        key = uncaught.name, uncaught.place
-        if uncaught.fate is not Fate.HELD or key not in self.so_far:
-            self.so_far[key] = uncaught
-
-    def fatal_so_far(self) -> list[Uncaught]:
-        """Return those of `so_far` that nothing has caught. Another thread may be adding one."""
-        caught = Fate.AWAITED, Fate.SUBMIT, Fate.REFUSED
-        return [each for each in self.so_far.copy().values() if each.fate not in caught]
-
-    def take(self) -> frozenset[Record]:
+    def take(self) -> frozenset[Uncaught]:
         """Return those since the last call. Call it before a run, and while its programs exist."""
         for loop in [*self.holding.values()]:
             loop.note_held()

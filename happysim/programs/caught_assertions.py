@@ -1,4 +1,4 @@
-"""Warns of a failed assertion in a program that something has caught."""
+"""Finds a failed assertion in a program that something has caught."""
 
 from __future__ import annotations
 
@@ -7,13 +7,14 @@ from typing import Any
 
 from happysim.model.caught_assertions import (
     ASSERTION_WATCHERS,
+    CAUGHT_ADVICE,
     Fate,
     fate_of,
-    warning_of,
     watch_assertions,
 )
-from happysim.programs.frames import place
+from happysim.model.raised import Tolerated
 from happysim.programs.scheduler import UNSCHEDULED
+from happysim.sandbox import error_marks
 from happysim.sandbox.intercept import here, sandboxed
 
 
@@ -30,11 +31,10 @@ def watch_programs() -> None:
     watch_assertions()
 
 
-def note_caught_assertions(loop: Any, is_done: bool) -> AssertionError | None:
-    """Warn of the `loop.assertions` that nothing is going to raise again, and forget them.
+def caught_assertion(loop: Any, is_done: bool) -> AssertionError | None:
+    """Return the first of `loop.assertions` that nothing expects or is going to raise again.
 
-    `is_done` says whether the program has ended. If its scenario raises caught assertions, return
-    the first instead.
+    `is_done` says whether the program has ended. The assertions that were expected are forgotten.
     """
     config = loop.config
     # Until then, a library may be passing the error to another task or thread.
@@ -43,11 +43,10 @@ def note_caught_assertions(loop: Any, is_done: bool) -> AssertionError | None:
     errors: list[AssertionError] = loop.assertions
     loop.assertions = []
     for error in errors:
-        fate, raiser = sandboxed(None, fate_of, error, config.ownership)
+        fate = sandboxed(None, fate_of, error, config.ownership)
         if fate is Fate.STORED and not (is_done or config.daemon or config.is_app):
             loop.assertions.append(error)
-        elif raiser is not None and fate is not Fate.EXPECTED:
-            if config.raises_caught_assertions:
-                return error
-            loop.note(warning_of(f"program {config.name}", place(*raiser)))
+        elif fate is not Fate.EXPECTED and Tolerated.CAUGHT_ASSERTIONS not in config.tolerated:
+            error_marks.ADVICE.put(error, CAUGHT_ADVICE)
+            return error
     return None

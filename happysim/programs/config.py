@@ -10,7 +10,8 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from happysim.model.faults import Faults
-from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_CAUGHT
+from happysim.model.raised import Tolerated
+from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_IF_ENDLESS, TOLERATED
 from happysim.model.submission import Submission
 from happysim.programs.horizon import Horizon
 from happysim.sandbox.ownership import Ownership
@@ -89,6 +90,8 @@ class ProgramConfig:
     server: Any = None
     # For the server of a suite: how it answers a `Submit`.
     submission: Submission | None = None
+    # Whether it is part of a suite, whose programs stand for different machines.
+    has_own_machine: bool = False
     # For such a server: whether a thread goes on at a lock if nothing else can run at that instant,
     # and the time up to which the polls of an idle server grow.
     skips_switches: bool = False
@@ -101,8 +104,12 @@ class ProgramConfig:
     parks_spinners: bool = field(default_factory=lambda: not OLD_PACE.get())
     # See `Scenario.has_old_names`.
     has_old_names: bool = field(default_factory=OLD_NAMES.get)
-    # See `Scenario.raises_caught_assertions`.
-    raises_caught_assertions: bool = field(default_factory=RAISES_CAUGHT.get)
+    # See `Scenario.tolerated`.
+    tolerated: Tolerated = field(default_factory=TOLERATED.get)
+    # See `Scenario.raises_if_endless`.
+    raises_if_endless: bool = field(default_factory=RAISES_IF_ENDLESS.get)
+    # Where the user writes a word of `allows`, for which `{}` stands.
+    allows_line: str = 'pass allows=["{}"] to program'
     # The branches that the random draws of one step may make in a search. Further ones are sampled.
     branches_max: int = 1024
     # Of the world: all its programs, its faults, and which calls to the outside it allows.
@@ -118,6 +125,7 @@ class ProgramConfig:
     daemons: tuple[str, ...] = ()
     # Also true if the program crashes as a node, which `faults` does not show.
     may_crash: bool = False
+    # Its own words, and those of its world.
     allows: frozenset[str] = frozenset()
     # Whether it is simulated over links that have the whole latency, and lose only datagrams.
     is_on_links: bool = False
@@ -154,7 +162,11 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
         horizons = [each.horizon for each in configs if each.name in daemons]
         shared |= {"awaited": awaited, "daemons": daemons}
         shared["horizon"] = max(horizons, default=Horizon())
-    return [replace(each, **shared, **world) for each in configs]
+    # A program may have been made before its scenario, and its world may change its form later.
+    shared["tolerated"] = configs[0].tolerated | TOLERATED.get()
+    shared["raises_if_endless"] = configs[0].raises_if_endless or RAISES_IF_ENDLESS.get()
+    allows = world.pop("allows", frozenset())
+    return [replace(each, **shared, **world, allows=each.allows | allows) for each in configs]
 
 
 def seconds(time_us: float) -> str:

@@ -9,24 +9,22 @@ from __future__ import annotations
 
 import asyncio
 import math
-import re
+import sys
 from collections import deque
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
-from dataclasses import replace
 from typing import Any, NoReturn
 from weakref import ref
 
 from happysim.errors import HappysimError, memory_error_in
-from happysim.model.note import Note, NoteKind, approximation
-from happysim.model.raised import Stack, error_stack
-from happysim.model.stack_text import stack_lines
-from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught, set_aside
+from happysim.model.note import approximation, doubt
+from happysim.model.raised import Stack
+from happysim.model.uncaught import UNCAUGHT, Fate
 from happysim.programs.caught_assertions import watch_programs
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import ProgramError, is_assertion
-from happysim.programs.frames import logged_stack, own_caller, place, place_of_error
+from happysim.programs.frames import logged_stack, own_caller, place
 from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import PACES, STEPWISE
@@ -35,7 +33,9 @@ from happysim.programs.threads.executor import TransientWorkers
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread
 from happysim.programs.timers import TimedLoop
+from happysim.programs.uncaught import ADDRESS, add_advice, is_failure, note_uncaught
 from happysim.sandbox.cpython import names_in
+from happysim.sandbox.ownership import Owner
 
 __all__ = ["OWN_LOOP", "Future", "Loop", "Pending", "Task", "settle"]
 
@@ -45,8 +45,15 @@ OWN_LOOP = (
 )
 # Sort keys in `TimedLoop.due`: events from during a turn precede the timers that were set in it.
 _ARRIVED, _FIRED = -math.inf, -1e300
-_ADDRESS = re.compile(r"\b0x[0-9a-f]{6,}\b")
 _LOGGED_MAX = 5
+_PROCESS_POOL = doubt(
+    approximation(
+        "the jobs of a process pool ran in threads, so they shared their program's objects",
+        "process pools run in threads",
+    ),
+    waiver="process-pools",
+    place="program",
+)
 # On recent versions of Python, the `await` of a job that has ended already does not suspend.
 # A search follows the running Python, and so differs between versions: trying that order on all
 # would report races that cannot happen, and trying it on none would miss real ones.
@@ -95,6 +102,9 @@ class Loop(TimedLoop):
         self.aborted_by: HappysimError | None = None
         # An error that ends the program although its main task has not raised it.
         self.failure: BaseException | None = None
+        # An exception that nothing retrieves, and its logged traceback. It ends the program too,
+        # unless that has failed otherwise in the same step.
+        self.uncaught: tuple[BaseException, Stack] | None = None
         # Whether the `submit=` of a suite has answered a request.
         self.has_answered = False
         # The last errors that asyncio or `threading` would have logged, with their tracebacks.
@@ -164,12 +174,7 @@ class Loop(TimedLoop):
 
     def run_in_executor(self, executor: Any, function: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
         if type(executor).__module__ == "concurrent.futures.process":
-            self.note(
-                approximation(
-                    f"the process pool jobs of program {self.config.name} ran in threads",
-                    "process pools run in threads",
-                )
-            )
+            self.note(_PROCESS_POOL)
             executor = None
         if executor is None:
             self._check_default_executor()  # type: ignore[attr-defined]
@@ -211,7 +216,10 @@ class Loop(TimedLoop):
         """
         is_ours = self._is_collecting or type(context.get("future")) is not Task
         if self.is_entered and not self.is_over and is_ours:
-            self.report(context)
+            # A supervisor of jobs has retrieved the exception itself, and only reports it.
+            caller = self.config.ownership.of_frame(sys._getframe(1))
+            is_handled = "future" not in context and caller in (Owner.USER, Owner.LIBRARY)
+            self.report(context, is_handled)
 
     def collect(self, real: Callable[..., int], *args: Any, **how: Any) -> int:
         """Call `real`, which is `gc.collect`, so that it can free the program's finished tasks."""
@@ -227,30 +235,27 @@ class Loop(TimedLoop):
             for tasks, old in zip(lists, held, strict=True):
                 tasks[:0] = filter(None, (each() if type(each) is ref else each for each in old))
 
-    def report(self, context: dict[str, Any]) -> None:
-        """Pass `context` to the loop's exception handler."""
+    def report(self, context: dict[str, Any], is_handled: bool = False) -> None:
+        """Pass `context` to the loop's exception handler. `is_handled`: its error was retrieved."""
         error, message = context.get("exception"), context.get("message")
         if isinstance(message, str):
-            message = _ADDRESS.sub("0x0", message)
+            message = ADDRESS.sub("0x0", message)
             context = {**context, "message": message}
         if isinstance(error, BaseException):
             is_noted = "future" not in context or isinstance(context["future"], asyncio.Task)
             task = context.get("future") or context.get("task")
-            self.log_error(error, str(message), is_noted, task)
+            has_handler = self.get_exception_handler() is not None
+            fate = Fate.REPORTED if is_handled or has_handler else Fate.TASK
+            self.log_error(error, str(message), fate if is_noted else None, task)
         if not is_assertion(error):
             super().call_exception_handler(context)
 
     def log_error(
-        self,
-        error: BaseException,
-        message: str,
-        is_noted: bool = True,
-        task: object = None,
-        in_thread: bool = False,
+        self, error: BaseException, message: str, fate: Fate | None, task: object = None
     ) -> None:
         """Record an error that Python would only log. A failed assertion fails the program.
 
-        If `is_noted`, the verdict mentions the error too.
+        So may any other error with a `fate`, which says what it has ended; see `uncaught.py`.
         """
         if not self.is_over and (own := own_error(error)) is not None:
             self.aborted_by = self.aborted_by or rejection(self.config.name, own)
@@ -259,41 +264,24 @@ class Loop(TimedLoop):
         elif is_assertion(error) or memory_error_in(error):
             self.failure = self.failure or error
         elif not self.is_over and not isinstance(error, asyncio.CancelledError):
-            self.logged.append(logged_stack(message, error, self, task))
-            if is_noted:
-                what = f"program {self.config.name} raised {type(error).__name__}"
-                at = place_of_error(error, self.config.ownership)
-                text = f"{what} in a task or callback that was never awaited"
-                text = f"{what} in a thread{at and f' ({at})'}" if in_thread else text
-                found = self.note_uncaught(error, Fate.THREAD if in_thread else Fate.TASK)
-                self.note(Note(NoteKind.UNHANDLED, text, detail=found))
+            stack = logged_stack(message, error, self, task)
+            self.logged.append(stack)
+            if fate is None:
+                return
+            if is_failure(self.config, error, fate):
+                add_advice(self.config, error, fate)
+                self.uncaught = self.uncaught or (error, stack)
+            else:
+                note_uncaught(self.config, error, fate)
 
-    def note_uncaught(self, error: BaseException, fate: Fate) -> Uncaught:
-        """Record that `error` has ended a thread or a task in this run, and return the record."""
-        found = self.describe_uncaught(error, fate)
-        UNCAUGHT.found.setdefault(found)
-        UNCAUGHT.see(found)
-        return found
-
-    def describe_uncaught(self, error: BaseException, fate: Fate) -> Uncaught:
-        """Return the record of `error`, with a traceback if a warning may need one."""
-        ownership = self.config.ownership
-        found = Uncaught(type(error).__name__, place_of_error(error, ownership), fate)
-        if found not in UNCAUGHT.found and fate not in (Fate.AWAITED, Fate.REFUSED):
-            stack = error_stack(f"traceback in program {self.config.name}", error, ownership)
-            found = replace(found, traceback=_ADDRESS.sub("0x0", "\n".join(stack_lines([stack]))))
-        return found
-
-    def note_set_aside(self, error: BaseException, fate: str) -> None:
-        """Let the verdict say that `error` had this `fate`, such as "ended a task"."""
-        if not self.is_over:
-            place = place_of_error(error, self.config.ownership)
-            self.note(set_aside(f"{type(error).__name__}{place and f' ({place})'} {fate}", error))
-
-    def note_newly_held(self, error: BaseException) -> None:
-        """Let a progress line name `error`, which has just ended a task that the program holds."""
-        place = place_of_error(error, self.config.ownership)
-        UNCAUGHT.see(Uncaught(type(error).__name__, place, Fate.HELD))
+    def take_uncaught(self) -> BaseException | None:
+        """Return the `uncaught` exception to report it, so that it counts as logged no more."""
+        if self.uncaught is None:
+            return None
+        error, stack = self.uncaught
+        if stack in self.logged:
+            self.logged.remove(stack)
+        return error
 
     def hold_failed(self) -> None:
         """Note that the program holds a failed task or job, for `note_held` at the run's end."""
@@ -303,9 +291,9 @@ class Loop(TimedLoop):
         """Record the failed tasks and jobs that nothing has read, unless the program crashed."""
         if not self.is_over:
             for task in (each for each in self.failed if each._log_traceback):
-                self.note_uncaught(task._exception, Fate.HELD)
+                note_uncaught(self.config, task._exception, Fate.HELD)
             for future in self.threads.unread:
-                self.note_uncaught(future._exception, Fate.JOB)
+                note_uncaught(self.config, future._exception, Fate.JOB)
 
     # -- a loop that a plain function runs -------------------------------------------------------
 
@@ -389,7 +377,7 @@ class Loop(TimedLoop):
         if self.is_asleep and not was_asleep:
             message = f"{thread.title.capitalize()} did not wake the event loop"
             error = RuntimeError("asyncio is not thread-safe; use loop.call_soon_threadsafe()")
-            self.log_error(error, message, is_noted=False)
+            self.log_error(error, message, None)
 
     def between_turns(self, arrival: Callable[[Any], None], what: Any) -> None:
         """Call `arrival(what)` to deliver an external event, such as a packet.

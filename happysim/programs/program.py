@@ -18,6 +18,7 @@ from typing import Any, TypeVar
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
+from happysim.model.waivers import accepts_a_doubt
 from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, ProgramConfig, RealClocks
 from happysim.programs.heap.fingerprint_rules import register_all_rules
 from happysim.programs.heap.isolated_modules import is_isolated
@@ -56,6 +57,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     reorder_timers: bool = True,
     real_clocks: bool = False,
     shutdown_after: float | tuple[float, float] | None = None,
+    allows: str | Sequence[str] = (),
 ) -> Program:
     """Run unmodified asyncio or threaded code as a process in a `World`.
 
@@ -64,9 +66,9 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     keep the order of their bytes, and datagrams may be reordered. The notes of a verdict list what
     was held fixed.
 
-    The built-in property `no_handler_raises` is violated if the program raises, if an assertion
-    fails in one of its tasks or threads and the program does not retrieve the exception, or if it
-    deadlocks. An idle server among other processes is not a deadlock.
+    The built-in property `no_handler_raises` is violated if the program raises, deadlocks or can
+    never terminate, if an exception ends one of its tasks or threads and nothing retrieves it, or
+    if it catches a failed assertion. An idle server among other processes is not a deadlock.
 
     Each run of each program has its own copy of globals, class attributes, closures, defaults and
     mocks, except for the internal state of the standard library and of frameworks. `World.of(...,
@@ -132,6 +134,9 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
             same reading twice.
         shutdown_after: The seconds, or a range of seconds, after which an ASGI app is shut down
             gracefully, as by SIGTERM. By default it is never shut down.
+        allows: The words that accept doubts about this program, such as `"process-pools"`. With
+            `"raises:ConnectionError"`, such an exception may end its tasks and threads. See
+            `happysim guide doubts`.
 
     Raises:
         ProtocolError: If the name, the target or an option is invalid.
@@ -194,8 +199,20 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         droppable=tuple(droppable),
         reorders_timers=reorder_timers,
         real_clocks=sandboxed(None, _real_clocks) if real_clocks else None,
+        allows=_waivers(allows, where),
     )
     return made
+
+
+def _waivers(allows: str | Sequence[str], where: str) -> frozenset[str]:
+    words = allows if isinstance(allows, list | tuple | set | frozenset) else [allows]
+    for word in words:
+        if not accepts_a_doubt(word):
+            raise ProtocolError(
+                f"{where}: allows={word!r} accepts no doubt; `happysim guide doubts` lists the "
+                "words, and a kind of side effect belongs in World.of(allows=...)"
+            )
+    return frozenset(map(str, words))
 
 
 def _reject_green_threads(where: str) -> None:

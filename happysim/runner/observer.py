@@ -11,10 +11,9 @@ from happysim.search.checked_search import Progress
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Scenario
-from happysim.spec.verdict import Broken, Verdict
+from happysim.spec.verdict import Verdict
 
 if TYPE_CHECKING:
-    from happysim.model.note import Note
     from happysim.runner.queued_search import QueuedSearch
     from happysim.runner.seeded_jobs import Job
     from happysim.runner.series import Series
@@ -98,12 +97,6 @@ class Observer:
 
     def on_turn(self, queued: Any, report: Report, scenario: Scenario, /) -> None:
         """Take the `report` of a turn in the copy `scenario`. It may have `stopped == "turn"`."""
-
-    def on_caught_assertion(self, queued: Any, warning: Note, /) -> None:
-        """Show the `warning` that a program of `queued` has caught a failed assertion."""
-
-    def on_run_to_assertion(self, queued: Any, verdict: Broken, /) -> None:
-        """Save and draw the run of `verdict`, which leads to that assertion. It is no failure."""
 
     def on_overrun(self, queued: Any, text: str, /) -> None:
         """Show the `text` that says why `queued` goes on after its budget, and how to limit it."""

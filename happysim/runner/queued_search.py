@@ -31,7 +31,6 @@ class QueuedSearch:
         turns: The number of turns that it has had.
         last_report: The report of the last of them.
         log: The runs that it has made, if it was paused.
-        has_shown_assertion: Whether it has looked for the run to a caught assertion.
     """
 
     search: Search
@@ -46,7 +45,6 @@ class QueuedSearch:
     turns: int = field(default=0, init=False)
     last_report: Report | None = field(default=None, init=False)
     log: RunLog | None = field(default=None, init=False)
-    has_shown_assertion: bool = field(default=False, init=False)
     # By `place_of`: the violations of all turns. A turn starts over, and may not get as far.
     _violations: dict[int, tuple[Property, Verdict]] = field(default_factory=dict, init=False)
 

@@ -25,7 +25,6 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from happysim.runner.caught_assertions import CaughtAssertions, warnings_among, warnings_in_log
 from happysim.runner.failed_commands import FailedCommands
 from happysim.runner.failed_suites import FailedSuites
 from happysim.runner.finished_turns import collect_if_grown, discard_tables, has_cached_run
@@ -33,7 +32,7 @@ from happysim.runner.observer import Display, Observer
 from happysim.runner.queued_search import QueuedSearch
 from happysim.runner.samples import overrun_text
 from happysim.runner.stack_room import with_stack_room
-from happysim.runner.turns import Paused, TurnJob, TurnLimits, WatchedProgress, take_turn
+from happysim.runner.turns import Paused, TurnJob, TurnLimits, take_turn
 from happysim.runner.worker_searches import SearchesAhead
 from happysim.sandbox.cap import Cap
 from happysim.sandbox.watchdog import end_with
@@ -46,11 +45,9 @@ from happysim.spec.run_log import CUT_BY_FAILURE, RunLog
 from happysim.spec.verdict import Unknown
 
 if TYPE_CHECKING:
-    from happysim.model.note import Note
     from happysim.runner.long_check import LongCheck
     from happysim.runner.running_jobs import RunningJobs
     from happysim.runner.series import Series
-    from happysim.search.checked_search import Progress
     from happysim.spec.property import Property
     from happysim.spec.scenario import Scenario
     from happysim.spec.verdict import Verdict
@@ -81,7 +78,6 @@ class Runner:
         first: The turn with which each search begins.
         stops_at_violation: Whether the first violation ends all work.
         is_full: Whether a suite that has failed is still checked in full.
-        shows_assertions: Whether the observer gets the run to a caught assertion.
 
     Attributes:
         failed_suites: Knows the suites whose other scenarios are skipped.
@@ -98,12 +94,10 @@ class Runner:
         first: Stage = Stage.BUDGET,
         stops_at_violation: bool = False,
         is_full: bool = False,
-        shows_assertions: bool = False,
     ) -> None:
         self.observer = observer
         self.failed_suites = FailedSuites(observer)
         self._is_full = is_full
-        self._assertions = CaughtAssertions(observer) if shows_assertions else None
         # The last report, if its failing run of programs may still be saved and drawn.
         self._undiscarded: Report | None = None
         self.long: LongCheck | None = None
@@ -259,7 +253,6 @@ class Runner:
         return replace(
             queued.log or RunLog(),
             pauses_early=has_rivals and not (queued.has_begun or comes_first),
-            pauses_at_assertion=self._assertions is not None and not queued.has_shown_assertion,
             ends_at_violation=ends_at_violation,
         )
 
@@ -333,14 +326,11 @@ class Runner:
                     report = self._search(queued, known, scenario, display)
         if isinstance(report, Paused):
             queued.log = report.log
-            self._show_assertion(queued, warnings_in_log(report.log))
             return report
         searched = {prop: said for prop, said in report.verdicts.items() if prop not in known}
         report = queued.take(replace(report, verdicts={**known, **searched}))
         self._count_for_suite(queued, report)
         observer.on_turn(queued, report, scenario)
-        if report.stopped not in ("turn", "interrupt") and not report.has_failure:
-            self._show_assertion(queued, warnings_among(report.notes))
         return report
 
     def _known_verdicts(self, queued: QueuedSearch) -> dict[Property, Verdict]:
@@ -364,7 +354,7 @@ class Runner:
         if has_checkpoint(queued.search.policy or scenario.bounds.by):
             # A checkpoint lists its properties, and its search may have saved a trace for one.
             unknown = [*queued.properties]
-        listener = self._listener(queued, scenario, display)
+        listener = self.observer.listener(queued, scenario, display)
         if announce := announcer_of(listener):
             for prop in known:
                 announce(prop, partial(known.__getitem__, prop))
@@ -381,19 +371,6 @@ class Runner:
             return take_turn(rest, limits, listener, on_overrun, on_pause)
 
         return search() if known else self.observer.report_of_turn(queued, search)
-
-    def _listener(
-        self, queued: QueuedSearch, scenario: Scenario, display: Display
-    ) -> Progress | None:
-        """Return the `progress` of a turn of `queued`, which searches the copy `scenario`."""
-        listener = self.observer.listener(queued, scenario, display)
-        if self._assertions is None:
-            return listener
-        return WatchedProgress(listener, partial(self._assertions.watch, queued, scenario, display))
-
-    def _show_assertion(self, queued: QueuedSearch, warnings: list[Note]) -> None:
-        if warnings and self._assertions is not None and not self.is_interrupted:
-            self._assertions.show(queued, warnings, self.seconds_left)
 
     def _tell_overrun(self, queued: QueuedSearch, display: Display, overrun: Overrun) -> None:
         if overrun.awaited in (Awaited.RUN, Awaited.PROOF):
@@ -497,9 +474,7 @@ class Runner:
 def _next_of(pending: Sequence[QueuedSearch]) -> QueuedSearch:
     """Return the search whose turn it is. One that is paused lets the rest of its suite begin."""
     first = min(pending, key=lambda queued: queued.turns)
-    # Openings pause only for a caught assertion.
-    comes_first = getattr(first.scenario.bounds.by, "comes_first", False)
-    if first.log is None or first.suite is None or comes_first:
+    if first.log is None or first.suite is None:
         return first
     waiting = (queued for queued in pending if queued.suite == first.suite and not queued.has_begun)
     return next(waiting, first)

@@ -22,7 +22,6 @@ from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import is_certain
 from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec import gate
-from happysim.spec.evidence import Evidence, is_raised
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort, check_property
 from happysim.spec.report import Report
@@ -189,10 +188,7 @@ def _notes_of_suite(
     suite: Suite, reports: Sequence[Report], verdicts: Sequence[Verdict]
 ) -> tuple[Note, ...]:
     """Return the notes of all `verdicts`, each once, and those about `suite` as a whole."""
-    # The exceptions of all scenarios are counted together, in place of a note for each.
-    evidence = sum((report.evidence for report in reports if report.evidence), Evidence())
-    of_members = (note for verdict in verdicts for note in verdict.notes if not is_raised(note))
-    notes = [*evidence.warnings(), *dict.fromkeys(of_members)]
+    notes = [*dict.fromkeys(note for verdict in verdicts for note in verdict.notes)]
     for name, needs in suite.left_out.items():
         notes.append(Note(NoteKind.ASSUMPTION, f"the suite leaves out {name}, which needs {needs}"))
     text = f"this is the weakest verdict of the {len(verdicts)} members of the suite"

@@ -12,10 +12,12 @@ The details of each stage are in `stages/`.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import Any
 
 from happysim.content.wrong_calls import explained_with
 from happysim.search.checked_search import Progress
+from happysim.search.programs.endless_runs import endless_run
 from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import validated_bounds, with_history_variables, with_lost_bounds
 from happysim.search.stages.checkpoints import saving_checkpoints, with_checkpoint
@@ -140,6 +142,9 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     # there, so smaller searches now look for what lies behind it, unless `past_exceptions` is off.
     # Their verdicts replace those that the first search has left undecided.
     report = exceptions.completed(report, _search_again)
+    # A program that can never terminate violates that property too.
+    if endless := endless_run(report, bounds, _search_again):
+        report = replace(report, verdicts={**report.verdicts, **endless})
     report = with_checkpoint(report, destinations)
 
     # 5. No proof stands beside a doubt.

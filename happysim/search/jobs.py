@@ -23,7 +23,6 @@ from happysim.model.note import (
     unexplored,
 )
 from happysim.model.program_control import NeedsHashes, WrongMerge
-from happysim.model.uncaught import Uncaught
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.constrained_crashes import ConstraintReadsMore, parts_read, watching_constraint
 from happysim.search.convergence.endings import with_continuations
@@ -283,16 +282,13 @@ def _is_slow_model(scenario: Scenario) -> bool:
 
 
 def _with_evidence(report: Report, seen: RunsSeen, budget: Budget | None) -> Report:
-    """Return `report` with the totals of `seen`, which replace shorter notes on its exceptions."""
+    """Return `report` with the totals of `seen`."""
     evidence = seen.evidence(report.scenario)
     if budget is not None:
         budget.faults |= evidence.faults
     if not evidence.raised and sometimes_of(report.scenario) is None:
         return report
-    names = {each.name for each in evidence.uncaught}
-    notes = as_notes(report.held_fixed, NoteKind.ASSUMPTION)
-    others = (e for e in notes if not (isinstance(e.detail, Uncaught) and e.detail.name in names))
-    return replace(report, evidence=evidence, held_fixed=(*others,))
+    return replace(report, evidence=evidence)
 
 
 def finish(planned: JobPlan, reports: list[Report]) -> Report:

@@ -18,12 +18,9 @@ from happysim.content.plain_text import count_of
 from happysim.errors import NotReproduced
 from happysim.model.external_control import children_stopped
 from happysim.model.note import (
-    CAUGHT_ASSERTION,
     FOUND_IN,
-    OWN_FOLDER,
     Note,
     NoteKind,
-    as_notes,
     info,
     vacuous,
 )
@@ -138,12 +135,6 @@ class RunResult:
     answers: Answers | None = None
     costs: Counter[SimulatedCost] = field(default_factory=Counter)
     has_programs: bool = False
-
-    @property
-    def has_caught_assertion(self) -> bool:
-        """True if a program has caught a failed assertion, in this run or an earlier one."""
-        notes = as_notes(self.approximations, NoteKind.ASSUMPTION)
-        return any(note.detail == CAUGHT_ASSERTION for note in notes)
 
     def agrees_with(self, other: RunResult) -> bool:
         """Return whether this result and `other` can come from the same run."""
@@ -390,16 +381,14 @@ class RunSeries:
     def _log_or_pause(self, number: int, result: RunResult) -> None:
         """Log the `result` of run `number`. Raise `Pause` if the log's rules ask for that."""
         log = self._log
-        if not (result.has_programs and (log.pauses_early or log.pauses_at_assertion)):
+        if not (result.has_programs and log.pauses_early):
             return
         logged = self._logged()
         if log.has_violation or number != len(logged):
             return
         logged.append(result)
         has_had_first_runs = self.made >= FIRST_RUNS or self.handled >= FIRST_STEPS
-        if log.pauses_early and has_had_first_runs and self.made < self.policy.runs:
-            raise Pause
-        if log.pauses_at_assertion and result.has_caught_assertion:
+        if has_had_first_runs and self.made < self.policy.runs:
             raise Pause
 
     def _ends_at_violation(self, result: RunResult) -> bool:
@@ -623,8 +612,8 @@ class RunSeries:
             *self._causes(prop, first),
             info(f"run {number}, seed {knobs.seed}{drawn}", detail=FOUND_IN),
         )
-        if programs:  # Whether private folders may be a cause is decided from the report.
-            notes += tuple(note for note in programs.approximations() if note.detail != OWN_FOLDER)
+        if programs:
+            notes += tuple(programs.approximations())
         schedule = simulation.schedule
         if prop.sort is Sort.QUIESCENT or is_deadlock(reason):
             coming = simulation.world.in_flight if prop.divergence else ()

@@ -9,15 +9,14 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import dataclass, field, fields
 from typing import Any, NamedTuple
 
-from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.choice import Kind
 from happysim.model.fault_text import FORMS
-from happysim.model.note import SET_ASIDE, Note, NoteKind, hint
-from happysim.model.uncaught import Answered, Fate, NotReady, Record, Uncaught, set_aside
+from happysim.model.note import SET_ASIDE, Note, hint
+from happysim.model.uncaught import Fate, Uncaught
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.rejecting_sandbox import without_randomness
 from happysim.spec.coverage.goals import node_classes
@@ -39,7 +38,7 @@ LIES = "Byzantine lies"
 STRIDE, _STEPS_PER_GROWTH = 16, 32
 
 # What happened in one run.
-Seen = frozenset[str | Record]
+Seen = frozenset[str | Uncaught]
 
 
 class Sometimes(NamedTuple):
@@ -68,7 +67,7 @@ class Evidence:
         counts: By name, such as "commits" or "crashes", the runs in which it happened. These are
             lower bounds, because not every state of a run is looked at.
         raised: For each exception that ended a thread, a task or a call of a suite's `submit=`,
-            the runs in which it did.
+            and was no violation, the runs in which it did.
     """
 
     runs: int = 0
@@ -95,37 +94,15 @@ class Evidence:
 
     @property
     def uncaught(self) -> list[Uncaught]:
-        """For the engine: those of `raised` that deserve a warning, the most frequent first."""
-        return sorted(filter(self._is_uncaught, self.raised), key=lambda each: -self.raised[each])
-
-    def _is_uncaught(self, each: Uncaught) -> bool:
-        if each.fate in (Fate.THREAD, Fate.TASK, Fate.SUBMIT):
-            return True
-        if each.fate is Fate.REFUSED:
-            return False
-        # Code that waits only for a quorum leaves a job unread if a fault has made it fail.
-        is_rare = each.fate is Fate.JOB and 2 * self.raised[each] <= self.runs
-        return not is_rare and replace(each, fate=Fate.AWAITED) not in self.raised
-
-    def warnings(self) -> list[Note]:
-        """For the engine: return a note with the traceback of each `uncaught` exception.
-
-        Its `detail` is `self`.
-        """
-        notes = []
-        for each in self.uncaught:
-            brief = f"{each} in {self.raised[each]:,} of {count_of(self.runs, 'run')}"
-            notes.append(Note(NoteKind.UNHANDLED, f"{brief}\n{each.traceback}", brief, "", self))
-        return notes
+        """For the engine: those of `raised` that are no refusals, the most frequent first."""
+        found = (each for each in self.raised if each.fate is not Fate.REFUSED)
+        return sorted(found, key=lambda each: -self.raised[each])
 
     def hints(self, scenario: Scenario) -> list[Note]:
-        """For the engine: return hints of what happened in `scenario`, and of other exceptions."""
+        """For the engine: return hints of what happened in `scenario`, and of refused requests."""
         happened = (each for each in sometimes_of(scenario) or () if self.counts.get(each.name))
         notes = [hint(each.hint) for each in happened if each.hint]
-        warned = {(each.name, each.place) for each in self.uncaught}
         for each in self.raised:
-            if (each.name, each.place) in warned:
-                continue
             if each.fate is Fate.REFUSED:
                 text = (
                     f"submit= raised {each.name}{each.place and f' ({each.place})'}, so the "
@@ -133,14 +110,7 @@ class Evidence:
                     "unknown= or no_effect= of a store or a lock, or else catch it"
                 )
                 notes.append(hint(text, detail=SET_ASIDE))
-            elif each.fate is Fate.JOB:
-                notes.append(set_aside(f"in some runs, {each}"))
         return sorted(notes)
-
-
-def is_raised(note: Note) -> bool:
-    """Return whether `note` is one of `Evidence.warnings`."""
-    return note.kind is NoteKind.UNHANDLED and isinstance(note.detail, Evidence)
 
 
 class RunsSeen:
@@ -156,22 +126,13 @@ class RunsSeen:
     def evidence(self, scenario: Scenario) -> Evidence:
         """Return the totals: first those that `scenario` declares, and then the others by name."""
         totals: Counter[Any] = Counter()
-        ready = {each.server for seen in self._runs for each in seen if type(each) is Answered}
         for seen, runs in self._runs.items():
-            settled = (_settled(each, ready) for each in sorted(seen, key=repr))
-            totals.update(dict.fromkeys(settled, runs))
+            totals.update(dict.fromkeys(sorted(seen, key=repr), runs))
         expected = (each for each in sometimes_of(scenario) or () if not each.is_incidental)
         declared = [each.name for each in expected if self._runs]
         names = *declared, *sorted(each for each in totals if isinstance(each, str))
         raised = {each: runs for each, runs in totals.items() if isinstance(each, Uncaught)}
         return Evidence(self._runs.total(), {name: totals[name] for name in names}, raised)
-
-
-def _settled(seen: str | Record, ready: set[str]) -> str | Record:
-    """Return the exception of a `NotReady`, which is a bug unless its server is among `ready`."""
-    if not isinstance(seen, NotReady):
-        return seen
-    return replace(seen.uncaught, fate=Fate.REFUSED) if seen.server in ready else seen.uncaught
 
 
 @dataclass(frozen=True, eq=False)

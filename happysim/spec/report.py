@@ -267,9 +267,8 @@ class Report:
     @property
     def notes(self) -> tuple[Note, ...]:
         """The assumptions and warnings of all verdicts."""
-        raised = self.evidence.warnings() if self.evidence else ()
         hints = self.evidence.hints(self.scenario) if self.evidence else ()
-        texts = filter(None, (*raised, self.assumption, *self.held_fixed, *self.warnings, *hints))
+        texts = filter(None, (self.assumption, *self.held_fixed, *self.warnings, *hints))
         return self._answered(texts, NoteKind.ASSUMPTION)
 
     def notes_on(self, prop: Property) -> tuple[Note, ...]:

@@ -34,7 +34,6 @@ class RunLog:
 
     Attributes:
         pauses_early: Whether it pauses after its first runs.
-        pauses_at_assertion: Whether it pauses after a run in which an assertion was caught.
         ends_at_violation: Whether the first violation ends its runs. None lets its strategy decide.
         results: For each series of runs, their `RunResult`s in order.
         probes: For each copy of the scenario, the measurements of its healthy run.
@@ -43,7 +42,6 @@ class RunLog:
     """
 
     pauses_early: bool = False
-    pauses_at_assertion: bool = False
     ends_at_violation: bool | None = None
     results: dict[Hashable, list[Any]] = field(default_factory=dict)
     probes: dict[Hashable, Any] = field(default_factory=dict)

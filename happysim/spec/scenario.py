@@ -14,14 +14,15 @@ from happysim.errors import HappysimError, ScenarioError
 from happysim.model.external_control import one_scenario
 from happysim.model.faults import FAULT_LIMITS
 from happysim.model.program_form import TIMED
-from happysim.model.raised import AfterRaise
+from happysim.model.raised import AfterRaise, Tolerated
 from happysim.model.site import (
     OLD_CLOCKS,
     OLD_NAMES,
     OLD_PACE,
     OLD_SEND_ORDER,
     OLD_WAKES,
-    RAISES_CAUGHT,
+    RAISES_IF_ENDLESS,
+    TOLERATED,
 )
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.function_marks import FunctionMark
@@ -169,8 +170,10 @@ class Scenario:
     after_raise: AfterRaise = field(default=AfterRaise.END, repr=False, kw_only=True)
     # The CPU seconds after which a handler of a node raises; see `step/call_limit.py`.
     call_seconds: float | None = field(default=None, repr=False, kw_only=True)
-    # Whether a failed assertion ends its program, even if that has caught it.
-    raises_caught_assertions: bool = field(default=False, repr=False, kw_only=True)
+    # For a trace of an earlier release: the errors that are no failures.
+    tolerated: Tolerated = field(default=Tolerated.NOTHING, compare=False, repr=False, kw_only=True)
+    # Whether each step of programs looks ahead, and fails if one of them can never terminate.
+    raises_if_endless: bool = field(default=False, repr=False, kw_only=True)
     # Lower budgets than its function declares, by name; see `runner/fewer_faults.py`.
     fault_limits: tuple[tuple[str, int], ...] = field(default=(), repr=False, kw_only=True)
     # By program: why its states may not be merged, once a search has found that.
@@ -324,7 +327,8 @@ class Scenario:
         send_order = OLD_SEND_ORDER.set(self.has_old_send_order)
         wakes = OLD_WAKES.set(self.has_old_wakes)
         fault_limits = FAULT_LIMITS.set(self.fault_limits)
-        raises_caught = RAISES_CAUGHT.set(self.raises_caught_assertions)
+        tolerated = TOLERATED.set(self.tolerated)
+        raises_if_endless = RAISES_IF_ENDLESS.set(self.raises_if_endless)
         try:
             with one_scenario():
                 made = sandbox.run(dict(self.arguments))
@@ -335,7 +339,8 @@ class Scenario:
             OLD_SEND_ORDER.reset(send_order)
             OLD_WAKES.reset(wakes)
             FAULT_LIMITS.reset(fault_limits)
-            RAISES_CAUGHT.reset(raises_caught)
+            TOLERATED.reset(tolerated)
+            RAISES_IF_ENDLESS.reset(raises_if_endless)
         vars(self)["is_drawn"] = "chance" in sandbox.kinds
         worlds = made if isinstance(made, Mapping) else {"": made}
         for world in worlds.values():

@@ -11,7 +11,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from happysim.content.snapshots.interning import legacy_format
+from happysim.model.raised import Tolerated, raised_in
 from happysim.spec.property import Property, Sort
+from happysim.trace.changes import raised
 from happysim.trace.divergence.legacy_programs import (
     as_saved,
     by_hash,
@@ -27,6 +29,11 @@ from happysim.trace.file.rules import with_old_wakes
 from happysim.trace.replayed import Replayed
 
 _Replay = Callable[[Trace, Property], Replayed]
+# A saved run may lead past such errors to its own failure, which may be a caught assertion.
+_TOLERATED = (
+    Tolerated.UNCAUGHT_EXCEPTIONS,
+    Tolerated.UNCAUGHT_EXCEPTIONS | Tolerated.CAUGHT_ASSERTIONS,
+)
 
 
 def saved_property(trace: Trace, root: Path) -> Property:
@@ -39,6 +46,29 @@ def follow_under_best_rules(trace: Trace, prop: Property, replay: _Replay) -> Re
 
     `replay` takes the steps of a trace and compares the states.
     """
+    ends: list[str | None] = []
+
+    def replay_noting_end(trace: Trace, prop: Property) -> Replayed:
+        replayed = replay(trace, prop)
+        ends.append(replayed.run.wrong or raised(replayed.run))
+        return replayed
+
+    best = _under_best_steps(trace, prop, replay_noting_end)
+    if _has_saved_failure(best) or not any(map(raised_in, ends)):
+        return best
+    for tolerated in _TOLERATED:
+        older = replace(prop, scenario=replace(prop.scenario, tolerated=tolerated), case_of=prop)
+        if _has_saved_failure(replayed := _under_best_steps(trace, older, replay)):
+            return replayed
+    return best
+
+
+def _has_saved_failure(replayed: Replayed) -> bool:
+    return replayed.exact and replayed.broken and not replayed.finds_other_failure
+
+
+def _under_best_steps(trace: Trace, prop: Property, replay: _Replay) -> Replayed:
+    """Replay `trace` with the steps of the release that fit it best."""
     best = replay(trace, prop)
     if best.exact:
         return best

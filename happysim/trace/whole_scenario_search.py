@@ -6,14 +6,12 @@ reproducible. It checks several properties at once, and returns a result for eac
 
 from __future__ import annotations
 
-import builtins
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
 from happysim.model.note import LIKELY_BUG, Note, NoteKind
 from happysim.model.program_form import ON_LINKS
-from happysim.model.uncaught import Uncaught
 from happysim.search.explore import explore
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_CALL_WORK, SCENARIO_MONITOR_CALL
@@ -22,7 +20,6 @@ from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
 from happysim.search.vacuity.notes import is_certain
 from happysim.sim.runtime.event_queue import NS
-from happysim.spec.evidence import is_raised
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
@@ -263,20 +260,13 @@ def result_in(report: Report, prop: Property) -> ScenarioSearchResult:
 
 def _warnings_in(report: Report, prop: Property) -> Iterator[Note]:
     """Yield the warnings that tasks have died in `report`, or that `prop` had nothing to check."""
-    uncaught = [*report.evidence.uncaught] if report.evidence else []
     for note in (*report[prop].notes, *report.notes_on(prop)):
-        if isinstance(note.detail, Uncaught):
-            uncaught.append(note.detail)
-        elif note.subject and is_certain(note):
+        if note.subject and is_certain(note):
             yield Note(note.kind, note.text)
-        elif note.kind is NoteKind.UNHANDLED and not is_raised(note):
+        elif note.kind is NoteKind.UNHANDLED:
             yield Note(note.kind, note.brief)
         elif note.detail == LIKELY_BUG:
             yield note
-    for exception in uncaught:
-        # An injected fault causes these with or without the bug.
-        if not issubclass(getattr(builtins, exception.name, object), OSError | EOFError):
-            yield Note(NoteKind.UNHANDLED, str(exception))
 
 
 def _results(report: Report, properties: Sequence[Property]) -> list[ScenarioSearchResult]:
@@ -294,7 +284,7 @@ def explore_briefly(
     form = ON_LINKS if given.form == ON_LINKS and capabilities(policy).is_simulated else ""
     scenario = Scenario(given.function, given.arguments, errors=given.errors, form=form)
     scenario = replace(scenario, call_seconds=given.call_seconds)
-    scenario = replace(scenario, raises_caught_assertions=given.raises_caught_assertions)
+    scenario = replace(scenario, raises_if_endless=given.raises_if_endless)
     asked = {replace(p, scenario=scenario, case_of=p.case_of or p): p for p in properties}
     if alone := capabilities(policy).in_one_process:
         policy = alone()  # The search is too short for workers to pay off.

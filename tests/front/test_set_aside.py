@@ -12,8 +12,6 @@ from happysim.front.reporting.rows import Row, row_of
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.verdict_lines import omission_lines
 from happysim.model.note import SET_ASIDE
-from happysim.model.uncaught import Fate, Uncaught
-from happysim.spec.evidence import Evidence
 from happysim.suites.server_lock.contenders import until_error
 
 
@@ -31,11 +29,11 @@ def gathering(error):
 @pytest.mark.slow
 @pytest.mark.parametrize("by", [None, simulated(runs=1)], ids=["search", "simulation"])
 @pytest.mark.parametrize(
-    ("error", "fails_strict"), [(NameError, [True]), (KeyError, [False]), (ConnectionError, [])]
+    ("error", "is_doubt"), [(NameError, [True]), (KeyError, [False]), (ConnectionError, [])]
 )
-def test_a_bug_that_gather_returns_is_a_warning_or_a_note(by, error, fails_strict):
+def test_a_bug_that_gather_returns_is_a_doubt_or_a_note(by, error, is_doubt):
     verdict = check(no_deadlock(gathering, error=error), by=by)
-    assert [note.fails_strict for note in verdict.notes if note.detail == SET_ASIDE] == fails_strict
+    assert [note.is_doubt for note in verdict.notes if note.startswith(error.__name__)] == is_doubt
 
 
 def test_a_summary_has_the_note_once_also_for_the_rows_of_workers():
@@ -44,13 +42,6 @@ def test_a_summary_has_the_note_once_also_for_the_rows_of_workers():
     row = Row.loads(row_of("file", result_of(prop, report), report).dumps())
     text = " ".join(omission_lines([row, row], Screen(print, None)))
     assert text.count("note: KeyError (") == 1
-
-
-def test_a_job_that_fails_unread_in_few_runs_is_a_note():
-    evidence = Evidence(10, raised={Uncaught("OSError", "", Fate.JOB): 1})
-    (note,) = evidence.hints(no_deadlock(gathering, error=OSError).scenario)
-    assert note.detail == SET_ASIDE
-    assert not note.fails_strict
 
 
 def test_an_error_that_the_suite_for_locks_tolerates_is_a_note():
@@ -63,7 +54,7 @@ def test_an_error_that_the_suite_for_locks_tolerates_is_a_note():
 
 
 @pytest.mark.parametrize("is_of_module", [True, False])
-def test_a_missing_attribute_is_a_warning_only_for_a_module(is_of_module):
+def test_a_missing_attribute_is_a_doubt_only_for_a_module(is_of_module):
     async def fail():
         (asyncio if is_of_module else None).slep(1)
 
@@ -73,6 +64,6 @@ def test_a_missing_attribute_is_a_warning_only_for_a_module(is_of_module):
     prop = no_deadlock(lambda: World.of(program("p", main)))
     report = explore(prop.scenario, prop)
     (note,) = (note for note in report.notes if note.startswith("AttributeError"))
-    assert note.fails_strict == is_of_module
+    assert note.is_doubt == is_of_module
     row = row_of("file", result_of(prop, report), report)
     assert is_of_module or "AttributeError" in " ".join(omission_lines([row], Screen(print, None)))

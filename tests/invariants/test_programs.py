@@ -225,14 +225,14 @@ def test_an_accessor_that_reads_a_clock_is_an_error_and_not_an_accusation(by):
 @pytest.mark.parametrize(
     "by", [bfs(), slow_case(simulated(until=10, runs=1))], ids=["search", "simulation"]
 )
-def test_a_property_that_reads_a_clock_neither_accuses_nor_passes_strictly(by):
+def test_a_property_that_reads_a_clock_neither_accuses_nor_passes(by):
     def valid(world):
         return sum(world[name].app.is_valid() for name in "ab")
 
     with pytest.raises(PropertyError, match=r"seems violated, but .* reads a program's clock"):
         check(always(leases_in_turn)(lambda world: valid(world) < 2), by=by)
     verdict = check(always(leases_in_turn)(lambda world: valid(world) < 3))
-    assert any(note.kind.fails_strict and "clock" in note for note in verdict.notes)
+    assert [doubt.waiver for doubt in verdict.doubts] == ["old-times"]
 
 
 def valid_leases(world):

@@ -119,7 +119,7 @@ ORDERS = {
         "compiled_writes config errors fidelity frames packets pending_event",
         "scheduler",
         "heap internal_errors server_engine tasks",
-        "caught_assertions clock driver_outside_program",
+        "caught_assertions clock driver_outside_program uncaught",
         "threads timers",
         "additional_loop",
         "loop",

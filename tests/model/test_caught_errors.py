@@ -259,7 +259,7 @@ def test_an_action_of_a_single_node_cannot_hide_an_assertion():
     def anything(world):
         return True
 
-    assert has_warning(check(anything, workers=1))
+    assert "it was caught" in check(anything, workers=1).reason
 
 
 def test_a_function_that_names_the_error_may_catch_it():
@@ -571,10 +571,6 @@ def test_a_deadline_that_has_passed_ends_a_wait_at_once():
     assert call("s", Ping(), timeout=-1) == call("s", Ping(), timeout=0)
 
 
-def has_warning(verdict):
-    return any("but was caught" in note for note in verdict.notes)
-
-
 @pytest.mark.parametrize("by", ENGINES)
 @pytest.mark.parametrize(
     "make",
@@ -588,15 +584,15 @@ def has_warning(verdict):
         lambda: script_with(lambda: fail(Server("s"))),
     ],
 )
-def test_a_caught_assertion_gets_a_warning(make, by):
+def test_a_caught_assertion_is_a_violation(make, by):
     verdict = verdict_on(make(), by=by)
-    assert not verdict.broken
-    assert has_warning(verdict)
+    assert verdict.broken
+    assert "it was caught" in verdict.reason
 
 
-def test_an_expected_assertion_gets_no_warning():
+def test_an_expected_assertion_is_no_violation():
     def expecting(attempt, host):
         with suppress(AssertionError):
             attempt(host)
 
-    assert not has_warning(verdict_on(plain_node(expecting, fail)))
+    assert not verdict_on(plain_node(expecting, fail)).broken

@@ -1,4 +1,4 @@
-"""A failed assertion gets a warning if it is caught, unless the user's code has expected it."""
+"""A failed assertion is a violation even if it is caught, unless the user's code expects it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,6 @@ from happysim import (
     simulated,
     uniform,
 )
-from happysim.notes import NoteKind
 from properties.support.sizes import sized
 from tests.support.tables import slow_case
 
@@ -55,7 +54,7 @@ def compares(): unittest.TestCase().assertEqual(1, 2)
 class Overdrawn(AssertionError): pass
 def pays(): raise Overdrawn
 """
-# By the body of a program: the line of the assertion that a warning names, or None.
+# By the body of a program: the line of the assertion that the violation names, or None.
 PROGRAMS = {
     "library.call(pays)": 6,
     "library.call(job)": 2,
@@ -96,9 +95,10 @@ def module_with(tmp_path, monkeypatch):
 
 
 def lines_in(verdict):
-    assert not verdict.broken, verdict
-    warnings = [each for each in verdict.notes if each.kind is NoteKind.UNHANDLED]
-    return [int(re.findall(r"jobs_\w+\.py, line (\d+)", each)[0]) for each in warnings]
+    if not verdict.broken:
+        return []
+    assert "it was caught" in verdict.reason
+    return [int(re.findall(r"jobs_\w+\.py, line (\d+)", verdict.reason)[0])]
 
 
 @pytest.mark.parametrize(("body", "line"), [*PROGRAMS.items()][:: sized(2, 1)])
@@ -109,14 +109,14 @@ def test_only_an_unexpected_assertion_of_the_user_is_named(body, line, module_wi
 
 
 @pytest.mark.parametrize("by", [None, slow_case(uniform(runs=1)), slow_case(simulated(runs=1))])
-def test_every_strategy_warns_of_a_daemon(by, module_with) -> None:
+def test_every_strategy_finds_it_in_a_daemon(by, module_with) -> None:
     main = module_with("library.in_thread(job)\nawait asyncio.Event().wait()").main
     ends = no_deadlock(lambda: World.of(program("worker", main, daemon=True)))
     assert lines_in(check(ends, by=by)) == [2]
 
 
-def test_a_single_run_warns_too(module_with) -> None:
-    with pytest.warns(UserWarning, match="line 2, in job"):
+def test_a_single_run_raises_it(module_with) -> None:
+    with pytest.raises(AssertionError):
         run_programs(program("worker", module_with("library.call(job)").main))
 
 

@@ -442,7 +442,7 @@ async def logs_while_it_beats():
 
 def test_a_log_line_makes_no_state_of_its_own(caplog) -> None:
     caplog.set_level(logging.INFO)
-    assert isinstance(judged(logs_while_it_beats), Holds)
+    assert isinstance(judged(logs_while_it_beats, daemon=True), Holds)
 
 
 @pytest.mark.parametrize("latency", [(2, 1), -1, "soon"])
@@ -534,13 +534,8 @@ async def leaves_a_task(error):
 
 
 @pytest.mark.slow
-def test_an_assertion_counts_in_any_task_and_other_errors_are_noted() -> None:
+def test_an_assertion_counts_in_any_task() -> None:
     assert judged(leaves_a_task, AssertionError).broken
-    report = explore(World.of(program("main", leaves_a_task, KeyError)))
-    assert (
-        "program main raised KeyError in a task or callback that was never awaited" in report.notes
-    )
-    assert not report.warnings
 
 
 async def holds_a_failed_task(awaits_it):
@@ -550,10 +545,8 @@ async def holds_a_failed_task(awaits_it):
 
 
 @pytest.mark.parametrize("awaits_it", [False, slow_case(True)])
-def test_a_failed_task_in_a_variable_fails_strict_mode_unless_it_is_awaited(awaits_it) -> None:
-    notes = explore(World.of(program("main", holds_a_failed_task, awaits_it))).notes
-    assert any(note.kind.fails_strict for note in notes) != awaits_it
-    assert any("never awaited" in note for note in notes) != awaits_it
+def test_a_failed_task_in_a_variable_is_a_violation_unless_it_is_awaited(awaits_it) -> None:
+    assert judged(holds_a_failed_task, awaits_it).broken != awaits_it
 
 
 async def awaits_late():

@@ -835,5 +835,5 @@ def test_a_proof_has_the_warnings_of_its_steps(run):
             self.is_done = True
 
     verdict = run(always(lambda: World.of(Careless("n")))(lambda world: True))
-    assert verdict.holds
-    assert any(note.fails_strict and "but was caught" in note for note in verdict.notes)
+    assert not verdict.holds
+    assert "it was caught" in str(verdict)

@@ -3,10 +3,8 @@
 from dataclasses import replace
 from types import SimpleNamespace
 
-import pytest
-
 from happysim import HappysimError, Kind
-from happysim.model.uncaught import Answered, Fate, NotReady, Uncaught
+from happysim.model.uncaught import Fate, Uncaught
 from happysim.spec.evidence import (
     SOMETIMES,
     Evidence,
@@ -15,7 +13,6 @@ from happysim.spec.evidence import (
     Sometimes,
     count_run,
     counted_by,
-    is_raised,
     recovery_from,
 )
 from happysim.spec.scenario import Bounds
@@ -50,44 +47,20 @@ def test_two_samples_add_up():
     assert total.faults == {"crashes"}
 
 
-@pytest.mark.parametrize(
-    ("raised", "warned"),
-    [
-        (
-            {Fate.THREAD: 1, Fate.TASK: 3, Fate.SUBMIT: 2, Fate.AWAITED: 9},
-            [Fate.TASK, Fate.SUBMIT, Fate.THREAD],
-        ),
-        ({Fate.REFUSED: 10}, []),
-        ({Fate.HELD: 1}, [Fate.HELD]),
-        ({Fate.HELD: 9, Fate.AWAITED: 1}, []),
-        ({Fate.JOB: 5}, []),
-        ({Fate.JOB: 6}, [Fate.JOB]),
-    ],
-)
-def test_an_exception_gets_no_warning_if_it_was_awaited_or_is_a_rare_failure_of_a_job(
-    raised, warned
-):
-    evidence = Evidence(10, {}, {error(fate): runs for fate, runs in raised.items()})
-    assert [uncaught.fate for uncaught in evidence.uncaught] == warned
+def test_the_most_frequent_exception_comes_first_and_a_refusal_is_left_out():
+    raised = {error(Fate.THREAD): 1, error(Fate.TASK): 3, error(Fate.REFUSED): 9}
+    assert [each.fate for each in Evidence(10, {}, raised).uncaught] == [Fate.TASK, Fate.THREAD]
 
 
-def test_a_warning_has_the_count_and_the_traceback():
-    (note,) = Evidence(10, {}, {error(Fate.THREAD): 3}).warnings()
-    assert note == "KeyError (a.py:1) ended a thread in 3 of 10 runs\nTraceback"
-    assert is_raised(note)
-
-
-def test_hints_are_for_what_has_happened_and_for_refusals_without_a_warning():
+def test_hints_are_for_what_has_happened_and_for_refusals():
     scenario = scenario_with(
         Sometimes("late", bool, hint="raise it"),
         Sometimes("never", bool, hint="no"),
         Sometimes("commits", bool),
     )
     raised = {
-        error(Fate.REFUSED): 1,
         error(Fate.SUBMIT): 1,
         error(Fate.REFUSED, "b.py:2"): 1,
-        error(Fate.AWAITED, "c.py:3"): 1,
     }
     hints = Evidence(1, {"late": 1, "never": 0, "commits": 1}, raised).hints(scenario)
     assert [text.partition(",")[0] for text in hints] == [
@@ -110,14 +83,6 @@ def test_the_totals_list_the_declared_names_first_even_if_they_never_happened():
         4,
         [("votes", 0), ("crashes", 1), ("drops", 3)],
     )
-
-
-@pytest.mark.parametrize(("server", "fate"), [("a", Fate.REFUSED), ("b", Fate.SUBMIT)])
-def test_an_early_exception_is_a_refusal_if_its_server_answers_in_some_run(server, fate):
-    runs = RunsSeen()
-    runs.add(frozenset({NotReady("a", error(Fate.SUBMIT))}))
-    runs.add(frozenset({Answered(server)}))
-    assert runs.evidence(scenario_with()) == Evidence(2, {}, {error(fate): 1})
 
 
 def test_nodes_are_looked_at_in_growing_intervals_until_enough_are_found():

@@ -1,17 +1,13 @@
 """What the runs of a suite count, and what follows if evidence is missing or a thread dies."""
 
-import asyncio
 import random
 import threading
-import time
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
 
-from happysim import Faults, World, always, check, explore, program, simulated, suites
+from happysim import Faults, check, explore, program, suites
 from happysim.errors import ScenarioError
-from happysim.model.uncaught import Fate, Uncaught
 from happysim.notes import Evidence, NoteKind
 from happysim.sans_io import connect
 from tests.support.tables import slow_case
@@ -24,11 +20,6 @@ def report_on(member, **options):
 
 def member_of(made, invariant, scenario):
     return next(e for e in made if e.name.startswith(f"{invariant}[") and scenario in e.name)
-
-
-def test_a_job_that_fails_unread_is_a_warning_only_if_it_does_in_most_runs():
-    job = Uncaught("TimeoutError", "", Fate.JOB)
-    assert [Evidence(4, raised={job: runs}).uncaught for runs in (2, 3)] == [[], [job]]
 
 
 def test_evidence_adds_up():
@@ -98,55 +89,28 @@ def test_no_server_has_caught_up_before_any_has_started():
     assert check(made["replicas_catch_up[given_faults]"], max_worlds=1500).broken
 
 
-def test_a_dead_thread_is_the_first_cause_of_a_stall():
+def test_a_dead_thread_is_a_violation():
     verdict = check(suite("leader_election", "threads", "threads die").never_stuck)
+    assert verdict.broken
+    assert "raised KeyError" in verdict.reason
+
+
+def test_an_accepted_dead_thread_is_the_first_cause_of_a_stall():
+    made = suite("leader_election", "threads", "threads die", allows=["raises:KeyError"])
+    verdict = check(made.never_stuck)
     assert verdict.broken
     assert verdict.notes[0].startswith("likely cause: KeyError (useless_servers.py")
 
 
-def test_a_dead_thread_is_named_if_its_program_ends_in_the_first_run():
+def test_an_accepted_dead_thread_is_named_if_its_program_ends_in_the_first_run():
     def main():
         threading.Thread(target=lambda: {}["lost"]).start()
 
-    made = suites.leader_election(lambda name, peers: program(name, main), leads=lambda p: False)
+    def server(name, peers):
+        return program(name, main, allows=["raises:KeyError"])
+
     with pytest.raises(ScenarioError, match=r"has ended(.|\n)*likely cause: KeyError"):
-        check(made)
-
-
-async def fail():
-    raise KeyError("lost")
-
-
-async def drops_a_task():
-    asyncio.create_task(fail())  # noqa: RUF006
-    await asyncio.sleep(100)
-
-
-async def holds_a_task(seconds=100):
-    task = asyncio.create_task(fail())
-    await asyncio.sleep(seconds)
-    await asyncio.gather(task, return_exceptions=True)
-    await asyncio.sleep(100)
-
-
-async def awaits_it_in_some_runs():
-    await holds_a_task(random.choice((1, 100)))
-
-
-def holds_a_job():
-    job = ThreadPoolExecutor().submit(lambda: {}["lost"])
-    time.sleep(100)
-    return job
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("main", [drops_a_task, holds_a_task, holds_a_job, awaits_it_in_some_runs])
-def test_a_simulation_warns_of_a_failed_task_unless_some_run_awaits_it(main):
-    prop = always(lambda: World.of(program("p", main)))(lambda world: True)
-    verdict = check(prop, by=simulated(runs=6, until=5, workers=1))
-    said = [each for each in verdict.notes if each.kind is NoteKind.UNHANDLED]
-    assert len(said) == (main is not awaits_it_in_some_runs)
-    assert all("in 6 of 6 runs" in each and "KeyError: 'lost'" in each for each in said)
+        check(suites.leader_election(server, leads=lambda p: False))
 
 
 @pytest.mark.slow

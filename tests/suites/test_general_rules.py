@@ -180,10 +180,21 @@ def store_verdict(error, start=0, **options):
 
 
 @pytest.mark.slow
-def test_a_bug_in_submit_is_one_warning_with_its_traceback():
-    (warning,) = fails_strict(store_verdict(AttributeError))
-    assert warning.startswith("AttributeError (test_general_rules.py")
-    assert 'raise self.error("not here")' in warning
+def test_a_bug_in_submit_is_a_violation_once_its_server_has_answered():
+    def verdict(**options):
+        made = suites.linearizable_store(
+            lambda name, peers: program(name, Store(None, 0), name),
+            submit=lambda store, op: store.submit(op) if store.value is None else {}["lost"],
+            faults=Faults(),
+            nodes=1,
+            **options,
+        )
+        return with_runs(made["linearizable[random_faults]"], 8)
+
+    assert 'allows=["raises:KeyError"]' in verdict().reason
+    accepted = verdict(allows=["raises:KeyError"])
+    assert not accepted.broken
+    assert not accepted.doubts
 
 
 @pytest.mark.parametrize(

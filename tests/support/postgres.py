@@ -7,10 +7,11 @@ from typing import Any
 
 import pytest
 
-from happysim import Faults, Holds, World, bfs, check, postgres_server, program, quiescent
+from happysim import Faults, World, bfs, check, postgres_server, program, quiescent
 from happysim.programs.servers.machine import missing
 from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.virtual_clock import unsupported
+from tests.support.approximations import is_complete
 
 _WHY_NOT = unsupported() or missing(Postgres)
 needs_postgres = pytest.mark.skipif(bool(_WHY_NOT), reason=_WHY_NOT)
@@ -57,8 +58,8 @@ def outcomes(
         return *results, *(world["db"].query(sql) if sql else ())
 
     verdict, found = explored(*workers, read=read, **options)
-    assert isinstance(verdict, Holds), verdict
-    assert str(verdict).startswith("Holds (exhaustive")
+    assert is_complete(verdict), verdict
+    assert not getattr(verdict, "bounds", "")
     by_history = [each for each in verdict.notes if "history" in each]
     assert allows_history or not by_history, by_history
     return found

@@ -8,11 +8,13 @@ from functools import partial
 from happysim import World, always, bfs, check, program
 from happysim.programs.loop import settle
 from happysim.search.programs.until_raised import until_raised
+from tests.support.approximations import as_emulated, is_complete
 
 
 def verdict_on(*programs, **world):
     """Check that `programs` neither raise nor block forever. The verdict has the search's notes."""
-    return until_raised(lambda: World.of(*programs, **world), max_worlds=20_000, samples=2)[0]
+    verdict, _ = until_raised(lambda: World.of(*programs, **world), max_worlds=20_000, samples=2)
+    return as_emulated(verdict)
 
 
 def assert_holds(verdict) -> None:
@@ -37,7 +39,7 @@ def outcomes_of(function, *arguments, **options) -> set:
         return True
 
     verdict = check(collect, by=bfs(), max_worlds=20_000)
-    assert verdict.holds, verdict
+    assert is_complete(verdict), verdict
     return found
 
 

@@ -18,7 +18,6 @@ from happysim.front.discovery.marks import Expectation
 from happysim.front.long_checks import repeat_line, shrinking_seconds
 from happysim.front.policy_options import PolicyOptions
 from happysim.front.reporting import search_listener
-from happysim.front.reporting.caught_assertion_text import run_text, warning_lines
 from happysim.front.reporting.failure_group import Failure, FailureGroup, suite_listing
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.property_locations import place_of
@@ -38,7 +37,6 @@ from happysim.front.reporting.totals import Outcome
 from happysim.front.saved_runs import SavedRuns
 from happysim.front.saved_violations import SavedViolations, is_proof
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
-from happysim.model.note import Note
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner, Stage
 from happysim.spec.property import Property, Sort
@@ -109,7 +107,6 @@ class CheckResults(Observer):
             first=Stage.FIRST_LOOK,
             stops_at_violation=options.exitfirst,
             is_full=options.full,
-            shows_assertions=True,
         )
 
     @cached_property
@@ -191,15 +188,6 @@ class CheckResults(Observer):
         text = error_of_property(error, queued.properties[0], queued.path)
         self.errors.append(f"{queued.where}: {text}")
         self.alike.setdefault(text, []).append(self.errors[-1])
-
-    def on_caught_assertion(self, queued: ScenarioSearch, warning: Note) -> None:
-        """See `Observer`."""
-        self.reporter.write(warning_lines(self.reporter, queued.where, warning))
-
-    def on_run_to_assertion(self, queued: ScenarioSearch, verdict: Broken) -> None:
-        """See `Observer`."""
-        seconds = shrinking_seconds(queued.search.limit("seconds"), self.runner.seconds_left)
-        self.reporter.write([run_text(self.reporter, verdict, seconds)])
 
     def on_overrun(self, queued: ScenarioSearch, text: str) -> None:
         """See `Observer`."""

@@ -40,8 +40,6 @@ LONG_PARTS = pytest.StashKey[list[str]]()
 # holds the name of the member.
 CUT_MEMBER = "happysim_cut"
 SKIPPED_MEMBER = "happysim_skipped"
-# The user property with the run to a caught assertion, if there was no terminal to draw it on.
-RUN_TO_ASSERTION = "happysim_caught_assertion"
 # Stashed on a failed item in a worker of xdist, and copied to its report: the key of its suite if
 # the rest of that is skipped, and a diagram to print at once. Either may be "".
 FAILED_SUITE = pytest.StashKey[tuple[str, str]]()

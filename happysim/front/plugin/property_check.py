@@ -15,7 +15,6 @@ from happysim.front.plugin.keys import (
     FAILED_SUITE,
     FAILURE,
     ROW,
-    RUN_TO_ASSERTION,
     SKIPPED_MEMBER,
 )
 from happysim.front.plugin.property_host import origin_of
@@ -120,9 +119,6 @@ def _report_on(item: CheckedTest, searches: SharedSearches) -> Report:
     except SuiteHasFailed as why:
         item.user_properties.append((CUT_MEMBER if why.is_cut else SKIPPED_MEMBER, item.prop.name))
         raise pytest.skip.Exception(_SUITE_HAS_FAILED, _use_item_location=True) from None
-    finally:
-        item.user_properties += [(RUN_TO_ASSERTION, text) for text in searches.runs_to_assertions]
-        searches.runs_to_assertions.clear()
 
 
 def _junit_properties(row: Row, report: Report) -> list[tuple[str, object]]:

@@ -16,7 +16,6 @@ from happysim.front.plugin.keys import (
     CUT_MEMBER,
     LEFT_TO_TESTS,
     MARK,
-    RUN_TO_ASSERTION,
     SKIPPED_MEMBER,
     UPDATED,
 )
@@ -42,10 +41,6 @@ def summarize_session(terminal: Any, config: pytest.Config) -> None:
     if witnesses := _recorded(ours, "witness"):
         terminal.section("witnesses")
         terminal.line("\n\n".join(witnesses))
-
-    if runs := [text for e in ours for name, text in e.user_properties if name == RUN_TO_ASSERTION]:
-        terminal.section("caught assertions")
-        terminal.line("\n\n".join(runs))
 
     notes = sorted({remark for name in _REMARKS for remark in _recorded(ours, name)})
     notes += sorted(

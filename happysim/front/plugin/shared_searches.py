@@ -31,7 +31,6 @@ from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.plugin.terminal import has_terminal, reporter_of
 from happysim.front.plugin.tests_search import TestsSearch
 from happysim.front.policy_options import differs, group_by_policy, policy_text
-from happysim.front.reporting.caught_assertion_text import run_text, warning_lines
 from happysim.front.reporting.progress import ProgressLog
 from happysim.front.reporting.results import is_cut_by_failure
 from happysim.front.reporting.search_listener import SearchListener
@@ -39,7 +38,6 @@ from happysim.front.reporting.state_growth import growth_in, needs_bound, proved
 from happysim.front.saved_runs import SavedRuns
 from happysim.front.saved_violations import SavedViolations
 from happysim.front.unused_code_warnings import UnusedCodeWarnings
-from happysim.model.note import Note
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
@@ -139,13 +137,11 @@ class SharedSearches(Observer):
             self.chosen.given.get("workers"),
             self.chosen.given.get("executor"),
             is_full=config.getoption("happysim_full"),
-            shows_assertions=True,
         )
         self._is_of_call = bool(of_call)
         # The failed test whose report waits for the rest of its suite.
         self._waiting_failure: PropertyTest | None = None
         # The runs to caught assertions that no terminal has shown.
-        self.runs_to_assertions: list[str] = []
         self._unused_code = UnusedCodeWarnings(each.prop for each in self._tests)
         self.long: LongSession | None = None
         if self._is_long:
@@ -350,23 +346,6 @@ class SharedSearches(Observer):
             if proved := proved_bound_in(self.saved_runs.compared(report)):
                 self.grown[queued] = plain(proved)
             self.new_growth(queued, scenario)
-
-    def on_caught_assertion(self, queued: TestsSearch, warning: Note) -> None:
-        """See `Observer`."""
-        if has_terminal(config := self.session.config):
-            reporter = reporter_of(config)
-            reporter.write(warning_lines(reporter, str(queued.scenario), warning))
-
-    def on_run_to_assertion(self, queued: TestsSearch, verdict: Broken) -> None:
-        """See `Observer`."""
-        config = self.session.config
-        reporter = reporter_of(config)
-        seconds = queued.scenario.bounds.seconds or self.failures.seconds
-        text = run_text(reporter, verdict, seconds, origin_of(queued.items[0]))
-        if has_terminal(config):
-            reporter.write([text])
-        else:
-            self.runs_to_assertions.append(text)
 
     def on_overrun(self, queued: TestsSearch, text: str) -> None:
         """See `Observer`."""

@@ -11,7 +11,7 @@ import pytest
 from happysim.front.plugin.session_progress import SessionProgress
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal_output import TerminalOutput
-from happysim.front.reporting.evidence_text import exception_lines, merged
+from happysim.front.reporting.evidence_text import merged
 from happysim.front.reporting.reporter import Reporter, not_checked, warned
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.screen import Screen, is_unicode
@@ -78,8 +78,7 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
     doubtful = [row for row in rows if row.has_warning and not row.search_without_time]
     listed = rows if reporter.is_verbose else [_warnings_of(row) for row in doubtful]
     samples = [row.sample for row in rows]
-    lines = [*exception_lines(samples, screen)]
-    lines += verdict_lines(listed, screen, reporter.is_verbose, _PREFIX)
+    lines = [*verdict_lines(listed, screen, reporter.is_verbose, _PREFIX)]
     if reporter.is_verbose:
         for (group, name), found in merged(samples, True).items():
             if str(found):

@@ -1,11 +1,10 @@
-"""Shows the evidence of scenarios, and each exception that has ended a thread or a task, once."""
+"""Converts the evidence of scenarios to JSON, and adds it up."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Any, NamedTuple
 
-from happysim.front.reporting.screen import Screen
 from happysim.model.uncaught import Fate, Uncaught
 from happysim.search.vacuity.required import missing_in
 from happysim.spec.evidence import Evidence
@@ -64,11 +63,3 @@ def merged(samples: Iterable[Sample | None], by_scenario: bool) -> dict[tuple[st
         key, more = (group, scenario if by_scenario else ""), fields["counts"]
         found[key] = found.get(key, Evidence()) + Evidence(fields["runs"], more, raised)
     return found
-
-
-def exception_lines(samples: Iterable[Sample | None], screen: Screen) -> Iterator[str]:
-    """Yield a warning with a traceback for each exception in `samples`."""
-    for (group, _), evidence in merged(samples, by_scenario=False).items():
-        for note in evidence.warnings():
-            yield from screen.wrapped(f"warning: {group}: {note.brief}", 0, "yellow")
-            yield from screen.wrapped(note.partition("\n")[2], 2)

@@ -12,7 +12,6 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from happysim.front.reporting.evidence_text import merged
 from happysim.front.reporting.rows import Row, is_warning
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import NoteKind
@@ -133,11 +132,6 @@ class LongSummary:
             elif row.violated not in violated:
                 text = "; ".join((row.headline, *row.details))
                 self.failures.append(f"{row.home}::{row.name}: {text}")
-        samples = merged((row.sample for row in rows), by_scenario=False)
-        for (group, _), evidence in samples.items():
-            file, _, name = group.partition("::")
-            for note in evidence.warnings():
-                self.unchecked.append(Unchecked(Why.WARNING, file, name, note.brief))
 
     def add_part(self, part: LongSummary) -> None:
         """Add the results of other searches of the same check."""

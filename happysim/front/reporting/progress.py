@@ -11,16 +11,15 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Self
 
 from happysim.content.overriding import overriding
 from happysim.content.plain_text import plain
-from happysim.front.reporting.progress_text import fitted, text_of_uncaught, texts_of_counts
+from happysim.front.reporting.progress_text import fitted, texts_of_counts
 from happysim.front.reporting.state_count import StateCount
 from happysim.kernel.contract import Exploration
-from happysim.model.uncaught import UNCAUGHT, Uncaught
 from happysim.sandbox.debugger import PROMPT
 from happysim.sandbox.poll_listeners import called_at_polls
 from happysim.sandbox.watchdog import current_place
@@ -47,14 +46,10 @@ class ProgressHistory:
     Attributes:
         waited: The seconds of earlier displays, which count towards the first line.
         logged_at: The `time.perf_counter()` of the last line.
-        uncaught: By title, the exceptions of programs that are known, as from a suite's first run.
-        named: The class and place of each exception that a line has named.
     """
 
     waited: float = 0.0
     logged_at: float = -math.inf
-    uncaught: dict[str, list[Uncaught]] = field(default_factory=dict)
-    named: set[tuple[str, str]] = field(default_factory=set)
 
 
 class ProgressLog:
@@ -84,22 +79,19 @@ class ProgressLog:
         # Returns the progress after some seconds, in texts from the longest to the shortest.
         self._describe: Callable[[float], Sequence[str]] = _texts_before_counts
         self._runs = 0
-        self._is_paused = self._has_named = False
+        self._is_paused = False
         self._exits = ExitStack()
 
     def __enter__(self) -> Self:
         if self.history.logged_at == -math.inf:
             rest = max(_SHORT_SECONDS, self._first - self.history.waited)
             self.next = self._first = min(self._first, rest)
-        UNCAUGHT.so_far.clear()
         self._exits.enter_context(called_at_polls(self._refresh))
         return self
 
     def __exit__(self, *error: object) -> None:
         self._exits.close()
         self.history.waited += time.perf_counter() - self.began
-        if uncaught := UNCAUGHT.fatal_so_far():
-            self.history.uncaught[self.title] = uncaught
 
     def __call__(self, counts: Exploration) -> None:
         """Show the `counts` of a running search: states, runs, speed, depth and memory."""
@@ -132,8 +124,6 @@ class ProgressLog:
         seconds = time.perf_counter() - self.began
         with overriding(self, "_is_paused", True):  # A poll may interrupt this method.
             self._show(seconds)
-            if seconds >= self._first and not self._has_named:
-                self._name_uncaught()
 
     def _show(self, seconds: float) -> None:
         """Log a line if one is due after `seconds`."""
@@ -151,22 +141,6 @@ class ProgressLog:
             return False
         self._refreshed_at = self.began + seconds
         return True
-
-    def _name_uncaught(self) -> None:
-        """Print the first exception that has ended a thread or a task, and that no line has named.
-
-        A search that finds no progress may be waiting for that thread.
-        """
-        for each in (*self.history.uncaught.get(self.title, ()), *UNCAUGHT.fatal_so_far()):
-            if (each.name, each.place) not in self.history.named:
-                self._write_above(fitted(self.title, [text_of_uncaught(each)], self.width))
-                self.history.named.add((each.name, each.place))
-                self._has_named = True
-                return
-
-    def _write_above(self, text: str) -> None:
-        """Print the line `text` from a poll, above a live line if there is one."""
-        self.write(text)
 
 
 class Progress(ProgressLog):
@@ -225,12 +199,6 @@ class Progress(ProgressLog):
         assert self.status is not None
         line = fitted(self.title, texts, self._console.width - _SPINNER_COLUMNS)
         self.status.update(self._cell(line))
-
-    def _write_above(self, text: str) -> None:
-        if self.status is None:
-            self.write(text)
-        else:
-            self._console.print(self._cell(text))
 
 
 def _texts_unless_stale(

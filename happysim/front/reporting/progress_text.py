@@ -8,7 +8,6 @@ from happysim.content.plain_text import count_of, plain
 from happysim.content.styled_text import cells, clip
 from happysim.front.reporting.state_count import StateCount
 from happysim.kernel.memory import used_mib
-from happysim.model.uncaught import Fate, Uncaught
 
 # Details are left out before a title is cut to fewer columns than the first. It keeps the second.
 _TITLE_COLUMNS, _TITLE_COLUMNS_MIN = 32, 12
@@ -29,13 +28,6 @@ def texts_of_counts(
         f"{size}, {details}, {seconds:.0f} s",
         f"{size}, {seconds:.0f} s",
     ]
-
-
-def text_of_uncaught(uncaught: Uncaught) -> str:
-    """Describe an exception of a program, with its class and place first, as the end may be cut."""
-    victim = {Fate.THREAD: "a thread", Fate.JOB: "an executor's job"}.get(uncaught.fate, "a task")
-    error = f"{uncaught.name} ({uncaught.place})" if uncaught.place else uncaught.name
-    return f"{error} has ended {victim}"
 
 
 def fitted(title: str, texts: Sequence[str], width: int | None) -> str:

@@ -10,7 +10,7 @@ from typing import TypeVar
 from happysim.content.plain_text import count_of
 from happysim.errors import HappysimError
 from happysim.model.adoption.adopted_outside import CLOCKS_ASSUMED
-from happysim.model.note import OWN_FOLDER, Note, NoteKind
+from happysim.model.note import Note, NoteKind
 from happysim.model.raised import is_deadlock
 from happysim.spec import gate
 from happysim.spec.budget import budget_sample_of
@@ -18,7 +18,6 @@ from happysim.spec.partial_samples import partial_sample_of
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.run_log import CUT_BY_FAILURE
-from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict
 
 _Verdict = TypeVar("_Verdict", bound=Verdict)
@@ -114,10 +113,7 @@ def possible_causes(verdict: Verdict, notes: Iterable[Note]) -> list[Note]:
     """
     if not verdict.broken:
         return []
-    causes = [note for note in dict.fromkeys(notes) if note.may_accuse or note in CLOCKS_ASSUMED]
-    if is_of_suite(verdict.of.scenario):  # Its servers stand for different machines.
-        return [note for note in causes if note.detail != OWN_FOLDER]
-    return causes
+    return [note for note in dict.fromkeys(notes) if note.may_accuse or note in CLOCKS_ASSUMED]
 
 
 def result_of(prop: Property, report: Report, *, strict: bool = False) -> PropertyResult:

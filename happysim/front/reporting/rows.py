@@ -15,12 +15,12 @@ from happysim.front.reporting.results import (
 )
 from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.state_growth import proved_bound_in, shown_proof
+from happysim.front.reporting.suite_errors import with_suite_advice
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import Note, NoteKind, as_notes, hint, info
 from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
-from happysim.spec.evidence import is_raised
 from happysim.spec.gate import is_vacuous_sample
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.partial_samples import has_got_no_time, partial_sample_of
@@ -112,7 +112,7 @@ def _as_json(note: Note) -> tuple[str | None, ...]:
 
 def is_warning(note: Note) -> bool:
     """Return whether `note` is a warning, which a summary shows even for a property that passed."""
-    return note.is_doubt or note.kind.fails_strict or note.kind is NoteKind.NEVER_ENDS
+    return note.is_doubt or note.kind.fails_strict
 
 
 def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -> Row:
@@ -150,7 +150,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
             details[0] = replace(stop, advice="").reason  # That gets a line of its own.
     if result.status is not ResultStatus.PASSED and place:
         details.append(f"property: {place}")
-    notes = [each for each in report.notes_on(prop) if not is_raised(each) and each not in doubts]
+    notes = [each for each in report.notes_on(prop) if each not in doubts]
     if proof is not None and outcome is Outcome.SAMPLED:
         row = replace(row, proved_while=proof.text)
         if offer := proved_bound_in(report):
@@ -164,11 +164,17 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
     return replace(row, details=tuple(details), own=own, shared=tuple(dict.fromkeys(shared)))
 
 
+def doubt_lines(doubt: Note, allows_line: str) -> list[str]:
+    """Return `doubt` and its answer. `allows_line` says where the user writes its waiver."""
+    answer = f"to accept that, {allows_line.format(doubt.waiver)}" if doubt.waiver else doubt.answer
+    return [f"doubt: {doubt}", answer]
+
+
 def _why_unknown(verdict: Unknown) -> list[str]:
     """Return the lines that explain `verdict`: each doubt with its answer, and its reason."""
     lines = []
     for doubt in verdict.doubts:
-        lines += [f"doubt: {doubt}", doubt.answer]
+        lines += [f"doubt: {doubt}", with_suite_advice(doubt.answer, verdict.of.scenario)]
     return lines if verdict.withheld is not None else [*lines, verdict.reason]
 
 

@@ -13,6 +13,7 @@ from happysim.spec.suite import TAKES_ALLOWS
 
 # The sandbox knows no suites, and a trace saves its message. So the advice is reworded for display.
 _WORLD_ALLOWS = re.compile(r"write World\.of\(\.\.\., (allows=\[.*?\])\)")
+_WORLD_ACCEPTS = re.compile(r"(pass allows=\[.*?\]) to World\.of")
 
 
 def with_suite_advice(text: str, scenario: Scenario) -> str:
@@ -21,6 +22,7 @@ def with_suite_advice(text: str, scenario: Scenario) -> str:
     if takes_allows is None:
         return text
     if takes_allows:
+        text = _WORLD_ACCEPTS.sub(r"\1 to the suite", text)
         return _WORLD_ALLOWS.sub(r"pass \1 to the suite", text)
     return _WORLD_ALLOWS.sub(
         "leave it out of the checked code, because this suite allows none", text

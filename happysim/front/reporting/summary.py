@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from happysim.front.reporting.evidence_text import exception_lines
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import PropertyResult
 from happysim.front.reporting.rows import Row
@@ -72,7 +71,6 @@ class Summary:
 
     def show(self, reporter: Reporter) -> None:
         """Print the listed rows, and then the counts for each file and suite."""
-        reporter.write(exception_lines([row.sample for row in self.rows], reporter.screen))
         reporter.verdicts(self.listed)
         reporter.write(self._file_lines(reporter.screen) if self.by_file else ())
         self.suites.show(reporter)

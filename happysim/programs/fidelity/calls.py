@@ -36,6 +36,7 @@ BY_PROCESS_ID = OS.exact(
 )
 OS.approximated(
     system.CALL.title,
+    system.CALL.waiver,
     system.CALL.brief,
     system.CALL.text,
     "chown fchown lchown lchmod closerange fchdir fpathconf statvfs fstatvfs get_terminal_size "

@@ -48,49 +48,55 @@ TABLE.exact(
 
 SEVERAL = TABLE.approximated(
     "Several queries in one string, function, trigger or `DO` block",
+    "atomic-sql-functions",
     "atomic SQL functions",
     "nothing came between the queries of one string, function or trigger in PostgreSQL, except "
     "where they waited",
 )
-JOINT_COMMIT = TABLE.approximated(
+JOINT_COMMIT = TABLE.sampled(
     "`COPY` outside a transaction, a procedure that commits, or a write and `COMMIT` in one string",
     "a commit without a delay",
     "nothing came between a write to PostgreSQL and its commit in the same request",
 )
-POLLING = TABLE.approximated(
+POLLING = TABLE.sampled(
     "A loop without a sleep that repeats a request while another is about to commit",
     "commits overtake busy loops",
     "a statement in PostgreSQL committed before another client had repeated a request five times",
 )
-ROW_LOCKS = TABLE.approximated(
+ROW_LOCKS = TABLE.sampled(
     "Two statements that contend for several rows",
     "rows locked in one step",
     "two statements that each lock several rows did not interleave, so they could not deadlock",
 )
 CACHED_SEQUENCE = TABLE.approximated(
     "Sequences with a `CACHE`",
+    "cached-sequences",
     "no cached sequence values",
     "a session lost its cached values of the sequence {} (CACHE) after each transaction",
 )
 CONNECTIONS = TABLE.approximated(
     "Over 97 connections, or a `CONNECTION LIMIT`",
+    "connection-limits",
     "no connection limit",
     "PostgreSQL's limits on connections, such as max_connections, were not those of a plain server",
 )
 LATE_NOW = TABLE.approximated(
     "The first `now()` inside a transaction, if no table has a time",
+    "late-now",
     "a late now()",
     "in the first transaction that asked PostgreSQL for the time, now() was the time of that "
     "statement, and not of BEGIN",
 )
 INTERNALS = TABLE.approximated(
     "Physical details",
+    "postgres:{}",
     "PostgreSQL's {}",
     "PostgreSQL's {} showed the private server, whose rows and sessions are restored between steps",
     "ctid cmin cmax pg_locks pg_settings pg_prepared_statements pg_stats reltuples relpages",
 )
 TRANSACTION_IDS = TABLE.approximated(
     "Transaction IDs and snapshots",
+    "transaction-ids",
     "transaction IDs on demand",
     "a transaction in PostgreSQL got its ID when it first asked for that, and not at its first "
     "write; a snapshot listed only such transactions",
@@ -101,6 +107,7 @@ TRANSACTION_IDS = TABLE.approximated(
 )
 UNKNOWN = TABLE.approximated(
     "Any other statement, setting, or volatile or system function, and `CONCURRENTLY`",
+    "postgres:{}",
     "PostgreSQL's {}",
     "PostgreSQL's {} ran on the private server, but is not known to behave as on a plain one",
 )

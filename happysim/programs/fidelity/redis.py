@@ -76,28 +76,29 @@ TABLE.exact(
     "SPOP SRANDMEMBER HRANDFIELD ZRANDMEMBER",
 )
 
-ORDER = TABLE.approximated(
+ORDER = TABLE.sampled(
     "Longer unordered replies, also of a hash with over 512 fields or a value over 64 bytes",
     "two orders of {}",
     "the members in a reply to Redis's {} came in only two of their possible orders",
 )
-PAGES = TABLE.approximated(
+PAGES = TABLE.sampled(
     "A scan of a hash table with at least `COUNT` members",
     "{} in two pages",
     "Redis's {} took at most two pages, and returned no member twice",
 )
-ORDER_IN_SCRIPT = TABLE.approximated(
+ORDER_IN_SCRIPT = TABLE.sampled(
     "Unordered replies in a script",
     "sorted {} in Lua",
     "inside a script, Redis's {} replied in one order, and in one page",
 )
-DRAWS = TABLE.approximated(
+DRAWS = TABLE.sampled(
     "Random members with a count, in a transaction or in a script",
     "some outcomes of {}",
     "not all outcomes of Redis's {} were tried",
 )
 EXPIRY = TABLE.approximated(
     "Lazy expiry, which `expired` events show too",
+    "lazy-expiry",
     "no lazy expiry",
     "Redis removed each key as soon as it expired; a real server removes it later, and until then "
     "counts it and sends no event",
@@ -105,24 +106,27 @@ EXPIRY = TABLE.approximated(
 )
 CLIENTS = TABLE.approximated(
     "Lists of clients",
+    "redis-clients",
     "made-up client IDs",
     "Redis's client IDs and addresses were unique but made up, and the ages and buffer sizes of "
     "clients were 0",
     "CLIENT|ID CLIENT|INFO CLIENT|LIST",
 )
-STATISTICS = TABLE.approximated(
-    "Statistics",
+STATISTICS = TABLE.ignored(
+    "Statistics; clients ask for them to learn the version",
     "no statistics in INFO",
     "Redis's INFO had the version, the role and the numbers of keys and clients; the rest was 0",
     "INFO",
 )
 COMPUTED = TABLE.approximated(
     "A script that computes the name of a command",
+    "computed-commands",
     "computed commands in Lua",
     "a Redis script computed the names of its commands, which may not be exact",
 )
 UNKNOWN = TABLE.approximated(
     "Any other command",
+    "redis:{}",
     "Redis's {}",
     "Redis's {} ran on the private server, but is not known to behave as on a plain one",
 )

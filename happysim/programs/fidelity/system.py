@@ -21,59 +21,77 @@ SOCKETS.exact(
 )
 TIME_WAIT = SOCKETS.approximated(
     "Binding a port again without `SO_REUSEADDR`",
+    "time-wait",
     "no TIME_WAIT",
     "a port was bound again at once; without SO_REUSEADDR on both sockets, a connection in "
     "TIME_WAIT makes that fail for a minute",
 )
 BACKLOG = SOCKETS.approximated(
     "More waiting connections than the backlog",
+    "backlog",
     "no limit on the backlog",
     "more connections waited than the backlog of their listener, and none was held up",
 )
 DATAGRAM_BUFFER = SOCKETS.approximated(
     "A burst of datagrams that may fill 208 KiB",
+    "datagram-buffers",
     "no overflow of datagram buffers",
     "enough datagrams came at once to overflow a receive buffer, and none was dropped",
 )
 STREAM_BUFFER = SOCKETS.approximated(
     "A full stream, unless the program sets `window=`",
+    "stream-buffers",
     "one size of socket buffers",
     "a writer had to wait for a full socket buffer, whose real size varies; choose one with "
     "program(..., window=...)",
 )
 UNIX_BUFFER = SOCKETS.approximated(
     "Over 200 unread writes, or 208 KiB, on a Unix stream",
+    "unix-buffers",
     "larger Unix socket buffers",
     "a Unix socket took more unread writes than Linux may buffer, and its writer did not wait",
 )
 KEEPALIVE = SOCKETS.approximated(
     "`SO_KEEPALIVE` with `partitions`",
+    "keepalive",
     "no TCP keepalive",
     "TCP keepalive did not end a connection during a partition",
 )
 TCP_DEADLINE = SOCKETS.approximated(
     "A short `TCP_USER_TIMEOUT` or keepalive in `suites.server_lock`",
+    "tcp-deadlines",
     "TCP's deadlines not checked",
     "TCP_USER_TIMEOUT and keepalive are not emulated, so it was not checked that a worker with "
     "such a deadline stops holding after a cut, or that a server with one frees the lock",
 )
 ADDRESSES = SOCKETS.approximated(
     "Binding to one of several addresses, and mixing IPv4 and IPv6",
+    "addresses",
     "one address per program",
     "a socket was reached by its port alone, whatever its address and IP version",
 )
 CERTIFICATES = SOCKETS.approximated(
     "TLS between programs, or without its certificate files",
+    "certificates",
     "no certificate checks",
     "TLS did not encrypt the data, and no certificate was checked",
 )
 DESCRIPTORS = SOCKETS.approximated(
     "Over 1,000 sockets or open files",
+    "descriptors",
     "no limit on descriptors",
     "a program had over 1,000 descriptors open, and no limit applied",
 )
+TUNING = SOCKETS.ignored(
+    "Options that tune the speed, or only permit more, as `SO_REUSEADDR` does for datagrams",
+    "{} ignored",
+    "the socket option {} had no effect",
+    "SO_SNDBUF SO_RCVBUF SO_PRIORITY SO_BROADCAST SO_REUSEPORT TCP_CORK TCP_QUICKACK TCP_FASTOPEN "
+    "TCP_CONGESTION TCP_NOTSENT_LOWAT IP_TOS IPV6_TCLASS",
+)
 OPTION = SOCKETS.approximated(
-    "Any other option, and `SO_REUSEADDR` or `MSG_MORE` for datagrams",
+    "Any other option, and `MSG_MORE` for datagrams",
+    "socket-option:{}",
     "{} ignored",
     "the socket option {} had no effect",
 )
@@ -99,35 +117,40 @@ FILES.exact(
     "SQLite, which is the real library",
     f"{_FOLDER}/test_sqlite.py::test_statements_succeed_wait_and_fail_as_real_ones_do",
 )
-LISTING = FILES.approximated(
+LISTING = FILES.sampled(
     "The listing of a folder with over two entries",
     "two orders of folder listings",
     "folders were only listed in ascending and descending order",
 )
 SHARED = FILES.approximated(
     "A path that one program changes and another uses",
+    "own-folders",
     "no shared files",
     "programs used the same path, but did not see each other's changes; make them threads of one "
     "program",
 )
 TIMES = FILES.approximated(
     "The times of a file that was written, in code that reads them",
+    "file-times",
     "exact file times",
     "files got the exact virtual time; the kernel's clock for files may lag by some milliseconds",
 )
 INODES = FILES.approximated(
     "The inode of a new file, in code that reads `st_ino`",
+    "inodes",
     "made-up inode numbers",
     "the inode number of a new file followed from its path, and not from the deleted files",
 )
 LAYOUT = FILES.approximated(
     "What depends on the file system, in code that reads it (`st_nlink` only of a folder)",
+    "os:{}",
     "made-up {}",
     "the {} of a file did not come from a real file system",
     "st_blocks st_blksize st_dev st_nlink",
 )
 CALL = FILES.approximated(
     "Any other call, such as `statvfs` or `chown`",
+    "os:{}",
     "os.{}()",
     "os.{}() ran on the virtual disk, but is not known to behave as on a real one",
 )

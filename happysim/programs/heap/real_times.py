@@ -27,7 +27,7 @@ from operator import is_
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from happysim.model.note import Note, approximation, assumption
+from happysim.model.note import MAY_ACCUSE, Note, approximation, assumption, doubt
 from happysim.programs.heap.copies import parts_of, rebuilt
 from happysim.programs.heap.places import Entries, Generator, Held, Items, Place
 from happysim.sandbox import clock_log
@@ -195,20 +195,21 @@ class RealTimes:
                 "import times made virtual",
             )
         if self._estimated:
-            yield approximation(
+            yield assumption(
                 f"the distance of {_listed(self._estimated)} from its clock reading was estimated; "
                 "read the clock in the scenario, or import `program` from happysim before the "
                 "module that reads it",
                 "estimated import times",
+                detail=MAY_ACCUSE,
             )
         if missed := self._missed(classes):
-            yield approximation(
+            yield _doubt(
                 f"the class {_listed(missed)} read the real clock at import, which is years ahead "
                 "of the virtual one; read it in a default_factory, or set real_clocks=True",
                 "a real time from import",
             )
         if derived := self._derived():
-            yield approximation(
+            yield _doubt(
                 f"{_listed(derived)} was computed from the real clock at import, which is years "
                 "ahead of the virtual one; compute it in the program, or set real_clocks=True",
                 f"a real time in {_listed(derived)}",
@@ -355,3 +356,7 @@ def _name(place: Place, at: int) -> str:
 def _listed(names: list[str]) -> str:
     first, *more = dict.fromkeys(names)
     return f"`{first}` and {len(more)} more" if more else f"`{first}`"
+
+
+def _doubt(text: str, brief: str) -> Note:
+    return doubt(approximation(text, brief), waiver="import-times", place="program")

@@ -21,7 +21,7 @@ _LEVELS["IPV6"] = socket.IPPROTO_IPV6
 # By level and number. Of two names for one option, that of the table wins.
 _OPTION_NAMES = {
     (_LEVELS[prefix], getattr(socket, name)): name
-    for name in (*sorted(vars(socket), reverse=True), *rows.OPTIONS.names)
+    for name in (*sorted(vars(socket), reverse=True), *rows.TUNING.names, *rows.OPTIONS.names)
     if (prefix := name.partition("_")[0]) in _LEVELS and hasattr(socket, name)
 }
 
@@ -31,7 +31,9 @@ def after_option(endpoint: Any, option: tuple[int, int], value: Any) -> None:
     name, loop = _OPTION_NAMES.get(option, str(option)), endpoint.network.loop
     if name == "SO_REUSEADDR":
         endpoint.reuses_address = bool(value)
-    if name not in rows.OPTIONS.names or (endpoint.is_datagram and endpoint.reuses_address):
+    if name in rows.TUNING.names or (name == "SO_REUSEADDR" and endpoint.is_datagram and value):
+        loop.note(rows.TUNING.note(name))
+    elif name not in rows.OPTIONS.names:
         loop.note(rows.OPTION.note(name))
     elif name == "SO_KEEPALIVE" and value and loop.config.faults.partitions:
         loop.note(rows.KEEPALIVE.note())

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from happysim.programs.additional_loop import AdditionalLoop
 from happysim.programs.config import ProgramConfig
-from happysim.programs.fidelity.system import OPTION
+from happysim.programs.fidelity.system import TUNING
 from happysim.programs.loop import Loop, settle
 from happysim.programs.net import inherited_sockets, name_lookup, server_link
 from happysim.programs.net.addresses import error_of
@@ -334,7 +334,7 @@ def _bound(family: int, address: Any, how: dict[str, Any]) -> Socket:
     sock = Socket(family)
     sock.endpoint.reuses_address = how.get("reuse_address") is not False
     if how.get("reuse_port"):
-        sock.network.loop.note(OPTION.note("SO_REUSEPORT"))
+        sock.network.loop.note(TUNING.note("SO_REUSEPORT"))
     try:
         sock.bind(address)
     except OSError as error:

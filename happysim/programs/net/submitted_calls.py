@@ -9,10 +9,11 @@ from functools import partial
 from typing import Any
 
 from happysim.errors import ProtocolError
-from happysim.model.uncaught import UNCAUGHT, Answered, Fate, NotReady
-from happysim.programs.errors import ProgramError
+from happysim.model.uncaught import Fate
+from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.internal_errors import own_error
 from happysim.programs.net import calls
+from happysim.programs.uncaught import note_uncaught, record_uncaught
 
 # The exceptions that no server raises on purpose. A subclass of the user's may be deliberate.
 _BUGS = (NameError, UnboundLocalError, ImportError, ModuleNotFoundError, RecursionError)
@@ -52,17 +53,17 @@ async def _handle(loop: Any, sender: str, operation: Any, respond: Any) -> None:
 
 
 def _record(loop: Any, error: Exception | None) -> None:
-    """Record for the run's evidence that `submit` has raised `error`, or else has returned."""
-    server, submission = loop.config.name, loop.config.submission
-    is_answer = error is None or submission.expects(error)
-    if is_answer or type(error) not in (*_BUGS, *_BUGS_IF_READY):
+    """Record that `submit` has raised `error`, or else has returned."""
+    config = loop.config
+    if error is None or config.submission.expects(error):
         loop.has_answered = True
-        UNCAUGHT.found.setdefault(Answered(server))
-    if is_answer:
-        return
-    if type(error) in _BUGS or (type(error) in _BUGS_IF_READY and loop.has_answered):
-        loop.note_uncaught(error, Fate.SUBMIT)
-    elif type(error) in _BUGS_IF_READY and any(type(each) is Answered for each in UNCAUGHT.found):
-        UNCAUGHT.found.setdefault(NotReady(server, loop.describe_uncaught(error, Fate.SUBMIT)))
+    elif type(error) not in (*_BUGS, *_BUGS_IF_READY):
+        loop.has_answered = True
+        record_uncaught(config, error, Fate.REFUSED)
+    elif loop.has_answered and not is_assertion(error):
+        loop.log_error(error, "Exception in submit=", Fate.SUBMIT)
+    elif type(error) in _BUGS:
+        # No failure, so that the suite's first run can say that the glue has never worked.
+        note_uncaught(config, error, Fate.SUBMIT)
     else:
-        loop.note_uncaught(error, Fate.REFUSED)
+        record_uncaught(config, error, Fate.REFUSED)

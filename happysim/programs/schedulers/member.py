@@ -57,7 +57,7 @@ class Member(ProgramNode, Node):
             return None
         at = error_marks.PLACE.of(error, "")
         text = assertion_at(at) or f"{type(error).__name__}: {error}"
-        message = error_marks.WAITS.of(error, text)
+        message = error_marks.WAITS.of(error, text + error_marks.ADVICE.of(error, ""))
         return Raised(f"program {self.name}", message, at, isinstance(error, Stuck))
 
     @classmethod

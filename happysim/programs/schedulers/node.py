@@ -170,11 +170,18 @@ class Program(ProgramNode, Node):
         """Whether this program, which is not yet in a world, runs a plain function on a thread."""
         return self.happysim_config.is_plain
 
+    @property
+    def happysim_allows(self) -> frozenset[str]:
+        """The words of `allows=` of this program, which is not yet in a world."""
+        return self.happysim_config.allows
+
     def happysim_serve(self, submission: Submission | None, poll_seconds: float = 0) -> None:
         config = self.happysim_config
         # Accessors and `submit` need the object behind a target such as `server.run`.
         target = config.target.__self__ if ismethod(config.target) else config.target
-        served = replace(config, target=target, daemon=True, submission=submission)
+        served = replace(
+            config, target=target, daemon=True, submission=submission, has_own_machine=True
+        )
         if not OLD_PACE.get():
             served = replace(served, skips_switches=True, poll_us=round(poll_seconds * US_PER_S))
         vars(self)["happysim_config"] = served

@@ -12,7 +12,6 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any
 
-from happysim.model.uncaught import Fate
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import is_aside
 from happysim.programs.heap.stable_hashes import replace_identity_hash
@@ -235,7 +234,6 @@ def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwa
         for failed in sandbox.loop.threads.failed, sandbox.loop.threads.unread:
             if future._exception is not None and future in failed:
                 failed.remove(future)
-                sandbox.loop.note_uncaught(future._exception, Fate.AWAITED)
 
 
 # -- event loops ---------------------------------------------------------------------------------

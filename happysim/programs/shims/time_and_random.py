@@ -11,7 +11,7 @@ from weakref import WeakSet, ref
 
 from happysim.errors import DeterminismError
 from happysim.model.draws import TOKEN_BITS
-from happysim.model.note import UNIQUE_DRAWS, approximation, assumption, sampled
+from happysim.model.note import UNIQUE_DRAWS, approximation, assumption, doubt, sampled
 from happysim.programs.frames import callers, is_aside, own_caller, package_of, place
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
@@ -35,9 +35,13 @@ from happysim.sandbox.virtual_system import FIRST_PID, OUTCOMES_MAX, VirtualSyst
 _WIDE_DRAWS_MAX = 3
 # Its workers start by `Thread.start`, which is emulated.
 _SUBMIT = "ThreadPoolExecutor.submit"
-_IGNORES_FAKE_TIME = approximation(
-    "the program read its virtual clock, which freezegun and time-machine do not stop or move",
-    "frozen time ignored",
+_IGNORES_FAKE_TIME = doubt(
+    approximation(
+        "the program read its virtual clock, which freezegun and time-machine do not stop or move",
+        "frozen time ignored",
+    ),
+    waiver="frozen-time",
+    place="program",
 )
 _INSTEAD = {
     "time": "time.monotonic() and time.time() read the virtual clock",

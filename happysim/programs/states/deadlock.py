@@ -52,7 +52,7 @@ def deadlock_of(instance: Instance) -> Exception | None:
     )
     # A server waits for requests, and never for a mutex.
     if may_wait and not any(each.why is Wait.LOCK for each in threads):
-        return None
+        return instance.abandoned()
     tasks = [task for task in loop.tasks if is_shown(task)]
     # A main task that awaits the others needs no mention, because the error has its place.
     named = [task for task in tasks if task is not instance.main or waits_for(task)]

@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 from weakref import WeakMethod, ref
 
 from happysim.model.note import Note, NoteKind, assumption
-from happysim.model.uncaught import LIKELY_BUGS, Fate
+from happysim.model.uncaught import LIKELY_BUGS, Fate, is_typo
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import is_aside, name_of, own_frame, place
 from happysim.programs.internal_errors import rejection
@@ -41,6 +41,7 @@ from happysim.programs.states.teardown import (
 )
 from happysim.programs.threads.executor import WORKER_IDENTITY_WORDS, TransientWorkers
 from happysim.programs.threads.switching import NeedsThread
+from happysim.programs.uncaught import add_advice, is_failure, note_set_aside
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
 
@@ -52,6 +53,7 @@ BEGIN, DUE, PACKET, CANCEL, GO_ON = "begin", "due", "packet", "cancel", "go on"
 TURNS_MAX = 10_000
 # The virtual time that those turns take, in microseconds.
 _SPIN_US = 50_000
+_WENT_ON = "ended a task, and its program went on"
 # By the name of the exception that pytest raises: the function of pytest that raises it.
 _PYTEST_OUTCOMES = {"Skipped": "skip", "XFailed": "xfail"}
 
@@ -125,6 +127,8 @@ class Instance(SwappedRun):
         factory: Any = loop.get_task_factory()
         if loop.is_asleep:
             found.append(True)
+        if loop.has_answered and not self.config.orders_by_hash:
+            found.append("has answered")
         executor = vars(loop)["_default_executor"]
         if executor is not None and (type(executor) is not TransientWorkers or executor._threads):
             found.append(executor)
@@ -175,7 +179,7 @@ class Instance(SwappedRun):
         except SystemExit as error:
             self.has_exited = True
             if self.config.may_exit:
-                loop.note_set_aside(error, "ended a worker")
+                note_set_aside(self.config, error, "ended a worker")
             elif error.code:
                 loop.failure = error
         if loop.aborted_by is not None:
@@ -327,7 +331,8 @@ class Instance(SwappedRun):
         """Return the program's exception with its location, if any. Also drops finished tasks."""
         loop, main = self.loop, self.main
         ended = [*filter(asyncio.Future.done, loop.tasks)]
-        if not (ended or self.failed or main.done() or self.has_exited) and loop.failure is None:
+        has_failed = loop.failure is not None or loop.uncaught is not None
+        if not (ended or self.failed or main.done() or self.has_exited or has_failed):
             return None
         # Not the tasks themselves, because `_report_unretrieved` counts the references to them.
         names = {id(each._exception): name_of(each) for each in ended}
@@ -340,8 +345,7 @@ class Instance(SwappedRun):
             error = error or loop.threads.failed[0]._exception
         if self.is_done:
             for future in loop.threads.unread:
-                what = f"program {self.config.name} raised {type(future._exception).__name__}"
-                loop.note(Note(NoteKind.UNHANDLED, f"{what} in a job whose future was never read"))
+                loop.log_error(future._exception, "A job's result was never read", Fate.JOB)
         if main.cancelled():
             if not self.was_cancelled:
                 error = error or RuntimeError("its main task was cancelled")
@@ -353,6 +357,7 @@ class Instance(SwappedRun):
                 loop.note(Note(NoteKind.PYTEST_OUTCOME, text, detail=(how, str(raised))))
             else:
                 error = error or raised
+        error = error or loop.take_uncaught()
         if isinstance(error, Discarded):
             raise loop.aborted_by or rejection(self.config.name, error)
         if error is None:
@@ -366,13 +371,10 @@ class Instance(SwappedRun):
             error = task._exception
             is_dropped = not task._log_traceback and error is not self.main._exception
             if is_dropped and type(error) in LIKELY_BUGS:
-                self.loop.note_set_aside(error, "ended a task, and its program went on")
+                note_set_aside(self.config, error, _WENT_ON)
 
     def _report_unretrieved(self, ended: list[Any]) -> None:
-        for error in [each._exception for each in self.failed if not each._log_traceback]:
-            self.loop.note_uncaught(error, Fate.AWAITED)
         self._note_retrieved_bugs([*self.failed, *ended])
-        newly_ended = len(ended)
         ended[:0] = self.failed
         self.failed.clear()
         while ended:
@@ -391,8 +393,8 @@ class Instance(SwappedRun):
                 else:
                     self.failed.append(task)
                     self.loop.hold_failed()
-                    if len(ended) < newly_ended:
-                        self.loop.note_newly_held(task._exception)
+                    if is_typo(task._exception):  # A daemon may hold it forever.
+                        note_set_aside(self.config, task._exception, _WENT_ON)
 
     def unawaited(self) -> Exception | None:
         """Return the failed assertion of a task or thread that nothing has awaited, or None.
@@ -401,6 +403,19 @@ class Instance(SwappedRun):
         """
         errors = [each._exception for each in (*self.failed, *self.loop.threads.failed)]
         return next((with_location(self.loop, each) for each in errors if is_assertion(each)), None)
+
+    def abandoned(self) -> Exception | None:
+        """Return the exception of a task or job that this idle server holds unread, or None.
+
+        It is a failure only if no further event can happen.
+        """
+        held = [(task._exception, Fate.HELD) for task in self.failed if task._log_traceback]
+        held += [(job._exception, Fate.JOB) for job in self.loop.threads.unread]
+        for error, fate in held:
+            if is_failure(self.config, error, fate):
+                add_advice(self.config, error, fate)
+                return with_location(self.loop, error)
+        return None
 
     def discard(self) -> None:
         """Like `close`, from outside `with instance:`."""

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.content.value_diff import common_length
 from happysim.errors import HappysimError
-from happysim.programs.caught_assertions import note_caught_assertions
+from happysim.programs.caught_assertions import caught_assertion
 from happysim.programs.errors import StartAgain
 from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.net.connection_numbers import Numbering, renumber
@@ -81,7 +81,7 @@ def raised_in(instance: Instance) -> Exception | None:
     """
     error = instance.error()
     if error is None and instance.loop.assertions:
-        caught = note_caught_assertions(instance.loop, instance.is_done)
+        caught = caught_assertion(instance.loop, instance.is_done)
         error = None if caught is None else with_location(instance.loop, caught, "")
     if error is not None or instance.failed or instance.loop.threads.failed:
         ended = (*instance.failed, *instance.loop.threads.failed)

@@ -26,6 +26,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import assumption
+from happysim.model.uncaught import Fate
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
 from happysim.programs.frames import (
@@ -187,9 +188,11 @@ class ThreadScheduler:
         hook = threading.excepthook
         if self.loop.is_over:
             return
+        fate = Fate.THREAD
         if is_isolated(getattr(hook, "__module__", "threading")) and not is_assertion(error):
             hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, face)))
-        self.loop.log_error(error, f"Exception in thread {self.number}", in_thread=True)
+            fate = Fate.REPORTED
+        self.loop.log_error(error, f"Exception in thread {self.number}", fate)
 
     def close(self) -> None:
         """End all threads, by raising `Gone` in each."""

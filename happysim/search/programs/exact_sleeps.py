@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.content.plain_text import count_of
-from happysim.model.note import LATE_POLLS, Note, NoteKind
+from happysim.model.note import LATE_POLLS, Note, NoteKind, hint
 from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.required import is_vacuous
 from happysim.spec.property import Sort
@@ -51,10 +51,9 @@ def with_exact_sleeps(
         return report
     if is_broken and not _refutes(exact, report):
         return _unconfirmed(report, exact)
-    kind = NoteKind.WARNING if exact.stopped in _CUT_SHORT else NoteKind.HINT
     runs = count_of(exact.runs, "run")
     notes = [
-        Note(kind, f"seen while short sleeps overslept, but not in {runs} with exact ones: {each}")
+        hint(f"seen while short sleeps overslept, but not in {runs} with exact ones: {each}")
         for each in findings
     ]
     return replace(exact, warnings=(*exact.warnings, *notes))
@@ -67,7 +66,7 @@ def _is_broken(report: Report) -> bool:
 def _findings(report: Report) -> list[str]:
     """Return a line for each violation in `report`, and for each thread or task that has died."""
     reasons = [verdict.reason for verdict in report.verdicts.values() if verdict.broken]
-    uncaught = report.evidence.uncaught if report.evidence else []
+    uncaught = [note for note in report.notes if note.is_doubt and note.kind is NoteKind.UNHANDLED]
     return [str(each).partition("\n")[0] for each in (*reasons, *uncaught)]
 
 

@@ -101,6 +101,9 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     ]
     if not undecided or kind_of(_gap_of(report)) is not NoteKind.SAMPLED:
         return report
+    programs = report.scenario.tables.programs
+    if programs is not None and not programs.has_large_draws:
+        return report
     began = time.perf_counter() - report.seconds
     samples = Samples(report.scenario, undecided, bounds)
     samples.is_searched = not is_random

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.programs.net import calls
+from happysim.programs.uncaught import note_set_aside
 from happysim.sandbox.intercept import here
 
 # One use of the lock: the seconds that a contender waits before it acquires, works as the holder,
@@ -123,7 +124,8 @@ async def _take_turns(app: SimpleNamespace) -> None:
 
 def _note(error: Exception, fate: str) -> None:
     sandbox: Any = here.sandbox
-    sandbox.loop.note_set_aside(error, fate)
+    if not sandbox.loop.is_over:
+        note_set_aside(sandbox.loop.config, error, fate)
 
 
 def timer(*spans: float) -> SimpleNamespace:

@@ -84,7 +84,7 @@ class LockUnderTest:
                 client = _with(client, branches_max=3)
             if self.has_programs:
                 client = _with(client, latency=_microseconds(row.latency_min, row.latency_min))
-            clients.append(client)
+            clients.append(_with(client, has_own_machine=True))
         servers = [_in_scenario(each, row) for each in self.servers]
         if row.faults.partitions:
             servers = [_with(server, tcp_deadline_max=self.patience) for server in servers]
@@ -142,7 +142,8 @@ def _in_scenario(server: Program, row: Row) -> Program:
     if not any(latency) or (latency == _DEFAULT_LATENCY and not config.server):
         latency = _microseconds(0, row.latency)
     least, _ = _microseconds(row.latency_min, 0)
-    return _with(server, latency=(latency[0] + least, latency[1] + least), daemon=True)
+    latency = latency[0] + least, latency[1] + least
+    return _with(server, latency=latency, daemon=True, has_own_machine=True)
 
 
 def _microseconds(least: float, most: float) -> tuple[int, int]:

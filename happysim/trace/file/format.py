@@ -55,7 +55,8 @@ With `draws: by site`, each step of a simulated program lists its random draws a
 
 With `exceptions: crash`, a step that raises crashes its node, and the run goes on. With
 `call limit: 0.25 s`, a handler raises once it has had that much CPU time. With
-`caught assertions: raise`, a failed assertion ends its program even if that catches it.
+`endless runs: raise`, a step fails if a program can never terminate after it. The line
+`caught assertions: raise` of earlier releases is ignored, because those now always fail.
 
 `search: 540 runs` is the size of the search that found the bug (`spec/search_size.py`), and
 `setup` has digests of the scenario (`setup.py`). They decide whether a pass gets a warning. They do
@@ -101,7 +102,7 @@ UNLIMITED = "unlimited"
 MODULE = re.compile(r"[\w-]+(\.[\w-]+)*+")
 # The value of the `draws` header.
 BY_SITE = "by site"
-# The value of the header `caught assertions`.
+# The value of the headers `endless runs` and `caught assertions`.
 RAISE = "raise"
 # A name that needs no quotes.
 NAME = re.compile(rf"{MODULE.pattern}:[\w.<>\[\]-]+")
@@ -200,8 +201,8 @@ class Trace:
     after_raise: AfterRaise = AfterRaise.END
     # The header `call limit`.
     call_seconds: float | None = None
-    # The header `caught assertions`.
-    raises_caught_assertions: bool = field(default=False, kw_only=True)
+    # The header `endless runs`.
+    raises_if_endless: bool = field(default=False, kw_only=True)
     # The header `draws`.
     has_draws: bool = False
 
@@ -311,7 +312,7 @@ def dumps(trace: Trace) -> str:
         "draws": BY_SITE if trace.has_draws else "",
         "exceptions": "" if trace.after_raise is AfterRaise.END else trace.after_raise.value,
         "call limit": "" if trace.call_seconds is None else f"{trace.call_seconds:g} s",
-        "caught assertions": RAISE if trace.raises_caught_assertions else "",
+        "endless runs": RAISE if trace.raises_if_endless else "",
         "hash seeds": str(trace.hash_seeds or ""),
         "reason": trace.reason,
         "found": trace.found,

@@ -57,6 +57,7 @@ def hosted_trace(verdict: Broken, prop: str, host: str, arguments: Mapping[str, 
         loose=verdict.of.scenario.loose,
         course=verdict.course,
     )
+    trace = replace(trace, raises_if_endless=verdict.of.scenario.raises_if_endless)
     trace = with_origin(trace, verdict, run)
     steps = tuple(replace(each, digest="?", changed=()) for each in trace.steps)
     return replace(trace, first=Step("world", "?"), defaults="", steps=steps)

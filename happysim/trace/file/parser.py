@@ -58,6 +58,7 @@ _HEADERS = (
     "exceptions",
     "call limit",
     "caught assertions",
+    "endless runs",
     "hash seeds",
     "reason",
     "found",
@@ -81,6 +82,7 @@ _ONLY = {
     "draws": BY_SITE,
     "exceptions": AfterRaise.CRASH.value,
     "caught assertions": RAISE,
+    "endless runs": RAISE,
 }
 _NAMES = ("property", "scenario", "test")
 # A replay takes `hot` more steps, so this limit keeps a file from making it endless.
@@ -209,7 +211,7 @@ class _Parser:
             has_draws="draws" in headers,
             after_raise=AfterRaise(headers.get("exceptions", AfterRaise.END)),
             call_seconds=self.call_seconds(headers.get("call limit")),
-            raises_caught_assertions="caught assertions" in headers,
+            raises_if_endless="endless runs" in headers,
             hash_seeds=self.hash_seeds(headers.get("hash seeds", "0")),
         )
 

@@ -273,7 +273,7 @@ def trace_of(verdict: Broken | Holds, test: str = "", options: Sequence[str] = (
         loose=scenario.loose,
         course=verdict.course if isinstance(verdict, Broken) else None,
     )
-    trace = replace(trace, raises_caught_assertions=scenario.raises_caught_assertions)
+    trace = replace(trace, raises_if_endless=scenario.raises_if_endless)
     trace = with_origin(replace(trace, test=test, options=tuple(options)), verdict, run)
     if item := digest_for(trace.prop):
         return replace(trace, setup={**trace.setup, ITEM: item})

@@ -79,8 +79,8 @@ def resolve(trace: Trace, root: Path) -> Property:
     pairs = tuple(arguments.items())
     scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
     scenario = replace(scenario, after_raise=trace.after_raise, call_seconds=trace.call_seconds)
-    scenario = replace(scenario, raises_caught_assertions=trace.raises_caught_assertions)
-    is_plain = not (trace.loose or scenario.has_failure_rules or trace.raises_caught_assertions)
+    scenario = replace(scenario, raises_if_endless=trace.raises_if_endless)
+    is_plain = not (trace.loose or scenario.has_failure_rules or trace.raises_if_endless)
     if tuple(prop.scenario.arguments) == pairs and is_plain:
         prop.name = name
         return prop

@@ -36,16 +36,16 @@ def useless_servers():
 def test_a_useless_server_never_passes_even_without_the_goals(project, name, style, flaw):
     write(project, name, style, flaw)
     said = project.run("check", "test_mine.py", *SMALL)
-    assert said.code == (3 if flaw else 0), said
+    assert said.code == {"": 0, "threads die": 1}.get(flaw, 3), said
     if flaw == "threads die":
-        assert "likely cause: KeyError" in " ".join(said.out.split())
+        assert 'allows=["raises:KeyError"]' in said.flat
 
 
 @pytest.mark.slow
-def test_the_command_shows_an_exception_once_and_has_the_evidence_in_json(project):
+def test_json_has_the_evidence_and_an_accepted_exception(project):
     write(project, "leader_election", "asyncio", "threads die")
+    project.edit("test_mine.py", ("'threads die'", "'threads die', allows=['raises:KeyError']"))
     said = project.run("check", "test_mine.py", "--json", *SMALL)
-    assert said.err.count('raise KeyError("lost setting")') == 1
     assert "random_faults: elections 0, changes of leader 0" in said.err
     for result in document_of(said.out)["results"]:
         evidence = result["details"]["evidence"]

@@ -1,7 +1,6 @@
 """pytest and the command spend as little as they can before they show a bug of programs."""
 
 import json
-import re
 import sys
 
 import pytest
@@ -248,29 +247,11 @@ def test_a_worker_of_xdist_skips_a_suite_that_has_failed_on_another(project, run
     assert outcomes["skipped"] >= 13
 
 
-def test_a_caught_assertion_is_drawn_once_and_stays_a_warning(check, made, project):
+def test_a_caught_assertion_fails_and_its_trace_replays(check, project):
     code, output = check(ASSERTS)
-    assert code == 0
+    assert code == 1
     assert diagrams(output) == 1
-    assert "to make that a failure, use --strict" in unwrapped(output)
-    # The run is looked for at once, and without the one before it.
-    assert made[:3] == [("first", 0), ("first", 1), ("first", 1)]
-    assert len(made) == 2 * RUNS + 1
-    (trace,) = project.root.glob(".happysim/**/*.trace")
+    trace, *_ = project.root.glob(".happysim/**/*.trace")
     assert project.run("replay", str(trace)).code == 1
-    assert check(ASSERTS)[0] == 0  # The saved trace is not a violation.
     project.edit(FILE, ('assert fault != "asserts"', "assert True"))
     assert project.run("replay", str(trace)).code == 0
-
-
-@pytest.mark.slow
-def test_a_caught_assertion_fails_a_strict_check(check):
-    assert check(ASSERTS, "strict")[0] != 0
-
-
-@pytest.mark.slow
-def test_a_search_of_states_draws_a_caught_assertion(check):
-    scenario = 'def one():\n    return World.of(program("a", Server(), "asserts"))\n'
-    code, output = check(f"{scenario}low = below(1)(one)")
-    assert code == 0
-    assert re.search(r"raised AssertionError: assert .* \(p\.py,\s+line \d+, in run\)", output)

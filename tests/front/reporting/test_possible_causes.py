@@ -49,7 +49,7 @@ def workers():
 def differ(world):
     return world["a"].impl.pid is None or world["a"].impl.pid != world["b"].impl.pid
 """
-PRIVATE = "note: each program had a private copy of its folder"
+PRIVATE = "note: programs name the same folder"
 
 
 @pytest.mark.parametrize(

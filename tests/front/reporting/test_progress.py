@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import io
 import re
 import sys
-import threading
 import time
-from contextlib import redirect_stderr, redirect_stdout, suppress
-from typing import Any
+from contextlib import redirect_stderr, redirect_stdout
 
 import pytest
 from rich.cells import cell_len
 from rich.console import Console
 
-from happysim import Simulation, World, program
 from happysim.front.reporting import progress
 from happysim.front.reporting.progress import Progress, ProgressHistory, ProgressLog
 from happysim.kernel.contract import Exploration
@@ -121,54 +117,6 @@ def test_short_searches_count_towards_the_first_line(clock: Clock) -> None:
             clock.seconds += 4
             log.update(lambda seconds: "busy")
     assert [line[0] for line in lines] == ["c"]
-
-
-def dies() -> None:
-    raise KeyError("timeout")
-
-
-async def dies_as_task() -> None:
-    dies()
-
-
-async def with_thread() -> None:
-    threading.Thread(target=dies).start()
-    await asyncio.sleep(100)
-
-
-async def with_held_task() -> None:
-    task = asyncio.create_task(dies_as_task())
-    await asyncio.sleep(100)
-    task.cancel()
-
-
-async def with_awaited_task() -> None:
-    task = asyncio.create_task(dies_as_task())
-    await asyncio.sleep(0.1)
-    with suppress(KeyError):
-        await task
-    await asyncio.sleep(100)
-
-
-@pytest.mark.parametrize(
-    ("main", "victims"),
-    [(with_thread, ["a thread"]), (with_held_task, ["a task"]), (with_awaited_task, [])],
-)
-def test_an_exception_of_an_unfinished_run_is_named_once(
-    main: Any, victims: list[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    lines: list[str] = []
-    history = ProgressHistory()
-    with ProgressLog("t", lines.append, history=history):
-        simulation = Simulation(World.of(program("p", main)))
-        simulation.run(1.0)
-    monkeypatch.setattr(progress, "_FIRST_SECONDS", 0.0)
-    for _ in range(2):
-        with ProgressLog("t", lines.append, history=history) as log:
-            log.update(lambda seconds: "busy")
-    place = f"test_progress.py, line {dies.__code__.co_firstlineno + 1}, in dies"
-    named = [line for line in lines if "busy" not in line]
-    assert named == [f"t: KeyError ({place}) has ended {each}" for each in victims]
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])

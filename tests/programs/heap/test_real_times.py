@@ -114,7 +114,7 @@ async def main():
     assert round(END - STARTED) == 3600
 
 verdict = check(no_deadlock(lambda: World.of(program("main", main))))
-print(verdict.holds, [each.brief for each in verdict.notes if each.kind.fails_strict])
+print(verdict.holds, [each.brief for each in verdict.notes if each.may_accuse])
 """
 
 

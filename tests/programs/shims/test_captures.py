@@ -135,5 +135,5 @@ async def logs_for_ever():
 
 
 def test_log_lines_for_the_terminal_add_no_states() -> None:
-    assert_holds(verdict_on(program("main", logs_for_ever)))
+    assert_holds(verdict_on(program("main", logs_for_ever, daemon=True)))
     assert not log.handlers

@@ -3,8 +3,6 @@
 import runpy
 import subprocess
 import sys
-import threading
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -181,27 +179,3 @@ def test_a_property_that_reads_a_global_of_a_program_directly_is_vacuous():
     assert "the initial `STOCK.values`" in warnings(always(shop)(stock_directly))
     assert "the initial `SOLD`" in warnings(always(shop)(sold_directly))
     assert not warnings(always(shop)(through_read))
-
-
-def submits(reads):
-    with ThreadPoolExecutor(1) as pool:
-        future = pool.submit(int, "not a number")
-    return reads and type(future.exception()).__name__
-
-
-def test_an_exception_in_a_future_that_is_never_read_is_a_warning():
-    said = [warnings(no_deadlock(World.of(program("p", submits, each)))) for each in (False, True)]
-    assert said == ["program p raised ValueError in a job whose future was never read", ""]
-
-
-def dies():
-    thread = threading.Thread(target=lambda: "text"[len("text")])
-    thread.start()
-    thread.join()
-
-
-def test_an_exception_that_ends_a_thread_is_a_warning_with_its_line():
-    said = warnings(no_deadlock(World.of(program("p", dies))))
-    assert said.startswith(
-        "program p raised IndexError in a thread (test_ineffective_code.py, line "
-    )

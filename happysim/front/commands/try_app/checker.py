@@ -19,7 +19,7 @@ from happysim.front.commands.try_app.sampler import Draw, Sample, Sampler
 from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, in_turn
 from happysim.front.commands.try_app.volatile_fields import Answers, VolatileFields
 from happysim.model.faults import Faults
-from happysim.model.note import NoteKind, as_notes, assumption
+from happysim.model.note import Note, NoteKind, answered, as_notes, assumption
 from happysim.programs.config import RealClocks
 from happysim.programs.errors import ProgramError
 from happysim.programs.http_clients import APP, NO_ANSWER, Answer, Request, clients, send_rounds
@@ -28,7 +28,7 @@ from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.check import check
 from happysim.search.shrinking.shrink import shrink
 from happysim.spec.property_decorators import always
-from happysim.spec.verdict import Broken, Unknown, Verdict
+from happysim.spec.verdict import Broken, Unknown, Verdict, without_doubts
 from happysim.trace.divergence.nearby_search import violation_along
 from happysim.trace.file.format import Trace
 from happysim.worlds.world import World
@@ -45,6 +45,7 @@ _RUN_PATIENCE_SECONDS = 3
 # the app.
 _OWN_OPTIONS = ("latency", "daemon", "cuts", "cancels")
 _NO_PREEMPTION = "threads did not switch between lines; pass --preemptions 1 to check that"
+ALLOWS_LINE = "pass --allow {}"
 _CRASH = Faults(crashes=1, crashable=(APP,), unsynced_loss=True)
 _Sequence = tuple[tuple[Request, ...], tuple[Request, ...]]
 
@@ -84,6 +85,7 @@ class Checker:
     deadline: float
     servers: tuple[Program, ...] = ()
     has_setup: bool = False
+    allows: tuple[str, ...] = ()
     files: tuple[SetUpFile, ...] = ()
     notes: set[str] = field(default_factory=set)
     volatile: VolatileFields = field(default_factory=VolatileFields)
@@ -99,6 +101,11 @@ class Checker:
     def is_durable(self) -> bool:
         """Whether anything survives a crash of the app."""
         return self.folder is not None or bool(self.servers)
+
+    @property
+    def doubts(self) -> list[Note]:
+        """The doubts about the app that its runs and searches have raised so far."""
+        return [note for note in as_notes(sorted(self.notes), NoteKind.ASSUMPTION) if note.is_doubt]
 
     @cached_property
     def _clocks(self) -> RealClocks | None:
@@ -116,9 +123,10 @@ class Checker:
             folder=self.folder,
             slow=self.slow,
             preemptions=self.preemptions,
+            allows=self.allows,
             **options,
         )
-        start = replace(made.happysim_config, real_clocks=self._clocks)
+        start = replace(made.happysim_config, real_clocks=self._clocks, allows_line=ALLOWS_LINE)
         if self.files:
             arguments = self.app, tuple(map(tuple, self.files))
             start = replace(start, main=serve_with_files, arguments=arguments)
@@ -133,7 +141,7 @@ class Checker:
             if note.detail == "preemptions" and not self.preemptions:
                 self.notes.add(assumption(_NO_PREEMPTION, note.brief))
             elif note.detail not in _OWN_OPTIONS:
-                self.notes.add(note)
+                self.notes.add(answered(note, self.allows))
 
     # -- random runs -----------------------------------------------------------------------------
 
@@ -331,6 +339,7 @@ class Checker:
         if verdict is None:
             return
         self._add_notes(verdict.notes)
+        verdict = without_doubts(verdict)  # They concern all trials, and are among the notes.
         if isinstance(verdict, Unknown):
             if time.perf_counter() < deadline:
                 self.notes.add(f"a search was inconclusive: {verdict.reason}")

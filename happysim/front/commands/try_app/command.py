@@ -14,7 +14,7 @@ from typing import Any, TextIO
 from rich.console import Console
 
 from happysim.content.plain_text import count_of
-from happysim.front.commands.try_app.checker import Checker, OutOfTime
+from happysim.front.commands.try_app.checker import ALLOWS_LINE, Checker, OutOfTime
 from happysim.front.commands.try_app.json_results import add_trials
 from happysim.front.commands.try_app.planner import Plan, Planner
 from happysim.front.commands.try_app.preparation import prepared
@@ -24,10 +24,10 @@ from happysim.front.commands.try_app.traces import options_of, save_trial, trial
 from happysim.front.commands.try_app.trials import Kind, Status, Trial, trials_of
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
-from happysim.front.reporting.rows import Row
+from happysim.front.reporting.rows import Row, doubt_lines
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
-from happysim.model.note import Note, NoteKind, as_notes, assumption, info
+from happysim.model.note import Note, NoteKind, as_notes, assumption, hint, info
 from happysim.programs.http_clients import Request
 from happysim.trace.file.format import Trace
 from happysim.trace.file.storage import read
@@ -65,6 +65,7 @@ def _replayed(trace: Trace, options: Any, reporter: Reporter) -> Trial:
         budget.replay(trial, trace)
     if budget.rejections:
         raise budget.rejections[0]
+    _withhold_passes([trial], checker.doubts, reporter)
     if trial.status is not Status.BROKEN:
         outcome = _OUTCOMES[trial.status]
         headline = "no longer violated" if outcome is Outcome.PASSED else outcome.value
@@ -99,13 +100,25 @@ def _run(options: Any, reporter: Reporter, checker: Checker, routes: list[Route]
     notes = [*_notes(options, checker, trials)]
     options.document.notes += notes
     reporter.write(line for text in _rejections(rejected) for line in reporter.screen.wrapped(text))
-    reporter.notes(notes)
+    reporter.notes(note for note in notes if not note.is_doubt)
+    _withhold_passes(trials, checker.doubts, reporter)
     routes_left = f"{count_of(len(rejected), 'route')} not exercised" if rejected else ""
     untried = sum(each.is_untried for each in trials)
     outcomes = (_OUTCOMES[each.status] for each in trials if not each.is_untried)
     reporter.totals(outcomes, f"{untried} not tried" if untried else "", routes_left)
     add_trials(options.document, trials, rejected)
     return _exit_code(trials, rejected)
+
+
+def _withhold_passes(trials: Sequence[Trial], doubts: Sequence[Note], reporter: Reporter) -> None:
+    """Print the `doubts` about the app. If there are any, none of its `trials` passes."""
+    for doubt in doubts:
+        text, answer = doubt_lines(doubt, ALLOWS_LINE)
+        reporter.write([*reporter.screen.wrapped(text), *reporter.screen.wrapped(answer, 2)])
+    for trial in trials:
+        if doubts and trial.status in (Status.HOLDS, Status.SAMPLED):
+            trial.status = Status.UNKNOWN
+            trial.is_sampled_out = True
 
 
 def _exit_code(trials: Sequence[Trial], rejected: Sequence[Plan]) -> int:
@@ -209,10 +222,10 @@ def _notes(options: Any, checker: Checker, trials: Sequence[Trial]) -> Iterator[
         likely = sum(each.is_likely for each in untried)
         text = f"the time ran out before {count_of(len(untried), 'trial')}, {likely or 'none'} of "
         text += "them likely to fail: raise --seconds, or name a few --request"
-        yield Note(NoteKind.WARNING, text)
+        yield hint(text)
     elif checker.seconds_left <= 0:
         text = "the time ran out: raise --seconds, pass --overlaps 0, or name a few --request"
-        yield Note(NoteKind.WARNING, text)
+        yield hint(text)
     texts = filter(None, [checker.volatile.note(), *sorted(checker.notes)])
     yield from as_notes(texts, NoteKind.ASSUMPTION)
 

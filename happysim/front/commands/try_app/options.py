@@ -76,6 +76,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="how often a thread may be preempted between two lines (default: %(default)s)",
     )
     add(
+        "--allow",
+        action="append",
+        default=[],
+        metavar="WORD",
+        help="accept one doubt, such as raises:ConnectionResetError; may be repeated",
+    )
+    add(
         "--seconds",
         type=float,
         default=60,

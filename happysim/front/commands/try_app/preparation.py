@@ -19,6 +19,7 @@ from happysim.front.commands.try_app.routes import Route, parse_request, routes_
 from happysim.front.commands.try_app.traces import module_of
 from happysim.front.commands.try_app.trials import Trial
 from happysim.front.options import UsageError
+from happysim.model.waivers import accepts_a_doubt
 from happysim.programs.http_clients import APP, Request
 from happysim.programs.program import program
 from happysim.programs.server import ENGINES, server_after_outside
@@ -36,6 +37,9 @@ def prepared(options: Any, only: Trial | None = None) -> Iterator[tuple[Checker,
     for header in options.header:
         if ":" not in header or not header.isprintable():
             raise UsageError(f"--header {header!r}: write 'Authorization: Bearer ann'")
+    for word in options.allow:
+        if not accepts_a_doubt(word):
+            raise UsageError(f"--allow {word!r} accepts no doubt; see `happysim guide doubts`")
     if not options.seconds > 0:
         raise UsageError(f"--seconds {options.seconds:g} leaves no time; pass a number above 0")
     if str(Path.cwd()) not in sys.path:
@@ -62,6 +66,7 @@ def prepared(options: Any, only: Trial | None = None) -> Iterator[tuple[Checker,
             time.perf_counter() + options.seconds,
             tuple(map(server_after_outside, kinds)),
             has_setup=setup is not None,
+            allows=tuple(options.allow),
         )
         if setup is not None and not options.postgres:
             setup = partial(_call, setup, app) if callable(setup) else setup

@@ -23,7 +23,7 @@ from happysim.trace.file.source_check import file_of
 from happysim.trace.file.storage import save
 
 # The options whose values a trace stores.
-_SAVED = ("before", "folder", "postgres", "redis", "slow", "overlaps", "preemptions")
+_SAVED = ("before", "folder", "postgres", "redis", "slow", "overlaps", "preemptions", "allow")
 # The options of which it stores only the names, because a header may be a secret and a setup runs
 # code.
 _NAMED = ("header", "setup")

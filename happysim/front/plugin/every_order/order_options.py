@@ -14,7 +14,8 @@ from happysim.programs.program import program
 from happysim.programs.server import ENGINES
 from happysim.search.explore import explore
 
-OF_PROGRAM, OF_WORLD = tuple(program.__kwdefaults__ or ()), ("faults", "allows")
+OF_WORLD = "faults", "allows"
+OF_PROGRAM = tuple(name for name in program.__kwdefaults__ or () if name not in OF_WORLD)
 _NAMES = sorted({*OF_PROGRAM, *OF_WORLD, *ENGINES, *inspect.unwrap(explore).__kwdefaults__})
 # Existing tests rely on what one machine nearly always does: a packet or a job takes much less time
 # than their shortest sleep, and timers with one deadline fire in the order in which they were set.
@@ -61,6 +62,13 @@ def changed_lines(options: dict[str, Any]) -> tuple[str, ...]:
     """Return `NAME=VALUE` for each non-default one of `options` that affects schedules."""
     names = sorted({*OF_PROGRAM, *ENGINES}.intersection(options))
     return tuple(f"{n}={options[n]!r}" for n in names if (n, options[n]) not in _DEFAULTS.items())
+
+
+def allows_line(is_marked: bool) -> str:
+    """Say where a test takes a word of `allows`, for which `{}` stands."""
+    if is_marked:
+        return f'pass allows=["{{}}"] to {MARK}'
+    return """pass --every-order-option 'allows=["{}"]'"""
 
 
 def _unknown(where: str, name: object) -> str:

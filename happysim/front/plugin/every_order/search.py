@@ -25,7 +25,7 @@ from happysim.front.plugin.keys import FAILURE, MARK
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
 from happysim.front.reporting.errors_as_text import causes_of
-from happysim.front.reporting.rows import headline_of
+from happysim.front.reporting.rows import doubt_lines, headline_of
 from happysim.front.reporting.trace_commands import replay_note
 from happysim.model.note import NoteKind
 from happysim.model.program_control import WrongMerge
@@ -112,6 +112,8 @@ class Search:
         world = {name: options.pop(name) for name in order_options.OF_WORLD if name in options}
         # Built once, so that every run and the counterexample start at the same clock time.
         made = program(item.originalname, main, **own)
+        line = order_options.allows_line(test.is_marked)
+        vars(made)["happysim_config"] = replace(made.happysim_config, allows_line=line)
         programs = self.programs = made, *real_servers.servers_of(options)
         self.has_faults = bool(world.get("faults") or own.get("cancels") or own.get("cuts"))
 
@@ -146,6 +148,10 @@ class Search:
             within = f"{extent.value} within {verdict.bounds}" if verdict.bounds else ""
             return Result(extent, "", verdict.notes, within)
         assert isinstance(verdict, Unknown)
+        if verdict.doubts:
+            line = order_options.allows_line(self.test.is_marked)
+            lines = (text for doubt in verdict.doubts for text in doubt_lines(doubt, line))
+            return Result(Extent.UNKNOWN, "\n".join(lines))
         is_sample = verdict.is_sampled or (report.stopped == "budget" and not self._wants_proof)
         if self.test.is_marked and not (is_sample and self._has_ended):
             record(self.item, Result(Extent.UNKNOWN, verdict.reason))
@@ -193,10 +199,6 @@ class Search:
             self._fail(replace(verdict, notes=()), None)
         if report.stopped == "interrupt":
             pytest.exit(f"{self.item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
-        for note in verdict.notes:
-            if note.kind is NoteKind.NEVER_ENDS:
-                record(self.item, Result(Extent.FAILED, note))
-                pytest.fail(f"{note}\nIf that is intended, write {MARK}(daemon=True)", False)
         for note in verdict.notes:
             if note.kind is NoteKind.PYTEST_OUTCOME:
                 function, reason = note.detail

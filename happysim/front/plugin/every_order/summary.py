@@ -70,21 +70,20 @@ class Result(NamedTuple):
 def conclude(item: pytest.Item, result: Result, is_marked: bool) -> None:
     """Record the `result` of the test `item`, and skip or fail it if it was not checked enough.
 
-    An unsupported test fails if it has the `every_order` mark (`is_marked`), and is skipped
-    otherwise. `--happysim-strict` fails it too, and also rejects an incomplete search.
+    A test with a doubt fails. An unsupported one fails if it has the `every_order` mark
+    (`is_marked`), and is skipped otherwise. `--happysim-strict` fails it too, and also a sample.
     """
     is_strict = item.config.getoption("happysim_strict")
-    objections = [f"{result.extent.value}: {result.reason}"] if result.reason else []
-    objections += [note for note in result.notes if note.fails_strict]
     is_unsupported = result.extent is Extent.UNSUPPORTED
-    fails = (is_strict and bool(objections)) or (is_unsupported and is_marked)
-    record(item, result, Outcome.INCONCLUSIVE if fails else None)
-    if is_unsupported and not fails:
-        raise pytest.skip.Exception(f"unsupported: {result.reason}", _use_item_location=True)
-    if is_unsupported:
+    if result.extent is Extent.UNKNOWN or (is_unsupported and (is_marked or is_strict)):
+        record(item, result, Outcome.INCONCLUSIVE)
         pytest.fail(result.reason, pytrace=False)
-    if fails:
-        pytest.fail("rejected by --happysim-strict: " + "\n".join(objections), pytrace=False)
+    if is_strict and result.extent is Extent.SAMPLED:
+        record(item, result, Outcome.INCONCLUSIVE)
+        pytest.fail(f"rejected by --happysim-strict: sampled: {result.reason}", pytrace=False)
+    record(item, result)
+    if is_unsupported:
+        raise pytest.skip.Exception(f"unsupported: {result.reason}", _use_item_location=True)
 
 
 def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) -> None:
@@ -106,7 +105,7 @@ def record(item: pytest.Item, result: Result, outcome: Outcome | None = None) ->
         outcome or _OUTCOMES[result.extent],
         result.headline or headline,
         details=tuple(result.reason.splitlines()[:1]),
-        own=tuple(e for e in result.notes if e.kind.fails_strict or e.kind is NoteKind.IGNORED),
+        own=tuple(e for e in result.notes if e.kind in (NoteKind.IGNORED, NoteKind.ACCEPTED)),
         shared=tuple(assumed),
     ).dumps()
 

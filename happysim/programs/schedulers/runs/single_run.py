@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import warnings
 from functools import lru_cache
 from typing import Any
 
 from happysim.errors import ScenarioError
-from happysim.model.note import CAUGHT_ASSERTION
 from happysim.programs.config import US_PER_S, ProgramConfig, in_one_world
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.node import Program
@@ -21,7 +19,7 @@ def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> 
     """Run programs once in virtual time, and return their results by name.
 
     The schedule is random and no faults are injected. This is much faster than a search, because no
-    states are hashed. An exception that a program raises is propagated.
+    states are hashed. An exception that ends a program is propagated.
 
     Args:
         programs: The programs, made by `program`, and their real servers. They need unique names,
@@ -34,12 +32,7 @@ def run_programs(*programs: Program, seed: int = 0, seconds: float = 86_400) -> 
         TimeoutError: If the programs are still running after `seconds`.
         ScenarioError: If `programs` is empty or invalid.
     """
-    results = _run(programs, seed, seconds, shows_output=True)
-    notes = _isolations(programs)[0][0].config.notes.assumptions
-    for note in sorted(e for e in notes if getattr(e, "detail", None) == CAUGHT_ASSERTION):
-        notes.remove(note)
-        warnings.warn(note, stacklevel=2)
-    return results
+    return _run(programs, seed, seconds, shows_output=True)
 
 
 def run_muted(*programs: Program, seed: int, seconds: float = 86_400) -> dict[str, Any]:

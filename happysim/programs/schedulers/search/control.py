@@ -13,12 +13,14 @@ from happysim.content.garbage_collection import no_collection
 from happysim.content.overriding import overriding
 from happysim.model.choice import Choice
 from happysim.model.note import (
-    CAUGHT_ASSERTION,
+    FEWER_ORDERS,
     LATE_POLLS,
     LIKELY_BUG,
     SET_ASIDE,
     SHARED_DRAW,
     Note,
+    NoteKind,
+    kind_of,
 )
 from happysim.model.program_control import (
     NeedsHashes,
@@ -156,11 +158,18 @@ class Control(ProgramControl):
     def approximations(self) -> list[Note]:
         notes = sorted(each for each in self._note_sets()[0] if isinstance(each, Note))
         return [
-            e
-            for e in notes
-            if e.may_accuse
-            or e.detail in (CAUGHT_ASSERTION, SET_ASIDE, LIKELY_BUG, SHARED_DRAW, LATE_POLLS)
+            note
+            for note in notes
+            if note.may_accuse
+            or note.is_doubt
+            or note.kind is NoteKind.ACCEPTED
+            or note.detail in (SET_ASIDE, LIKELY_BUG, SHARED_DRAW, LATE_POLLS)
         ]
+
+    @property
+    def has_large_draws(self) -> bool:
+        gaps = (gap for gap in self._note_sets()[1] if kind_of(gap) is NoteKind.SAMPLED)
+        return any(gap.detail != FEWER_ORDERS for gap in gaps)
 
     def learned(self) -> object:
         return [set(each) for each in self._note_sets()]

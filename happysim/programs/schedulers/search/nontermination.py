@@ -1,22 +1,34 @@
-"""Nontermination check: finds states from which a program can never end, although timers fire."""
+"""Nontermination check: finds states from which a program can never end, although timers fire.
+
+The graph of a search shows such a state at no cost, but only after the search. A failure must
+belong to a step, so that it can be shrunk and replayed. So the search is then repeated with a
+`LookAhead` after each step; see `search/programs/endless_runs.py`.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from happysim.content.reachability import reachable_from
-from happysim.model.note import Note, NoteKind
+from happysim.errors import HappysimError
+from happysim.model.note import Note, NoteKind, doubt
 from happysim.programs.config import ProgramConfig
+from happysim.programs.errors import Stuck
+from happysim.programs.schedulers.search.global_state import Visited
+from happysim.sandbox import error_marks
+
+# A program counts as able to end if more states than this follow.
+_STATES_MAX = 1000
+_ANSWER = "if it is meant to run forever, pass daemon=True"
 
 
 def nontermination_notes(
     configs: Sequence[ProgramConfig],
-    known: Mapping[str, Any],
+    known: Mapping[str, Visited],
     steps: Iterable[tuple[str, str, str]],
-) -> Iterator[str]:
-    """Yield a note for each program, other than a server, that can never end from some state.
+) -> Iterator[Note]:
+    """Yield a doubt for each program that must end, but can never do so from some state.
 
     `known` has the visited states by name. Each of `steps` is (state, choice, next state).
     """
@@ -32,14 +44,76 @@ def nontermination_notes(
     if not closed:
         return
     for place, config in enumerate(configs):
-        local_states = {
-            name: each.state.programs[place] for name, each in known.items() if name in closed
-        }
-        may_end = reachable_from(
-            [name for name, each in local_states.items() if not each.is_up], before
-        )
-        left = [each for name, each in local_states.items() if name not in may_end]
-        if left and not (config.daemon or config.is_app or (configs[1:] and left[-1].ports)):
-            tasks = "; ".join(left[-1].tasks)
+        ends = [name for name in closed if not _must_end(config, known[name], place)]
+        endless = closed - reachable_from(ends, before)
+        if visited := next((known[name] for name in reversed([*known]) if name in endless), None):
+            tasks = "; ".join(visited.state.programs[place].tasks)
             text = f"program {config.name} can never terminate from this state: {tasks}"
-            yield Note(NoteKind.NEVER_ENDS, text)
+            yield doubt(Note(NoteKind.NEVER_ENDS, text), _ANSWER)
+
+
+def _must_end(config: ProgramConfig, visited: Visited, place: int) -> bool:
+    """Return whether the program at `place` has yet to end, by the steps of programs alone."""
+    programs = visited.state.programs
+    if config.daemon or config.is_app or not programs[place].is_up:
+        return False
+    if config.others and any(local.awaits or local.reads or local.ports for local in programs):
+        return False  # A node or a script may send what it waits for.
+    is_server = len(programs) > 1 and programs[place].ports
+    return not is_server
+
+
+class LookAhead:
+    """Decides for one state whether a program can still end, without a new fault.
+
+    `expand` returns the successors of a state, or None if it cannot list them. Each answer depends
+    only on the state, and not on what was searched before, so a replay agrees.
+    """
+
+    def __init__(
+        self,
+        configs: Sequence[ProgramConfig],
+        expand: Callable[[Visited], list[Visited] | None],
+    ) -> None:
+        self._configs = configs
+        self._expand = expand
+        self._successors: dict[str, list[Visited] | None] = {}
+
+    def raise_if_endless(self, visited: Visited) -> None:
+        """Raise `Stuck` if some program can never terminate from the state `visited`."""
+        for place, config in enumerate(self._configs):
+            if (later := self._endless_state(visited, place)) is not None:
+                error = Stuck("; ".join(later.state.programs[place].tasks))
+                text = f"it can never terminate; {_ANSWER}"
+                error.args = (text,)
+                error_marks.WAITS.put(error, text)
+                error_marks.WHERE.put(error, f"program {config.name}")
+                raise error
+
+    def _endless_state(self, start: Visited, place: int) -> Visited | None:
+        """Return a late state after `start`, or None if the program at `place` may end."""
+        visited = start
+        stack = [start]
+        seen = {start.name}
+        while stack:
+            visited = stack.pop()
+            if len(seen) > _STATES_MAX or not _must_end(self._configs[place], visited, place):
+                return None
+            successors = self._after(visited)
+            if not successors:  # A deadlock or an exception is reported where it happens.
+                return None
+            for successor in successors:
+                if successor.name not in seen:
+                    seen.add(successor.name)
+                    stack.append(successor)
+        return visited
+
+    def _after(self, visited: Visited) -> list[Visited] | None:
+        if visited.name not in self._successors:
+            try:
+                self._successors[visited.name] = self._expand(visited)
+            except Exception as error:
+                if isinstance(error, HappysimError) or not error_marks.PLACE.is_on(error):
+                    raise
+                self._successors[visited.name] = None
+        return self._successors[visited.name]

@@ -11,7 +11,7 @@ import math
 from collections.abc import Iterator
 from typing import Any, NamedTuple
 
-from happysim.model.note import assumption, unexplored
+from happysim.model.note import FEWER_ORDERS, assumption, sampled
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, ProgramConfig, microseconds, seconds
 from happysim.programs.packets import End, Packet
@@ -30,6 +30,11 @@ _RESUME = -2
 # length of a pause.
 _HOUR_US = 3600 * US_PER_S
 _IS_OVERDUE, _IS_NOT_DUE = "past", "not past"
+_CUT_SHORT = sampled(
+    f"some pauses ended {pause_limit.TIMERS_MAX} timers after the deadlines that were pending when "
+    "they began; set Faults(pause_max=...) to try longer ones",
+    detail=FEWER_ORDERS,
+)
 
 
 class Length(NamedTuple):
@@ -175,7 +180,6 @@ class PausingSearch(ProgramSearch):
     """A search of programs that may also inject a pause (a stall) just before each event."""
 
     transition_class: type[Transition] = PausingTransition
-    _was_cut_short = False
 
     def _options(self, state: GlobalState) -> list[Option]:
         found = super()._options(state)
@@ -197,7 +201,8 @@ class PausingSearch(ProgramSearch):
             return False
         programs = dict(zip(self.caches, state.programs, strict=True))
         is_timer = _is_deadline(programs, state.timeline.event(at))
-        self._was_cut_short |= is_timer
+        if is_timer:
+            self.notes.gaps.add(_CUT_SHORT)
         return is_timer
 
     def _while_paused(
@@ -280,12 +285,6 @@ class PausingSearch(ProgramSearch):
             most = self.faults.pause_max
             longest = seconds(microseconds(most) if most else _HOUR_US)
             found.append(assumption(f"pauses lasted up to {longest}", f"pauses up to {longest}"))
-        if self._was_cut_short:
-            text = (
-                f"some pauses ended {pause_limit.TIMERS_MAX} timers after the deadlines that were "
-                "pending when they began; set Faults(pause_max=...) to try longer ones"
-            )
-            found.append(unexplored(text))
         return found
 
 

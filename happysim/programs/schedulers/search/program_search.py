@@ -12,7 +12,7 @@ from typing import Any
 from happysim.content.overriding import overriding
 from happysim.model.disk import STALE_LIMIT
 from happysim.model.faults import DISK_BUDGETS
-from happysim.model.note import assumption, unexplored
+from happysim.model.note import assumption
 from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Guide, GuidedRun
 from happysim.model.splits import LISTED_NODES_MAX, drawn_partitions_note, sides_of
@@ -20,12 +20,13 @@ from happysim.programs import packets
 from happysim.programs.config import US_PER_S, ProgramConfig, seconds
 from happysim.programs.errors import ProgramError
 from happysim.programs.packets import Packet
+from happysim.programs.schedulers.search.branches import branches
 from happysim.programs.schedulers.search.control import Control
 from happysim.programs.schedulers.search.daemon_rule import DaemonRule
 from happysim.programs.schedulers.search.global_state import GlobalState, Visited
-from happysim.programs.schedulers.search.nontermination import nontermination_notes
+from happysim.programs.schedulers.search.nontermination import LookAhead, nontermination_notes
 from happysim.programs.schedulers.search.option import Option
-from happysim.programs.schedulers.search.picks import Picks
+from happysim.programs.schedulers.search.picks import Mode, Picks
 from happysim.programs.schedulers.search.timeline import Event, PlainTimeline
 from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Transition
 from happysim.programs.shims.files.virtual_disk import first_disk
@@ -74,6 +75,7 @@ class ProgramSearch(Control):
         # A cache of the repairs and faults of programs, keyed by everything that they depend on.
         self._idle_options: dict[Any, tuple[list[Option], list[Option]]] = {}
         self._daemon_rule = DaemonRule(self, self._world)
+        self._look_ahead = LookAhead(configs, self._successors)
 
     def begin(self, disks: tuple[str, ...], picks: Picks) -> tuple[Visited, Transition]:
         """Start all programs, and return the resulting state and the transition to it.
@@ -85,7 +87,9 @@ class ProgramSearch(Control):
         programs = tuple(cache.known[name] for cache, name in pairs) or self.first
         transition = self.transition_class(self.caches, GlobalState(programs), picks)
         transition.begin(has_crashed=bool(disks))
-        return self._visit(transition), transition
+        visited = self._visit(transition)
+        self._raise_if_endless(visited, transition)
+        return visited, transition
 
     def event(self, name: str, picks: Picks) -> str:
         """Choose an enabled event or fault in the state `name` by `picks`, and return its text."""
@@ -125,9 +129,28 @@ class ProgramSearch(Control):
         option = before.options[text]
         option.method(transition, *option.arguments)
         visited = self._visit(transition)
+        self._raise_if_endless(visited, transition)
         if not picks.is_partial:  # Another value may lead to an end.
             self._steps[name, text, visited.name] = None
         return visited, transition
+
+    def _raise_if_endless(self, visited: Visited, transition: Transition) -> None:
+        if self._world.raises_if_endless and not transition.is_live:
+            self._hash_from_here()
+            self._look_ahead.raise_if_endless(visited)
+
+    def _successors(self, visited: Visited) -> list[Visited] | None:
+        """Return the states that follow `visited` without a new fault, or None if not all do."""
+        successors = []
+        options = (option for option in visited.options.values() if option.method not in _FAULTS)
+        with self.looking_ahead():
+            for option in options:
+                for branch in branches():
+                    transition = self.try_option(visited.state, option, Picks(branch, Mode()))
+                    if transition.picks.is_partial:
+                        return None
+                    successors.append(self.store(transition))
+        return successors
 
     def _visit(self, transition: Transition) -> Visited:
         # Scripts may need a daemon at any time.
@@ -367,7 +390,7 @@ class ProgramSearch(Control):
             config = self._config(name)
             if config.cancels and f"cancels {name}" not in self._spent:
                 text = f"program {name} has `cancels`, but no task was cancelled"
-                found.append(unexplored(text, detail="cancels"))
+                found.append(assumption(text, "no task was cancelled", detail="cancels"))
             if not config.reorders_timers:
                 found.append(
                     assumption(
@@ -413,6 +436,16 @@ _SHARED = assumption(
 _BUDGETS = ("crashes", "partitions", "drops", "duplicates", "fills", "pauses", *DISK_BUDGETS)
 _NO_FAULTS = frozenset(
     {Transition.happen, Transition.go_on, Transition.start, Transition.restart, Transition.heal}
+)
+_FAULTS = frozenset(
+    {
+        Transition.cancel,
+        Transition.crash,
+        Transition.cut,
+        Transition.drop,
+        Transition.duplicate,
+        Transition.partition,
+    }
 )
 _IS_BUSY, _TWINS = attrgetter("is_busy"), attrgetter("twins")
 _STATUS = attrgetter("is_up", "is_done", "cancellable")

@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from happysim.model.host import UNNAMED
-from happysim.model.note import assumption, unexplored
+from happysim.model.note import assumption
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, ProgramConfig, without_ticks
 from happysim.programs.packets import End, Packet, Peers
@@ -35,9 +35,10 @@ _TICKS = assumption(
     "each reading of a clock took a microsecond, and none came between two in one step",
     "1 microsecond per clock reading",
 )
-_FEW_TIMES = unexplored(
+_FEW_TIMES = assumption(
     "after a pause or a crash, clocks were read at only four times: the earliest, a millisecond "
-    "and a second after it, and the latest"
+    "and a second after it, and the latest",
+    "four times after a pause or a crash",
 )
 
 

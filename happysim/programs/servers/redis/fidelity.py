@@ -11,9 +11,9 @@ from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.redis import commands
 from happysim.programs.servers.redis.resp import Command
 
-_EXACT, _APPROXIMATED, _REJECTED = (
+_EXACT, _APPROXIMATED, _IGNORED, _REJECTED = (
     {name.encode(): row for name, row in rows.TABLE.by_name(status).items()}
-    for status in (Status.EXACT, Status.APPROXIMATED, Status.REJECTED)
+    for status in (Status.EXACT, Status.APPROXIMATED, Status.IGNORED, Status.REJECTED)
 )
 _CALL = re.compile(rb"""\.p?call\s*\(\s*['"](\w+)['"]""")
 
@@ -38,7 +38,7 @@ def notes_on(name: bytes, script: bytes) -> tuple[str, ...]:
     """Return the verdict's notes on what is approximated in the command `name` or its `script`."""
     called = sorted(calls_in(script))
     found = [
-        _APPROXIMATED.get(each, rows.UNKNOWN).note(commands.shown(each))
+        (_APPROXIMATED | _IGNORED).get(each, rows.UNKNOWN).note(commands.shown(each))
         for each in (name, *called)
         if each not in _EXACT
     ]

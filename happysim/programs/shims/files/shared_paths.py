@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from happysim.model.note import OWN_FOLDER, assumption
+from happysim.model.note import approximation, assumption, doubt
 from happysim.programs.fidelity.system import SHARED
 from happysim.programs.loop import Loop
 from happysim.programs.shims.files.overlay import parent_of
@@ -15,11 +15,14 @@ _CHANGES_ENTRY = "+"
 _DECLARES = "@"
 # The pairs of accesses to one path that would affect each other on a shared disk.
 _CONFLICTS = {CHANGES: USES, USES: CHANGES, LISTS: _CHANGES_ENTRY, _CHANGES_ENTRY: LISTS}
-_OWN_FOLDER = assumption(
-    "each program had a private copy of its folder, so none saw what another wrote there; to share "
-    "files, make them threads of one program",
-    "private files",
-    detail=OWN_FOLDER,
+_OWN_FOLDER = doubt(
+    approximation(
+        "programs name the same folder, but each had a private copy of it; to share files, make "
+        "them threads of one program",
+        "private files",
+    ),
+    waiver=SHARED.waiver,
+    place="program",
 )
 
 
@@ -33,10 +36,12 @@ def note_own_disk(loop: Loop) -> None:
 def record_folder(loop: Loop, folder: str) -> None:
     """Record that the program on `loop` uses the `folder` that it has declared.
 
-    If another program uses it too, that is only an assumption, because they may stand for servers
-    on different machines.
+    If another program uses it too, the verdict gets a doubt. The servers of a suite are exempt,
+    because they stand for different machines.
     """
     note_own_disk(loop)
+    if loop.config.has_own_machine:
+        return
     loop.config.notes.facts.add((loop.config.name, _DECLARES + folder))
     if _is_recorded_by_other(loop, _DECLARES + folder) or _is_recorded_by_other(
         loop, USES + folder
@@ -61,7 +66,7 @@ def record(loop: Loop, how: str, path: str) -> None:
     """
     config = loop.config
     facts = config.notes.facts
-    if (config.name, how + path) in facts or not _has_others(loop):
+    if (config.name, how + path) in facts or config.has_own_machine or not _has_others(loop):
         return
     facts.add((config.name, how + path))
     if _is_recorded_by_other(loop, _CONFLICTS[how] + path):

@@ -56,6 +56,8 @@ _TIME_WORDS = frozenset(
     | {form.format(each) for each in "amc" for form in ("st_{}time", "st_{}time_ns", "get{}time")}
 )
 
+# The inode number of each new file has this bit.
+_MADE_UP = 1 << 40
 _ONE_ORDER = assumption(
     "all folders of a run were listed in the same order", "one order for all folders"
 )
@@ -259,7 +261,10 @@ class VirtualDisk:
         if not self.overlay.owns(path):
             shared_paths.record(self.loop, shared_paths.LISTS, path)
         if len(found) > 1 and self.is_data(path) and _may_notice_order():
-            self.loop.note(rows.LISTING.note() if found[2:] else _ONE_ORDER)
+            if found[2:]:
+                self.loop.config.notes.gaps.add(rows.LISTING.note())
+            else:
+                self.loop.note(_ONE_ORDER)
             self.order = self.order or self.loop.scheduler.choose((ASCENDING, DESCENDING))
         return found[::-1] if self.order == DESCENDING else found
 
@@ -288,7 +293,7 @@ class VirtualDisk:
     def _new_node(self, path: str, status: os.stat_result) -> Node:
         """Create the inode of `path`. Its number depends on the path, not on creation order."""
         self._nodes.pop(status.st_ino, None)
-        wanted = 1 << 40 | crc32(os.fsencode(path.removeprefix(self.declared))) << 8
+        wanted = _MADE_UP | crc32(os.fsencode(path.removeprefix(self.declared))) << 8
         taken = {each.number for each in self._nodes.values()}
         if wanted in taken:
             living = [self._nodes.get(each.st_ino) for _, each in self.overlay.walk()]
@@ -304,8 +309,6 @@ class VirtualDisk:
         status = system.lstat(real) if descriptor is None else system.fstat(descriptor)
         node = self._new_node(path, status)
         node.times = (self.now_ns(),) * 3
-        if "st_ino" in self.loop.words:
-            self.loop.note(rows.INODES.note())
         return node
 
     def node_at(self, path: str) -> Node:
@@ -325,7 +328,6 @@ class VirtualDisk:
         """Record a change of the file with inode `node`: drop cached hashes, update its times."""
         self._scanned = node.cached = None
         if self._keeps_times:
-            self.loop.note(rows.TIMES.note())
             now_ns = self.now_ns()
             node.times = node.times[0], now_ns, now_ns
 
@@ -335,6 +337,10 @@ class VirtualDisk:
 
     def virtual_stat(self, status: os.stat_result, node: Node | None) -> os.stat_result:
         """Return the real `status` as the program sees it. `node` is None for an unchanged file."""
+        if node is not None and self._keeps_times and node.times[1] >= self._start_ns:
+            self.loop.note(rows.TIMES.note())
+        if node is not None and "st_ino" in self.loop.words and node.number & _MADE_UP:
+            self.loop.note(rows.INODES.note())
         for field in rows.LAYOUT.names:
             if field in self.loop.words and (field != "st_nlink" or stat.S_ISDIR(status.st_mode)):
                 self.loop.note(rows.LAYOUT.note(field))

@@ -384,21 +384,6 @@ def test_a_strict_session_fails_if_it_has_checked_nothing(pytester) -> None:
     result.stdout.fnmatch_lines(["* 0 exhaustive, * 1 with one schedule, 1 not checked"])
 
 
-@pytest.mark.slow
-def test_a_pass_with_a_gap_is_named_and_fails_strict_mode(pytester) -> None:
-    pytester.makepyfile("""
-        import pytest
-
-        @pytest.mark.every_order(cancels=1)
-        async def test_has_no_task():
-            pass
-    """)
-    result = pytester.runpytest("-q", "-p", "no:cacheprovider")
-    result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["  test_has_no_task  one schedule", "*warning: *`cancels`*"])
-    pytester.runpytest("-p", "no:cacheprovider", "--happysim-strict").assert_outcomes(failed=1)
-
-
 def test_one_deadline_ends_the_search_and_the_random_runs(pytester) -> None:
     pytester.makepyfile("""
         import asyncio

@@ -88,7 +88,7 @@ def test_a_test_that_may_hang_beside_a_heartbeat_fails(pytester) -> None:
     pytester.makepyfile(HANGS)
     result = pytester.runpytest("-p", "no:cacheprovider")
     result.assert_outcomes(passed=1, failed=1)
-    result.stdout.fnmatch_lines(["*can never terminate from this state: *heartbeat, line 12*"])
+    result.stdout.fnmatch_lines(["E*can never terminate*daemon=True", "*heartbeat, line 12*"])
 
 
 HABITS = """

@@ -58,7 +58,10 @@ def notes_with(faults, *programs):
 
     prop = always(scenario)(lambda world: True)
     report = explore(scenario, prop, max_worlds=5000)
-    assert report[prop].holds
+    verdict = report[prop]
+    if not verdict.holds:
+        assert verdict.is_sampled
+        return [verdict.reason]
     return [note for note in report.held_fixed if "pause" in note]
 
 
@@ -72,5 +75,5 @@ def test_the_note_gives_the_longest_pause(longest, shown):
 @pytest.mark.parametrize("pauses", [1, 2])
 def test_a_pause_is_cut_short_if_another_thread_polls_for_its_end(pauses):
     notes = notes_with(Faults(pauses=pauses), polls)
-    assert ["pause_max" in each for each in notes if each.kind.is_gap] == [True]
+    assert ["pause_max" in each for each in notes] == [True]
     assert notes_with(Faults(pauses=1, pause_max=3), polls) == ["pauses lasted up to 3 s"]

@@ -1,0 +1,133 @@
+"""Decides what follows from an exception that has ended a task, a thread or a job of a program.
+
+If nothing retrieves it, and it has passed through the user's code, the program fails. If it has
+stayed inside libraries, or if the program may yet retrieve it, the verdict gets a doubt.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import socket
+import traceback
+from dataclasses import replace
+
+from happysim.model.note import Note, NoteKind, answered, doubt
+from happysim.model.raised import Tolerated, error_stack
+from happysim.model.stack_text import stack_lines
+from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught, is_accident, is_typo, set_aside
+from happysim.programs.config import ProgramConfig
+from happysim.programs.frames import place_of_error
+from happysim.sandbox import error_marks
+from happysim.sandbox.cpython import locals_of
+from happysim.sandbox.ownership import Owner, owner_of_file
+
+ADDRESS = re.compile(r"\b0x[0-9a-f]{6,}\b")
+# What a correct program gets if its peer has crashed, is cut off, or hangs up.
+_OF_FAULTS = ConnectionError, EOFError, TimeoutError
+_CONNECTIONS = asyncio.StreamReader, asyncio.StreamWriter, socket.socket
+# No word of `allows=` accepts every exception.
+_TOO_GENERAL = Exception, BaseException, object
+
+
+def is_failure(config: ProgramConfig, error: BaseException, fate: Fate) -> bool:
+    """Return whether the program of `config` fails, because nothing will retrieve `error`."""
+    if Tolerated.UNCAUGHT_EXCEPTIONS in config.tolerated:
+        return False
+    if _is_routine(error, fate) or _waiver_for(config, error) in config.allows:
+        return False
+    frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
+    return any(config.ownership.of_frame(frame) is Owner.USER for frame in frames)
+
+
+def add_advice(config: ProgramConfig, error: BaseException, fate: Fate) -> None:
+    """Let the failure `error` say what its `fate` was, and how to accept that."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    line = config.allows_line.format(_waiver_for(config, error))
+    error_marks.ADVICE.put(error, f"; it {fate.value}; to accept that, {line}")
+
+
+def note_uncaught(config: ProgramConfig, error: BaseException, fate: Fate) -> None:
+    """Give the verdict a doubt about `error`, which is no failure, or a note if it is routine."""
+    if _is_routine(error, fate):
+        note_set_aside(config, error, fate.value)
+        return
+    record_uncaught(config, error, fate)
+    # A task that is awaited later may have failed just before the end of this run.
+    if fate is Fate.HELD and _is_of_fault(error):
+        note_set_aside(config, error, fate.value)
+    else:
+        _add_doubt(config, error, fate.value)
+
+
+def note_set_aside(config: ProgramConfig, error: BaseException, what: str) -> None:
+    """Let the verdict say `what` the handled `error` did, as in "ended a task".
+
+    That is a doubt if it can only be a bug.
+    """
+    if is_typo(error):
+        _add_doubt(config, error, what)
+    else:
+        config.notes.assumptions.add(set_aside(_text_of(config, error, what), error))
+
+
+def record_uncaught(config: ProgramConfig, error: BaseException, fate: Fate) -> None:
+    """Count `error` for the evidence of the current run."""
+    found = Uncaught(type(error).__name__, place_of_error(error, config.ownership), fate)
+    if found not in UNCAUGHT.found and fate is not Fate.REFUSED:
+        stack = error_stack(f"traceback in program {config.name}", error, config.ownership)
+        found = replace(found, traceback=ADDRESS.sub("0x0", "\n".join(stack_lines([stack]))))
+    UNCAUGHT.found.setdefault(found)
+
+
+def _add_doubt(config: ProgramConfig, error: BaseException, what: str) -> None:
+    note = Note(NoteKind.UNHANDLED, _text_of(config, error, what))
+    note = doubt(note, waiver=_waiver_for(config, error), place="program")
+    config.notes.assumptions.add(answered(note, config.allows))
+
+
+def _text_of(config: ProgramConfig, error: BaseException, what: str) -> str:
+    place = place_of_error(error, config.ownership)
+    return f"{type(error).__name__}{place and f' ({place})'} {what}"
+
+
+def _waiver_for(config: ProgramConfig, error: BaseException) -> str:
+    """Return the word of `config.allows` that accepts `error`, or else the one that would."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    kind, *bases = type(error).__mro__
+    words = [f"raises:{base.__name__}" for base in bases if base not in _TOO_GENERAL]
+    return next((word for word in words if word in config.allows), f"raises:{kind.__name__}")
+
+
+def _is_routine(error: BaseException, fate: Fate) -> bool:
+    """Return whether correct programs leave such an `error` unretrieved."""
+    if fate is Fate.REPORTED:
+        return not is_accident(error)
+    if not _is_of_fault(error):
+        return False
+    # Code that waits only for a quorum leaves the jobs for the other peers unread.
+    return fate is Fate.JOB or _has_served_a_connection(error)
+
+
+def _is_of_fault(error: BaseException) -> bool:
+    """Return whether `error` is that of a broken connection, or a library's wrapper for one."""
+    if is_accident(error):
+        return False
+    chain: list[BaseException] = []
+    link: BaseException | None = error
+    while link is not None and link not in chain:
+        chain.append(link)
+        link = link.__cause__ or link.__context__
+    return any(isinstance(link, _OF_FAULTS) for link in chain)
+
+
+def _has_served_a_connection(error: BaseException) -> bool:
+    """Return whether `error` has ended a task or a thread whose argument is a connection."""
+    for frame, _ in traceback.walk_tb(error.__traceback__):
+        if owner_of_file(frame.f_code.co_filename) not in (Owner.PYTHON, Owner.ENGINE):
+            values = locals_of(frame)
+            parameters = frame.f_code.co_varnames[: frame.f_code.co_argcount]
+            return any(isinstance(values.get(name), _CONNECTIONS) for name in parameters)
+    return False
