@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import IntEnum, auto
 from typing import NamedTuple
 
 # The cause of what a plain `on_start`, timer or action sends.
@@ -15,8 +15,8 @@ def cause_in(method: str) -> str:
     return f"{method}()"
 
 
-class Place(Enum):
-    """Where a message is in the history."""
+class Place(IntEnum):
+    """Where a message is in the history. Each send hashes one, and an `int` does that fastest."""
 
     OPERATION = auto()
     """It is a client's call, and so an operation by itself."""

@@ -2,8 +2,8 @@
 
 `bounds` settles the limits, `watched` makes the search, and `notes` annotates its report. Smaller
 searches may follow: `after_memory` if it has filled the memory, `follow_ups` after a pass within a
-bound, `users_may_stop` after a liveness pass, `retried_writes` after that of a history's checker,
-and `exceptions` after a handler has raised. `user_call` is what surrounds them all.
+bound, `users_may_stop` after a liveness pass, `history_doubts` and `retried_writes` after that of a
+history's checker, and `exceptions` after a handler has raised. `user_call` surrounds them all.
 
 The other modules each do one part of a stage:
 
