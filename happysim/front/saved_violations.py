@@ -34,10 +34,9 @@ from happysim.spec.budget import cap_seconds_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
-from happysim.spec.witness import INCONCLUSIVE
 from happysim.trace.bug_search import Effort
 from happysim.trace.file.format import ClassName, Trace
-from happysim.trace.file.record import home_of, own_arguments
+from happysim.trace.file.record import home_of
 from happysim.trace.file.rules import leaves_bound
 from happysim.trace.file.storage import NOT_SHRUNK, newest_first
 from happysim.trace.replay import replay
@@ -275,7 +274,7 @@ def _unfinished(prop: Property, path: Path, seconds: float) -> Unknown:
         f"finish it with `{_replay_command(path)}`, and delete the trace if it passes"
     )
     notes = (
-        info("it was not searched", detail=INCONCLUSIVE),
+        info("it was not searched"),
         info(reason, detail=UnfinishedReplay()),
     )
     return Unknown(prop, reason=reason, notes=notes)
@@ -287,7 +286,7 @@ def _replay_command(path: Path) -> str:
 
 def _is_of(trace: Trace, prop: Property) -> bool:
     """Return True if `trace` has the arguments of `prop`. A simulation may add drawn arguments."""
-    wanted = tuple((key, _as_named(value)) for key, value in own_arguments(prop.scenario))
+    wanted = tuple((key, _as_named(value)) for key, value in prop.scenario.own_arguments)
     given = trace.arguments
     if len(wanted) < len(prop.scenario.arguments) and not trace.test:
         return False  # It would be replayed without the arguments that the test supplies.

@@ -9,7 +9,7 @@ An *accessor* is the name of a field, property or method without arguments, a do
 subclasses. An invariant covers the nodes that have all its named attributes, or those of
 `of=Class`. Other keyword arguments go to the scenario.
 
-A search warns if an invariant holds only because nothing happened, and strict mode fails it.
+An invariant that holds only because nothing happened is vacuous, and its verdict is `Unknown`.
 """
 
 from happysim.invariants.consensus import agreement, logs_agree

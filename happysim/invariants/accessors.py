@@ -278,7 +278,7 @@ def make_property(
     """Build the `Property` of a standard invariant that checks `function` over `scenario`.
 
     `arguments` go to the scenario. `past` is the history variable that `function` reads, if any.
-    The search warns of a vacuous pass if no state satisfies `witness`. A diagram shows the changes
+    A pass is vacuous if no state satisfies `witness`. A diagram shows the changes
     of the values of `read`.
     """
     WITNESSES.put(function, (witness,))

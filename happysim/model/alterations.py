@@ -11,7 +11,7 @@ from happysim.content.freeze import freeze, thaw
 from happysim.errors import HappysimError
 from happysim.model.answers import response_for
 from happysim.model.host_arguments import process_of
-from happysim.model.note import vacuous
+from happysim.model.note import doubt, vacuous
 from happysim.model.script import Operation
 from happysim.model.site import Site
 from happysim.model.waiting.calls import Failure
@@ -45,7 +45,7 @@ class Alterations:
     def mutated_answers(self, value: Any, call: Operation, site: Site) -> list[Any] | None:
         """Return the results of `mutate` for the answer `value`, or None if it does not apply.
 
-        It may have been written for other messages only. If it raises, a pass warns of that.
+        It may have been written for other messages only. If it raises, that is a doubt.
         """
         if self.mutate is None:
             return None
@@ -55,14 +55,12 @@ class Alterations:
         except HappysimError:
             raise
         except Exception as error:
-            site.assumed.add(
-                vacuous(
-                    f"mutate= of {site.name} raised {type(error).__name__} for an answer of the "
-                    f"class {type(honest).__name__}, so it altered no such answer; let it return a "
-                    "value for answers too, or None",
-                    "mutate= raised for an answer",
-                )
+            note = vacuous(
+                f"mutate= of {site.name} raised {type(error).__name__} for an answer of the "
+                f"class {type(honest).__name__}, so it altered no such answer",
+                "mutate= raised for an answer",
             )
+            site.assumed.add(doubt(note, "let it return a value for answers too, or None"))
             return None
         others = [_as_answer(other, call) for other in _answers_in(made, honest)]
         return [other for other in others if freeze(other) != freeze(value)]

@@ -30,7 +30,7 @@ class NoteKind(enum.Enum):
     SAMPLED = "sampled"
     """A random draw had too many outcomes to try them all."""
     VACUOUS = "vacuous"
-    """A pass checked less than it seems to: say, a declared fault was never injected."""
+    """A check has not exercised something, such as a declared fault. Some of these are doubts."""
     WARNING = "warning"
     """Any other reason to distrust a pass."""
     STOPPED = "stopped"
@@ -48,7 +48,7 @@ class NoteKind(enum.Enum):
     @property
     def fails_strict(self) -> bool:
         """True if such a note is a warning."""
-        return self.is_gap or self in (NoteKind.VACUOUS, NoteKind.WARNING)
+        return self.is_gap or self is NoteKind.WARNING
 
 
 class SampledBeyondBound:
@@ -133,7 +133,7 @@ class Note(str):
     @property
     def fails_strict(self) -> bool:
         """True if strict mode does not accept a pass with this note."""
-        return self.kind.fails_strict
+        return self.is_doubt or self.kind.fails_strict
 
     @property
     def may_accuse(self) -> bool:
@@ -158,8 +158,6 @@ HORIZON = "horizon"
 LATE_POLLS = "late polls"
 # The `detail` of a note that no crash was injected inside the first `on_start` of a node.
 FIRST_START = "first start"
-# The `detail` of a warning that a fault budget was never used.
-UNUSED_BUDGET = "unused budget"
 # The `detail` of the note on a counterexample that leaves the bound of its search.
 BEYOND_BOUND = "beyond the bound"
 # The `detail` of a note on an exception of the user's code that is not a violation.

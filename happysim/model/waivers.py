@@ -17,6 +17,10 @@ WAIVERS = {
 DOUBTS = (
     # The property could not have failed.
     "vacuous:NAME",
+    "unused:NAME",
+    "dropped:NAME",
+    "no-steps",
+    "no-messages",
     # A failure is suspected.
     "maybe-diverged:NAME",
     "maybe-stuck:NAME",

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
+from happysim.model.note import NoteKind
 from happysim.runner.worker_searches import Search
 from happysim.search.explore import explore
 from happysim.search.vacuity.reached import Reached
@@ -88,7 +89,8 @@ def _shows_as_much(trial: Report, report: Report, properties: list[Property]) ->
         return False
     if any(has_run and not trial.handlers.get(name) for name, has_run in report.handlers.items()):
         return False
-    return not any(note.fails_strict and note not in report.notes for note in trial.notes)
+    new = [note for note in trial.notes if note not in report.notes]
+    return not any(note.fails_strict or note.kind is NoteKind.VACUOUS for note in new)
 
 
 def _with_proof(verdict: Verdict, bound: BoundedProof) -> Verdict:

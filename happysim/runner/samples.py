@@ -18,20 +18,16 @@ from happysim.spec.budget import (
     Overrun,
 )
 from happysim.spec.evidence import LIES, lies_in
-from happysim.spec.evidence_rule import Facts, evidence_notes
 from happysim.spec.missing_proof import MissingProof
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Unknown
-from happysim.spec.witness import in_runs
 
 # The values of `Report.stopped` after which a search has been a sample. Under the default budget,
 # its only limit on time is that of a long check, whose jobs come next.
 _ENDS_OF_SAMPLE = "budget", "runs", "seconds", "turn"
-# The budgets whose faults timed runs count under the same name.
-_TIMED_FAULTS = Facts(faults={"crashes", "cuts", "drops", "duplicates", "partitions", "resets"})
 _MEMORY_WAS_FULL = (
     "the states filled the memory, and runs used the rest of the budget, so this sample depends on "
     "the machine"
@@ -55,19 +51,7 @@ def as_sample(report: Report, budget: Budget) -> Report:
             verdicts[prop] = _sampled(
                 verdict, report, budget, not (budget.wants_proof or is_sought)
             )
-    return replace(report, verdicts=verdicts).with_warnings(_unused_in_timed_runs(report, budget))
-
-
-def _unused_in_timed_runs(report: Report, budget: Budget) -> list[Note]:
-    """Warn of the declared faults that the timed runs of `report` have never injected."""
-    is_sample = report.stopped == "budget" and report.runs and report.undecided
-    if not is_sample or report.is_simulated or is_of_suite(report.scenario):
-        return []
-    tables = report.scenario.tables
-    if tables.declared.timing is None or tables.has_programs:
-        return []
-    reached = Facts(faults=budget.faults)
-    return evidence_notes(reached, _TIMED_FAULTS, in_runs(report.runs), tables.faults)
+    return replace(report, verdicts=verdicts)
 
 
 def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> Unknown:

@@ -28,7 +28,6 @@ from happysim.search.explore import explore
 from happysim.search.runs.work import GUIDED_STEP, PROGRAM_STEP, SECOND
 from happysim.search.stages.hangs import run_to_hang
 from happysim.search.strategies.guided import Guided
-from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.required import missing_in
 from happysim.search.verdict_run import run_of
 from happysim.spec.failure_kinds import kind_of_failure, kind_of_verdict, skipping_with_parts
@@ -360,10 +359,6 @@ def with_job(first: Report, more: Report) -> Report:
     ran = {**first.handlers, **{name: True for name, has_run in more.handlers.items() if has_run}}
     is_whole = more.stopped in ENDED_BY_ITSELF
     shown: list[str] = [e for e in missing_in(first) if is_whole and e not in missing_in(more)]
-    for each in first.warnings:
-        detail = getattr(each, "detail", None)
-        if isinstance(detail, Idle) and all(map(ran.get, detail.handlers)):
-            shown.append(each)
     warnings = [each for each in first.warnings if each not in shown]
     new = [e for e in more.warnings if kind_of(e) is not NoteKind.VACUOUS and e not in warnings]
     kept = new[: max(0, _WARNINGS_MAX - len(warnings))]

@@ -29,7 +29,6 @@ from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.report import JobOutcome, JobTotals, Report
 from happysim.spec.seen_states import sample_of
 from happysim.spec.verdict import Broken, Unknown
-from happysim.spec.witness import INCONCLUSIVE
 
 # The most new findings of one property. Known ones do not count, so that a check which leaves a
 # kind out always has a new finding, and the next one lists further kinds.
@@ -234,7 +233,7 @@ class Series:
         if lost:
             notes = (
                 info("a job has not ended as it should", detail=LostJob()),
-                info("its runs were not checked", detail=INCONCLUSIVE),
+                info("its runs were not checked"),
             )
             for prop in open_in(report):
                 verdicts[prop] = Unknown(prop, reason=lost[0].text, notes=notes)

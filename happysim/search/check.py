@@ -19,7 +19,6 @@ from happysim.search.stages.past_exceptions import exception_in
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
-from happysim.search.vacuity.notes import is_certain
 from happysim.search.vacuity.required import with_inconclusive
 from happysim.spec import gate
 from happysim.spec.policy import Policy, capabilities
@@ -29,7 +28,6 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import INTERRUPTED
 from happysim.spec.suite import PREFLIGHT, Suite
 from happysim.spec.verdict import Holds, Unknown, Verdict
-from happysim.spec.witness import INCONCLUSIVE
 
 # The search of `preflight`. Its depth counts states: the initial one, and those after a timer or a
 # request and after the delivery of its message.
@@ -179,9 +177,8 @@ def _weakness(verdict: Verdict) -> tuple[bool, bool, bool]:
     """Return a sort key by which a failing `Unknown` is weakest, and a proof strongest."""
     is_unexpected = verdict.unknown and not verdict.of.scenario.bounds.unknown_passes
     is_unexpected |= isinstance(verdict, Unknown) and bool(verdict.doubts)
-    is_inconclusive = any(note.detail == INCONCLUSIVE for note in verdict.notes)
     is_partial_pass = verdict.holds and not verdict.exhaustive
-    return is_unexpected or is_inconclusive, verdict.unknown, is_partial_pass
+    return is_unexpected, verdict.unknown, is_partial_pass
 
 
 def _notes_of_suite(
@@ -207,7 +204,7 @@ def _verdict_in(report: Report, prop: Property) -> Verdict:
     if raised is not None and prop.sort is not Sort.NO_RAISE:
         text = f"{raised.of.name} is violated too: {raised.reason}"
         notes.append(Note(NoteKind.WARNING, text, detail=raised))
-    gaps = [note for note in notes if note.kind.is_gap or is_certain(note)]
+    gaps = [note for note in notes if note.kind.is_gap]
     if isinstance(verdict, Holds) and gaps:
         verdict = replace(verdict, assumed=", ".join(filter(None, [verdict.assumed, *gaps])))
     if report.evidence and (text := str(report.evidence)):

@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS
-from happysim.model.note import Note, vacuous
+from happysim.model.note import Note, doubt, info, vacuous
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker
 from happysim.spec import gate
@@ -20,13 +20,14 @@ from happysim.spec.convergence.answers import notes_on
 from happysim.spec.declared_bounds import with_assumption
 from happysim.spec.determinism.hidden_state import record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
-from happysim.spec.evidence_rule import Facts, evidence_notes
+from happysim.spec.evidence_rule import Facts, evidence_notes, nothing_to_check, vacuity_doubt
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
 from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Verdict, goal_reached
 from happysim.spec.witness import is_companion
 
@@ -170,7 +171,7 @@ class CheckedSearch:
             self.tables.misses - self.misses,
             self.checker.evaluations,
             self.checker.quiescent_worlds,
-            (*self.tables.assumptions, *warnings, *self.vacuity_warnings(exploration)),
+            (*self.tables.assumptions, *warnings, *self.vacuity_notes(exploration)),
             self.reduction_text(exploration),
             exploration.in_full,
             self.starts_outside(exploration),
@@ -238,23 +239,32 @@ class CheckedSearch:
         reached = Facts(faults=used.union(self.unseen_faults))
         return evidence_notes(reached, Facts(faults=BUDGETS.keys()), declared=faults)
 
-    def vacuity_warnings(self, exploration: Exploration) -> tuple[str, ...]:
-        """Return warnings for faults never injected, and for properties with nothing to check."""
+    def vacuity_notes(self, exploration: Exploration) -> list[Note]:
+        """Return the notes on faults never injected, and on properties with nothing to check."""
         # The runs of other models do not take their steps in the tables.
         is_of_nodes = not self.tables.has_programs and self.tables.declared.timing is None
-        if not (exploration.stopped is None or (exploration.stopped == "budget" and is_of_nodes)):
-            return ()
+        is_sample = exploration.stopped == "budget" and is_of_nodes
+        if exploration.stopped is not None and not is_sample:
+            return []
         found = [] if exploration.depth_limited else self._unused_faults()
-        sorts = {prop.sort for prop in self.properties}
-        histories = self.tables.histories.values
-        unanswered = not any(each.completed for each in histories)
-        for sort in Sort:
-            if sort in sorts and sort.is_of_clients and unanswered:
-                found.append(
-                    vacuous(f"no client was ever answered, so any history is {sort.value}")
-                )
+        if is_sample or is_of_suite(self.scenario):
+            # A sample lists its faults anyway, and a suite has chosen them itself.
+            found = [info(note.text) for note in found]
+        is_certain = not (is_sample or self.tables.gap)
+        if not any(history.completed for history in self.tables.histories.values):
+            for prop in self.properties:
+                if prop.sort.is_of_clients:
+                    note = nothing_to_check(prop.name, "no client was ever answered")
+                    found.append(vacuity_doubt(note, prop) if is_certain else note)
         # A liveness search does not go beyond a goal, which may be true from the start.
-        has_no_step = not (exploration.steps or exploration.depth_limited)
-        if has_no_step and sorts - {Sort.NO_RAISE, Sort.EVENTUALLY}:
-            found.append(vacuous("there is no step, so only the initial state was checked"))
-        return tuple(found)
+        sorts = {prop.sort for prop in self.properties} - {Sort.NO_RAISE, Sort.EVENTUALLY}
+        if sorts and not (exploration.steps or exploration.depth_limited):
+            found.append(self._lack_of_steps(is_certain))
+        return found
+
+    def _lack_of_steps(self, is_certain: bool) -> Note:
+        note = vacuous("there is no step, so only the initial state was checked")
+        # Several initial states may be all that the scenario is about.
+        if not is_certain or len(self.starts) > 1 or is_of_suite(self.scenario):
+            return note
+        return doubt(note, "give a node an action, a timer or a message", waiver="no-steps")

@@ -31,6 +31,8 @@ from happysim.search.stages.notes import annotated_report, with_notes_on_options
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
 from happysim.search.stages.users_may_stop import with_endless_actions
 from happysim.search.stages.watched import EndedSearch, search_under_watchdog
+from happysim.search.strategies.bfs import bfs
+from happysim.search.vacuity.unused_code import unused_code_doubts
 from happysim.spec import gate
 from happysim.spec.budget import Budget
 from happysim.spec.declared_bounds import under, with_assumption
@@ -148,6 +150,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     report = with_checkpoint(report, destinations)
 
     # 5. No proof stands beside a doubt.
+    report = report.with_warnings(unused_code_doubts(report, properties, bounds, _count_states))
     report = gate.decided(report)
 
     # A test that calls `explore` and ignores a violation would pass, so that gets a warning.
@@ -167,6 +170,10 @@ def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
         report = sampled_for_retries(report, search)
     report = with_lost_bounds(report, search.scenario, search.bounds)
     return with_notes_on_options(report, search.bounds)
+
+
+def _count_states(scenario: Scenario, max_worlds: int) -> Report:
+    return explore(scenario, by=bfs(), max_worlds=max_worlds)
 
 
 def _search_again(

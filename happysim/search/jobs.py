@@ -13,13 +13,11 @@ from happysim.errors import DeterminismError, ScenarioError
 from happysim.model.external_control import raise_if_external
 from happysim.model.note import (
     FIRST_START,
-    UNUSED_BUDGET,
     Note,
     NoteKind,
     as_notes,
     assumption,
     doubt,
-    info,
     unexplored,
 )
 from happysim.model.program_control import NeedsHashes, WrongMerge
@@ -316,9 +314,7 @@ def _without_warnings_on_faults(report: Report) -> Report:
     assumed = assumption("no node crashes inside its first on_start")
     notes = as_notes(report.held_fixed, NoteKind.ASSUMPTION)
     held_fixed = [assumed if note.detail == FIRST_START else note for note in notes]
-    notes = as_notes(report.warnings, NoteKind.WARNING)
-    warnings = [info(note.text) if note.detail == UNUSED_BUDGET else note for note in notes]
-    return replace(report, held_fixed=tuple(held_fixed), warnings=tuple(warnings))
+    return replace(report, held_fixed=tuple(held_fixed))
 
 
 def _simulation_warnings(properties: Sequence[Property]) -> list[str]:

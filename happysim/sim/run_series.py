@@ -21,7 +21,9 @@ from happysim.model.note import (
     FOUND_IN,
     Note,
     NoteKind,
+    doubt,
     info,
+    unexplored,
     vacuous,
 )
 from happysim.model.program_control import SimulatedCost
@@ -684,7 +686,7 @@ class RunSeries:
         return goal_reached(of, simulation.schedule, start, RunKind.SIMULATED)
 
     def warnings(self) -> tuple[str, ...]:
-        """Return warnings about vacuous passes and about monitors that alias live state."""
+        """Return the notes on vacuous passes, and the doubts about monitors and cut runs."""
         if self.broken.keys() - self.dropped:
             return ()
         found: list[str] = [
@@ -693,19 +695,10 @@ class RunSeries:
             if prop.sort in _WARN_IF_UNEVALUATED and not self.evaluations[at] and self.made
             if at not in self.broken
         ]
-        found += [
-            f"{name} keeps a node or a field that changes with the run; to remember an earlier "
-            "state, keep copy.deepcopy(...) of it"
-            for name in self.aliasing
-        ]
+        found += map(_keeps_live_state, self.aliasing)
         found += notes_on(self._answers)
         found += [text for at, text in sorted(self._suspicions.items()) if at not in self.broken]
-        if self._cuts:
-            found.append(
-                f"{len(self._cuts):,} of {self.made:,} runs were cut short, so their liveness "
-                f"was not checked and the cluster may be stuck: {self._cuts[0]}"
-                + advice(self.scenario, "; let the client sleep before it retries")
-            )
+        found += self._notes_on_cut_runs()
         if self.policy.faults and self.made and not self.faults:
             # A suite plans its own faults, and its servers may offer no place for them.
             note = info if is_of_suite(self.scenario) else vacuous
@@ -714,8 +707,25 @@ class RunSeries:
             found += self._unused_budgets()[:1]
         return tuple(found)
 
+    def _notes_on_cut_runs(self) -> list[Note]:
+        """Return a note if endless retries have ended runs, and a doubt for each goal of those."""
+        if not self._cuts:
+            return []
+        cut = f"{len(self._cuts):,} of {self.made:,} runs were cut short"
+        notes = [info(f"{cut}: {self._cuts[0]}")]
+        answer = advice(
+            self.scenario,
+            "let the client sleep before it retries",
+            "let the servers serve that request, or wait before they reject it",
+        )
+        for prop in self.properties:
+            if prop.is_of_liveness:
+                text = f"{cut}, so {prop.name} was not checked in them: {self._cuts[0]}"
+                notes.append(doubt(unexplored(text, "runs were cut short", prop.name), answer))
+        return notes
+
     def _unused_budgets(self) -> list[Note]:
-        """Return a warning for each declared budget of crashes or outages that no run has used."""
+        """Return a note for each declared budget of crashes or outages that no run has used."""
         if self.stopped or not self.made or self.scenario.loose or is_of_suite(self.scenario):
             return []
         knobs = self.knobs(0)
@@ -745,6 +755,13 @@ def _with_simultaneous(
     return [*broken, *others]
 
 
+def _keeps_live_state(monitor: str) -> Note:
+    """Return the doubt that `monitor` may compare a node or a field with itself."""
+    note = vacuous(f"{monitor} keeps a node or a field that changes with the run", subject=monitor)
+    answer = "to remember an earlier state, keep copy.deepcopy(...) of it"
+    return doubt(note, answer, waiver=f"vacuous:{monitor}")
+
+
 def _unevaluated(prop: Property) -> Note:
-    """Return the warning that no run has evaluated `prop`."""
+    """Return the note that no run has evaluated `prop`."""
     return vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)

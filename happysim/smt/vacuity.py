@@ -3,7 +3,7 @@
 A short breadth-first search shows what does happen: the witnesses that it reaches, the faults that
 it injects and the handlers that run. If it ends, it also shows what never does. Otherwise z3 is
 asked for the other witnesses, and a fault or a handler is reported if no local state graph has it.
-Those graphs contain every run, so no warning is false. A note lists what remains undecided.
+Those graphs contain every run, so no doubt is false. A note lists what remains undecided.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _EFFORT = 30_000_000
 
 
 def with_vacuity_checked(report: Report, scenario: Scenario, bounds: Bounds, policy: Smt) -> Report:
-    """Return `report` with the warnings of vacuity that a search would give on its proofs.
+    """Return `report` with the notes and doubts that a search would give on its proofs.
 
     `scenario` is the prover's copy, which has its cached steps. `policy` has the prover's limits.
     """

@@ -37,6 +37,7 @@ _WITHOUT_DONE = (
     "clients have finished are found only with done="
 )
 _MESSAGES_MAX = 5
+FOR_ENDLESS_RUNS = "if a timer keeps firing, use every_call_is_answered or leads_to"
 _HAS_DONE: FunctionMark[bool] = FunctionMark("happysim_has_done", default=False)
 
 
@@ -127,7 +128,7 @@ def lack_of_ends(prop: Property, tables: Tables) -> str:
     has_clients = bool(tables.clients) or len(tables.record_batches) > 1
     if tables.has_programs or not (has_clients or _HAS_DONE.of(prop.function)):
         return ""
-    return "no run ever stopped; if a timer keeps firing, use every_call_is_answered or leads_to"
+    return "no run ever stopped"
 
 
 def _has_clients(world: World) -> bool:

@@ -1,20 +1,26 @@
 """The rule of evidence: a pass is compared with the facts that were expected of it.
 
 The expected facts are the declared faults, the witnesses of the properties, and whatever runs have
-reached beyond a bound. Engines only collect `Facts`. This module decides which lack is a warning.
+reached beyond a bound. Engines only collect `Facts`. A lack is a doubt if no run at all
+has the fact, and otherwise a plain note. A fault that was never injected is always a plain note.
 """
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from happysim.model.choice import BUDGETS
 from happysim.model.faults import Faults, budget_text
-from happysim.model.note import EXCLUDED_HANDLERS, UNUSED_BUDGET, Note, hint, info, vacuous
+from happysim.model.note import EXCLUDED_HANDLERS, Note, doubt, hint, info, vacuous
 from happysim.spec.property import Property
+from happysim.spec.scenario import Scenario
+from happysim.spec.suite import TAKES_ALLOWS, invariant_of, is_of_suite
 from happysim.spec.witness import Missing, witness_of
+
+REACH_IT = "correct the property, or let the scenario reach a state in which it checks something"
 
 
 class Handler(NamedTuple):
@@ -47,7 +53,7 @@ class Facts:
 def evidence_notes(
     reached: Facts, expected: Facts, scope: str = "", declared: Faults | None = None
 ) -> list[Note]:
-    """Return the warnings and notes on the `expected` facts that a check has not `reached`.
+    """Return the notes on the `expected` facts that a check has not `reached`.
 
     `scope` qualifies "never", as in " within depth 3". `declared` has the expected faults' budgets.
     """
@@ -60,14 +66,43 @@ def evidence_notes(
 
 
 def nothing_to_check(name: str, lack: str, scope: str = "", detail: object = None) -> Note:
-    """Return the warning that the property `name` could not have failed, because of `lack`."""
+    """Return the note that the property `name` could not have failed, because of `lack`."""
     return vacuous(f"{name} is vacuous: {lack}{scope}", lack, name, detail)
 
 
+def vacuity_doubt(note: Note, prop: Property, answer: str = REACH_IT) -> Note:
+    """Return as a doubt the `note` that `prop` could not have failed.
+
+    It stays a note in a built-in suite, whose other scenarios may test the invariant; see
+    `search/vacuity/required.py`.
+    """
+    if is_of_suite(prop.scenario):
+        return note
+    return doubt(note, answer, waiver=f"vacuous:{_lasting_name(prop)}")
+
+
+def _lasting_name(prop: Property) -> str:
+    """Return the name that commands and pytest give to `prop`, also if `check` was called."""
+    variables = getattr(sys.modules.get(prop.module), "__dict__", {})
+    for name, value in variables.items():
+        if value is prop:
+            return str(name)
+    return invariant_of(prop.name)
+
+
+def doubt_in(scenario: Scenario, note: Note, answer: str, waiver: str) -> Note:
+    """Return `note` as a doubt, with its `waiver` if the user of `scenario` can write that."""
+    if not is_of_suite(scenario):
+        return doubt(note, answer, waiver=waiver)
+    if TAKES_ALLOWS.of(scenario.function):
+        return doubt(note, answer, waiver=waiver, place="the suite")
+    return doubt(note, answer)
+
+
 def never_injected(budget: str, size: float, scope: str = "") -> Note:
-    """Return the warning that no run has used the fault budget of that name and `size`."""
+    """Return the note that no run has used the fault budget of that name and `size`."""
     lack = f"{budget_text(budget, size)} was never injected"
-    return vacuous(lack + scope, lack, detail=UNUSED_BUDGET)
+    return vacuous(lack + scope, lack)
 
 
 def _on_witnesses(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]:
@@ -91,6 +126,7 @@ def _on_handlers(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]:
     titles = ", ".join(sorted({handler.title for handler in excluded}))
     if expected.has_message and not reached.has_message:
         lack = "no message is handled"
-        yield vacuous(f"{lack}{scope}, but runs beyond it reach {titles}; widen the bound", lack)
+        note = vacuous(f"{lack}{scope}, but runs beyond it reach {titles}", lack)
+        yield doubt(note, "widen the bound", waiver="no-messages")
     else:
         yield info(f"{titles} never ran{scope}, only beyond it", detail=EXCLUDED_HANDLERS)

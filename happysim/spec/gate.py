@@ -21,7 +21,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from happysim.model.note import Note, NoteKind, answered, as_notes
+from happysim.model.note import LostJob, Note, NoteKind, UnfinishedReplay, answered, as_notes
 from happysim.spec.budget import budget_sample_of
 from happysim.spec.determinism.hidden_state import check_hidden_state, check_unwatched_state
 from happysim.spec.partial_samples import partial_sample_of
@@ -31,7 +31,6 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import HANDLER_RAISED, INTERRUPTED, NO_START
 from happysim.spec.suite import PROOF_LEFT_OUT
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict, without_doubts
-from happysim.spec.witness import INCONCLUSIVE, Missing
 from happysim.worlds.tables.tables import Tables
 
 
@@ -224,11 +223,11 @@ def passes(report: Report, prop: Property) -> bool:
         return verdict.holds
     if verdict.doubts or report.stopped == "interrupt" or _has_checked_nothing(verdict, report):
         return False
-    if any(note.detail == INCONCLUSIVE for note in verdict.notes):
+    if any(isinstance(note.detail, LostJob | UnfinishedReplay) for note in verdict.notes):
         return False
     if prop.scenario.bounds.unknown_passes and prop.sort is not Sort.REACHABLE:
         return True
-    return budget_sample_of(verdict) is not None and not is_vacuous_sample(verdict, report)
+    return budget_sample_of(verdict) is not None
 
 
 def _has_checked_nothing(sample: Unknown, report: Report) -> bool:
@@ -236,13 +235,3 @@ def _has_checked_nothing(sample: Unknown, report: Report) -> bool:
         return False
     part = partial_sample_of(sample)
     return not (report.worlds or report.runs) or (part is not None and part.is_empty)
-
-
-def is_vacuous_sample(verdict: Verdict, report: Report) -> bool:
-    """Return whether `verdict` would pass as sampled, but lacks the evidence that it requires.
-
-    A member of a suite passes if another scenario has that evidence; see `with_inconclusive`.
-    """
-    if budget_sample_of(verdict) is None or verdict.of.is_in_suite:
-        return False
-    return any(isinstance(note.detail, Missing) for note in report.notes_on(verdict.of))

@@ -110,7 +110,7 @@ class Capabilities:
         liveness_search: How `monitor` and `eventually` properties are checked. If it is set,
             `explore` is not given these properties.
         judges_runs: If False, and there is no `liveness_search`, these properties are rejected.
-        checks_vacuity: It warns of vacuous passes itself, so it is given no hidden properties that
+        checks_vacuity: It detects vacuous passes itself, so it is given no hidden properties that
             look for witnesses.
         sample_beyond_bound: If it is set, the policy makes its own runs beyond `within`. It is a
             method that returns a policy for only those runs, which the jobs of a long check use.

@@ -128,6 +128,16 @@ class Bounds:
 BOUNDS: FunctionMark[Bounds | None] = FunctionMark("happysim_bounds", default=None)
 
 
+class SuppliedName(str):
+    """The name of a scenario's argument that a test supplies, such as the value of a fixture.
+
+    A trace that names its test leaves such an argument out, so a replay gets its present value. The
+    mark is on the name, so that it survives each copy of the scenario.
+    """
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True)
 class Scenario:
     """A function that creates the initial state, together with its arguments.
@@ -232,6 +242,11 @@ class Scenario:
         return {
             name: each for name, each in vars(self).items() if name not in ("worlds", "builders")
         }
+
+    @property
+    def own_arguments(self) -> tuple[tuple[str, Any], ...]:
+        """For the engine: the arguments that no test supplies."""
+        return tuple(each for each in self.arguments if not isinstance(each[0], SuppliedName))
 
     def afresh(self) -> Scenario:
         """For the engine: return a copy of the scenario without cached states and steps."""

@@ -12,7 +12,7 @@ from happysim.worlds.world import World
 
 
 class Witness(NamedTuple):
-    """A vacuity check: if no reachable state satisfies `holds`, a search warns with `lack`.
+    """A vacuity check: if no reachable state satisfies `holds`, a search reports `lack`.
 
     `holds` must also be true in or before each state that violates its invariant, because a search
     ends only when both are decided.
@@ -22,7 +22,7 @@ class Witness(NamedTuple):
         lack: What never happened if no state satisfies it.
         is_inferred: True if the property did not declare it. It is then reported only after a
             complete search, or after all the runs of a sample.
-        only_if: If set, the warning is given only if some state satisfies this predicate. Like
+        only_if: If set, the lack is reported only if some state satisfies this predicate. Like
             `holds`, it must be true where the invariant is violated.
         name: If set, a suite requires this evidence, and counts it under that name.
         is_optional: True if another scenario of the suite may supply that evidence instead. Its
@@ -58,7 +58,7 @@ class Contest(NamedTuple):
 
 
 class Missing(NamedTuple):
-    """The `Note.detail` of a warning that the required evidence `name` is missing."""
+    """The `Note.detail` of a note that the required evidence `name` is missing."""
 
     name: str
 
@@ -78,9 +78,6 @@ IS_REQUIRED: FunctionMark[bool] = FunctionMark("happysim_is_required", default=F
 PEERS: FunctionMark[Mapping[str, set[str]]] = FunctionMark("happysim_peers", default={})
 # Likewise: the names of its evidence, one of which a pass of a liveness property requires.
 WORK: FunctionMark[Sequence[str]] = FunctionMark("happysim_work", default=())
-
-# The `Note.detail` on an `Unknown` that must not pass, as if no scenario had its evidence.
-INCONCLUSIVE = "inconclusive"
 
 
 def witnesses_of(function: object) -> tuple[Witness, ...]:
@@ -111,5 +108,5 @@ def is_required(prop: Any) -> bool:
 
 
 def in_runs(runs: int) -> str:
-    """Return a suffix such as " in 3 runs", for a warning that is based on `runs` random runs."""
+    """Return a suffix such as " in 3 runs", for a note that is based on `runs` random runs."""
     return f" in {count_of(runs, 'run')}"

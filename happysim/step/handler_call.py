@@ -13,7 +13,7 @@ from happysim.errors import DiskFull, NothingToChoose, ProtocolError, is_error
 from happysim.model.caught_errors import Unwind, runs_step
 from happysim.model.host import Host
 from happysim.model.node import Node
-from happysim.model.note import vacuous
+from happysim.model.note import doubt, vacuous
 from happysim.model.raised import Raised
 from happysim.model.readings import Readings
 from happysim.model.site import Site
@@ -163,5 +163,7 @@ def ignore_unknown(kind: type[Node], site: Site, message: type, is_allowed: bool
             f"{problem}; {remedy}, or drop such messages with Faults(ignores_unknown=True)"
         )
     if request:
-        text = f"{problem}, so those calls were dropped; {remedy}, or give the method a new name"
-        site.assumed.add(vacuous(text, f"{site.name} dropped calls of {message.__name__}"))
+        brief = f"{site.name} dropped calls of {message.__name__}"
+        note = vacuous(f"{problem}, so those calls were dropped", brief)
+        answer = f"{remedy}, or give the method a new name"
+        site.assumed.add(doubt(note, answer, waiver=f"dropped:{message.__name__}"))

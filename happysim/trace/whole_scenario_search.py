@@ -18,7 +18,6 @@ from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_CALL_WORK, SCENARI
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
-from happysim.search.vacuity.notes import is_certain
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import Policy, capabilities
@@ -261,7 +260,7 @@ def result_in(report: Report, prop: Property) -> ScenarioSearchResult:
 def _warnings_in(report: Report, prop: Property) -> Iterator[Note]:
     """Yield the warnings that tasks have died in `report`, or that `prop` had nothing to check."""
     for note in (*report[prop].notes, *report.notes_on(prop)):
-        if note.subject and is_certain(note):
+        if note.subject and note.kind is NoteKind.VACUOUS:
             yield Note(note.kind, note.text)
         elif note.kind is NoteKind.UNHANDLED:
             yield Note(note.kind, note.brief)

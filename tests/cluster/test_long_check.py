@@ -74,7 +74,7 @@ def test_without_a_seed_each_check_draws_another():
 
 def test_a_proof_gets_no_jobs():
     def still():
-        return World.of(Node("idle"))
+        return World.of(Node("idle"), allows=["no-steps"])
 
     assert check(always(still)(lambda world: world["idle"].is_up), duration="1h").holds
 

@@ -453,13 +453,12 @@ def test_a_handler_that_raises_is_drawn_once_for_all_its_properties(project: Pro
     assert said.out.count("saved: traces/p/no_handler_raises--") == 1
 
 
-def test_a_vacuous_run_is_reported_and_is_unknown_in_strict_mode(project: Project) -> None:
+def test_a_fault_that_cannot_happen_gets_a_note(project: Project) -> None:
     scenario = "lambda: World.of(Counter('a'), faults=Faults(drops=1))"
     project.count("p.py", f"from happysim import Faults\np = always({scenario})(bool)\n")
-    for code, options in ((0, []), (3, ["--strict"])):
-        said = project.run("check", "p.py", *options)
-        assert said.code == code
-        assert re.search(r"Holds \(exhaustive\).* warning: .*drops", said.flat)
+    said = project.run("check", "p.py")
+    assert said.code == 0
+    assert re.search(r"Holds \(exhaustive\).* note: .*drops", said.flat)
 
 
 def test_a_name_with_brackets_is_printed_as_it_is(project: Project) -> None:

@@ -73,7 +73,7 @@ class Forgetful(Node):
 
 @bounded(by=simulated(runs=2, until=9, faults=[at(1, Crash("a"), lasting=1)]), unknown_passes=True)
 def timed():
-    return World.of(Forgetful("a"))
+    return World.of(Forgetful("a"), allows=["no-steps"])
 
 @always(timed)
 def once(world):

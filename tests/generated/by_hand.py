@@ -23,6 +23,7 @@ from typing import Any
 import happysim
 from happysim import HandlerRaised, Property, World, always, explore, quiescent, step_always
 from happysim.proofs import state_sets
+from happysim.spec.verdict import without_doubts
 
 _STATES_MAX = 150
 # The search may need more states than the walk, which takes no step that has no effect.
@@ -162,14 +163,14 @@ def _wrong_proofs(
         seen: dict[str, bool] = {}
         noting = _property(kind, scenario, view, _noting(seen))
         report = explore(scenario, noting, **options)
-        if report.has_failure or not report[noting].holds:
+        if report.has_failure or not without_doubts(report[noting]).holds:
             return
         targets = [values for values in reached if values not in seen][:_AIMED_MAX]
         if kind is always:
             targets.append(reached[-1])
         for values in targets:
             aimed = _property(kind, scenario, view, _never(values))
-            if happysim.check(aimed, **options).holds:
+            if without_doubts(happysim.check(aimed, **options)).holds:
                 yield f"{prover}() proves an aimed {kind.__name__}: never {values}"
 
 
@@ -181,7 +182,8 @@ def _wrong_timed_proofs(scenario: Any, view: View) -> Iterator[str]:
     explore(scenario, _property(always, scenario, view, _noting(seen)), by=runs, **options)
     for values in list(seen)[-_AIMED_MAX:]:
         aimed = _property(always, scenario, view, _never(values))
-        is_proved = happysim.check(aimed, by=happysim.bfs(), max_worlds=500, **options).holds
+        verdict = happysim.check(aimed, by=happysim.bfs(), max_worlds=500, **options)
+        is_proved = without_doubts(verdict).holds
         if is_proved and happysim.check(aimed, by=runs, **options).broken:
             yield f"bfs() proves an invariant that a timed run violates: never {values}"
 

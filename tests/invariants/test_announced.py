@@ -19,6 +19,7 @@ from happysim import (
 )
 from happysim.faults import Crash, LoseUnsynced, randomly
 from happysim.invariants import agreement, single_leader_per_term
+from happysim.spec.verdict import without_doubts
 
 
 @message
@@ -66,7 +67,7 @@ def verdict_on(order, by=None, **faults):
 def test_a_decision_counts_once_it_is_announced(effect):
     assert verdict_on(f"write {effect} sync").reason == "j decided 1, and later 2"
     verdict = verdict_on(f"write sync {effect}")
-    assert verdict.holds
+    assert without_doubts(verdict).holds
     assert not any("assigned" in note for note in verdict.notes)
 
 

@@ -175,8 +175,8 @@ def test_a_vacuous_pass_is_reported(invariant, lack, by):
     prop = invariant(one_after_the_other, a=(None,))
     report = explore(prop.scenario, prop, by=by)
     assert report.warnings[0].startswith(lack)
-    assert (lack in str(check(prop, by=by))) == (by is None)
-    assert result_of(prop, report, strict=True).status is ResultStatus.UNDECIDED
+    assert any(lack in note for note in check(prop, by=by).notes)
+    assert result_of(prop, report).status is ResultStatus.UNDECIDED
     assert [each.name for each in report.verdicts] == [prop.name, "no_handler_raises"]
 
 
@@ -241,7 +241,8 @@ def test_a_method_is_called():
     def world():
         return World.of(Shy("a"), Shy("b"))
 
-    assert check(single_leader_per_term(world, term="value", leads="leads")).holds
+    verdict = check(single_leader_per_term(world, term="value", leads="leads"))
+    assert "no leader was ever elected" in verdict.doubts[0]
 
 
 @pytest.mark.slow

@@ -192,7 +192,7 @@ ORDERS = {
     "histories": ["recording", "fields", "formats", "calls", "files", "check", "render"],
     "front": [
         "manual options reporting wrong_commands",
-        "debugging discovery hypothesis_strategies policy_options unused_code_warnings web",
+        "debugging discovery hypothesis_strategies policy_options web",
         "long_checks reproduction saved_runs",
         "known_failures",
         "findings saved_violations",

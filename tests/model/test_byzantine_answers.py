@@ -195,15 +195,12 @@ def test_mutate_alters_a_response_to_a_script_too():
     assert endings(result, liar("t"), Script("c", buy)) == {100, 101, 107}
 
 
-def test_a_mutate_that_raises_for_an_answer_gives_a_warning_and_no_violation():
+def test_a_mutate_that_raises_for_an_answer_is_a_doubt_and_no_violation():
     liar = byzantine(Oracle, equivocates=1, mutate=inflated)
     nodes = liar("t"), Asker("c", request=Oracle.echo(4))
     assert endings(lambda world: world["c"].answer, *nodes) == {4, 5}
     held = verdict(lambda world: world["c"].answer != 0, *nodes)
-    assert held.holds
-    assert [note.brief for note in held.notes if note.fails_strict] == [
-        "mutate= raised for an answer"
-    ]
+    assert [note.brief for note in held.doubts] == ["mutate= raised for an answer"]
 
 
 def test_the_call_in_a_forwarded_message_is_not_corrupted():

@@ -237,7 +237,7 @@ def test_a_plain_handler_may_probe_its_host_and_catch_its_own_errors():
         except AttributeError:
             by_exception(len, host)
 
-    assert verdict_on(plain_node(plainly, probe)).holds
+    assert verdict_on(plain_node(plainly, probe), allows=["unused:Server"]).holds
 
 
 def test_a_handler_cannot_hide_that_it_has_no_clock():
@@ -274,7 +274,8 @@ def test_a_function_that_names_the_error_may_catch_it():
             attempt(host)
 
     for hide in (by_name, by_module):
-        assert verdict_on(plain_node(hide, lambda host: host.now)).holds
+        node = plain_node(hide, lambda host: host.now)
+        assert verdict_on(node, allows=["unused:Server"]).holds
 
 
 @pytest.mark.parametrize("by", ENGINES)

@@ -19,7 +19,6 @@ from happysim import (
     World,
     always,
     bfs,
-    explore,
     linearizable,
     quiescent,
     reachable,
@@ -49,6 +48,7 @@ from tests.oracles.state_sets_modes import (
     Record,
     limited,
 )
+from tests.support.without_doubts import explore
 
 # A protocol with more states than this is searched with a limit on messages in flight instead.
 STATES_MAX, IN_FLIGHT_MAX = 10_000, 3

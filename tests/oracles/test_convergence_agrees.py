@@ -7,7 +7,7 @@ from itertools import product
 
 import pytest
 
-from happysim import World, bfs, check
+from happysim import World, bfs
 from happysim.invariants import converges
 from happysim.networks import causal, duplicating, tcp
 from happysim.proofs import state_sets
@@ -15,6 +15,7 @@ from happysim.spec.liveness import dead_states
 from happysim.spec.liveness.counting import Forecast, Outlook
 from properties.support.sizes import sized
 from tests.oracles.models.merging import NAMES, VALUES, Design, Packet, Share, Values
+from tests.support.without_doubts import check
 
 # The searches stop at the first depth that has this many states.
 _STATES = sized(20, 80)

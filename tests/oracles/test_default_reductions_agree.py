@@ -21,7 +21,6 @@ from happysim import (
     World,
     always,
     bfs,
-    explore,
     no_deadlock,
     quiescent,
     reachable,
@@ -36,6 +35,7 @@ from properties.support.sizes import sized
 from tests.oracles.models.plain import NETWORKS, STATES, Ruled, random_protocol
 from tests.support.kernels import NATIVE_IS_BUILT, one_kernel
 from tests.support.tables import slow_case
+from tests.support.without_doubts import explore
 
 pytestmark = one_kernel
 

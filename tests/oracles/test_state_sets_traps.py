@@ -11,12 +11,13 @@ from typing import Any
 
 import pytest
 
-from happysim import Verdict, bfs, explore
+from happysim import Verdict, bfs
 from happysim.proofs import state_sets
 from happysim.search.strategies.portfolio import Portfolio
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
+from tests.support.without_doubts import explore
 
 _PLACES = (each / "shared/prototypes/boxes/traps.py" for each in Path(__file__).resolve().parents)
 TRAPS = next(filter(Path.is_file, _PLACES), None)

@@ -20,7 +20,6 @@ from happysim import (
     World,
     action,
     bfs,
-    check,
     eventually,
     eventually_always,
     leads_to,
@@ -33,6 +32,7 @@ from happysim.specifications import refines
 from properties.support.sizes import sized
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
+from tests.support.without_doubts import check
 
 VALUES = range(3)
 Table = tuple[tuple[tuple[int, ...], ...], ...]

@@ -35,7 +35,7 @@ from happysim.trace.export.mermaid import mermaid
 from happysim.trace.export.state_graph import state_graph
 from happysim.trace.export.steps import step_records
 from happysim.trace.file.format import Trace
-from happysim.trace.file.record import home_of, own_arguments, trace_of
+from happysim.trace.file.record import home_of, trace_of
 from happysim.trace.file.storage import read
 from happysim.trace.minimize import shrink_and_prove
 from happysim.trace.replay import Effort, replay
@@ -172,7 +172,7 @@ def _saved(name: str) -> Trace:
 
 def _moved(trace: Trace, prop: Property) -> Trace:
     """Return `trace` as if its own code had been edited into that of `prop`."""
-    arguments = tuple(own_arguments(prop.scenario))
+    arguments = tuple(prop.scenario.own_arguments)
     return replace(trace, prop=home_of(prop), scenario=prop.scenario.name, arguments=arguments)
 
 

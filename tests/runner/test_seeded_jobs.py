@@ -22,7 +22,6 @@ from happysim.runner import seeded_jobs
 from happysim.runner.seeded_jobs import Job, JobError, failures_in, open_in, with_job
 from happysim.search.runs.work import GUIDED_STEP, SECOND
 from happysim.search.strategies.guided import Guided
-from happysim.search.vacuity.idle_handlers import Idle
 from happysim.spec.evidence import Evidence
 from happysim.spec.judging.skipped_failures import is_skipped
 from happysim.spec.property import no_handler_raises
@@ -230,7 +229,6 @@ def test_counts_evidence_and_handlers_add_up():
 
 
 NO_COMMIT = Note(NoteKind.VACUOUS, "no commit", detail=Missing("commits"))
-IDLE = Note(NoteKind.VACUOUS, "a and b never ran", detail=Idle(("a", "b"), object))
 
 
 @pytest.mark.parametrize(
@@ -240,8 +238,6 @@ IDLE = Note(NoteKind.VACUOUS, "a and b never ran", detail=Idle(("a", "b"), objec
         ([NO_COMMIT], {"stopped": "seconds"}, [NO_COMMIT]),
         ([NO_COMMIT], {"warnings": (NO_COMMIT,)}, [NO_COMMIT]),
         ([], {"warnings": (NO_COMMIT,)}, []),
-        ([IDLE], {"handlers": {"a": True, "b": False}}, [IDLE]),
-        ([IDLE], {"handlers": {"a": True, "b": True}}, []),
         ([*"ab"], {"warnings": (*"bcdefg",)}, [*"abcde"]),
         ([*"abcdef"], {"warnings": (*"ghi",)}, [*"abcdef"]),
     ],

@@ -270,7 +270,7 @@ def test_mutating_a_cached_result_is_rejected() -> None:
 
 
 def test_a_change_between_two_searches_is_not_hidden_state() -> None:
-    prop = always(lambda: World.of(InItsClass("a")))(lambda world: True)
+    prop = always(lambda: World.of(InItsClass("a"), allows=["no-steps"]))(lambda world: True)
     for number in range(2):
         InItsClass.seen = number
         assert check(prop).holds

@@ -230,7 +230,7 @@ def test_a_scenario_can_allow_a_kind_and_the_verdict_says_so() -> None:
     def body(node: Any, host: Host) -> None:
         node.value = time.time() < 0
 
-    fine = always(lambda: one_node(body, allows=["time"]))(lambda world: True)
+    fine = always(lambda: one_node(body, allows=["time", "unused:Actor.tick"]))(lambda world: True)
     verdict = check(fine)
     assert verdict.holds
     assert verdict.notes[0] == "assuming that no handler depends on time"

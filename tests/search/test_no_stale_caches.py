@@ -6,7 +6,8 @@ from typing import Any, ClassVar
 
 import pytest
 
-from happysim import Host, Node, World, action, always, check, shrink
+from happysim import Host, Node, World, action, always, shrink
+from tests.support.without_doubts import check
 
 VOTES = 1
 

@@ -18,14 +18,12 @@ from happysim import (
     action,
     always,
     bfs,
-    check,
     dfs,
     duplicating,
     durable,
     eventual_synchrony,
     eventually,
     eventually_always,
-    explore,
     guided,
     message,
     monitor,
@@ -46,6 +44,7 @@ from tests.search.checkpoints import beating
 from tests.search.checkpoints.beating import Beat, beats, few_beats
 from tests.support.kernels import needs_native, one_kernel
 from tests.support.tables import slow_case
+from tests.support.without_doubts import check, explore
 
 
 def assert_replays(verdict: Any) -> None:

@@ -70,12 +70,14 @@ def _low_limit(monkeypatch):
 
 @pytest.mark.parametrize("kind", [Rejects, IsSilent])
 @pytest.mark.parametrize("until", [0.01, 5])
-def test_a_run_that_is_cut_accuses_nobody_and_gets_a_warning(kind, until):
+def test_a_run_that_is_cut_accuses_nobody_and_is_a_doubt(kind, until):
     goal = eventually(cluster(kind))(lambda world: world["server"].asked > 50)
     verdict = check(goal, by=simulated(until=until, calm=5, workers=1))
     assert verdict.unknown
-    [warning] = [each for each in verdict.notes if "1 of 1 runs were cut short" in each]
-    assert "c had retried 20 times without a pause" in warning
+    (doubt,) = verdict.doubts
+    assert "1 of 1 runs were cut short" in doubt
+    assert "c had retried 20 times without a pause" in doubt
+    assert doubt.answer == "let the client sleep before it retries"
 
 
 def test_a_run_that_is_cut_is_not_quiescent():

@@ -7,11 +7,12 @@ import sys
 import pytest
 from hypothesis import HealthCheck, given, settings
 
-from happysim import Broken, HappysimError, Verdict, bfs, explore, smt
+from happysim import Broken, HappysimError, Verdict, bfs, smt
 from properties.support.sizes import sized
 from tests.oracles.test_naive_agrees import Case, cases
 from tests.oracles.test_naive_agrees import properties as every_sort
 from tests.smt.random_protocols import all_pairs, properties
+from tests.support.without_doubts import explore
 
 NETWORKS = ("unordered", "duplicating")
 FIRST = 2_000

@@ -27,6 +27,7 @@ from happysim.invariants import single_leader_per_term
 from happysim.model.note import NoteKind
 from happysim.smt import vacuity
 from happysim.spec.report import Report
+from happysim.spec.verdict import without_doubts
 from tests.support.tables import combinations
 
 
@@ -93,7 +94,7 @@ CASES: dict[str, tuple[Property, dict[str, Any], list[str]]] = {
     "nothing happens": (
         one_leader.over(election, needs=0, drops=1),
         {},
-        ["no leader", "drops=1", "there is no step", "Candidate.campaign was never enabled"],
+        ["no leader", "drops=1", "there is no step"],
     ),
 }
 
@@ -118,12 +119,11 @@ def test_a_proof_has_the_warnings_of_a_search(
         stop_the_searches_early(monkeypatch)
     proof = explore(prop.scenario, prop, by=PROVERS[prover], beyond_bound=False, **options)
     search = explore(prop.scenario, prop, by=bfs(), beyond_bound=False, **options)
-    assert proof[prop].proved
+    assert without_doubts(proof[prop]).proved
     assert warnings_of(proof) == warnings_of(search)
     assert len(warnings_of(proof)) == len(parts)
     assert all(part in " ".join(warnings_of(proof)) for part in parts)
-    expected = ResultStatus.UNDECIDED if parts else ResultStatus.PASSED
-    assert result_of(prop, proof, strict=True).status is expected
+    assert proof[prop].holds == search[prop].holds == (not parts or case == "fault")
 
 
 @pytest.mark.slow
@@ -152,5 +152,5 @@ def test_a_witness_that_z3_does_not_decide_gets_no_warning(monkeypatch: pytest.M
 def test_a_proof_under_a_timing_is_checked_too(needs: int, count: int) -> None:
     prop = one_leader.over(election, needs=needs, timing=Timing(latency=(0, 1)))
     report = explore(prop.scenario, prop, by=smt(search=False))
-    assert report[prop].holds
+    assert report[prop].holds == (count == 0)
     assert len(warnings_of(report)) == count

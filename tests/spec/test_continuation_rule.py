@@ -313,7 +313,8 @@ class Holder(Node):
 
 
 def locked(drops=1, **fields):
-    return World.of(Lock("lock", **fields), Holder("holder"), faults=Faults(drops=drops))
+    nodes = Lock("lock", **fields), Holder("holder")
+    return World.of(*nodes, faults=Faults(drops=drops), allows=["unused:Lock.suspect"])
 
 
 def never_suspects(world):

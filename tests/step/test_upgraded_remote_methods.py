@@ -93,12 +93,12 @@ def test_a_migrated_vote_is_proved_with_requests_of_both_versions():
     assert one_winner(Migrating, VoterV2.ask(1)).holds
 
 
-def test_other_parameters_are_an_error_or_a_warning():
+def test_other_parameters_are_an_error_or_a_doubt():
     with pytest.raises(ProtocolError, match=r"ask\(term\), because its method takes \(epoch\)"):
         one_winner(Renamed)
     held = one_winner(Renamed, ignores_unknown=True)
-    assert held.holds
-    assert "voter dropped calls of ask" in [note.brief for note in held.notes if note.fails_strict]
+    assert held.withheld.holds
+    assert "dropped:ask" in [doubt.waiver for doubt in held.doubts]
 
 
 def test_upgraded_peers_call_each_other_and_a_peer_that_is_never_upgraded():

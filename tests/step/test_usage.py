@@ -17,6 +17,7 @@ from happysim.errors import HappysimError, ProtocolError
 from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.sim.simulated_strategy import Simulated
 from happysim.spec.property import Property, PropertyError
+from happysim.spec.verdict import without_doubts
 from happysim.testing import verify
 
 MODEL = """
@@ -147,7 +148,7 @@ CORRECT = [
 
 @pytest.mark.parametrize("edit", CORRECT)
 def test_correct_code_is_accepted(load: Load, edit: tuple[str, str]) -> None:
-    assert check(load(edit)).holds
+    assert without_doubts(check(load(edit))).holds
 
 
 BUGS = [

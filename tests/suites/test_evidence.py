@@ -70,7 +70,8 @@ def test_missing_evidence_gets_four_times_the_work_but_not_past_a_limit_of_the_u
 
 def test_a_suite_without_evidence_is_unknown_with_a_cause():
     verdict = check(safety("consensus", "nodes", "never elects").validity, max_worlds=200)
-    assert verdict.reason.startswith("no node ever decided, in any scenario; likely cause:")
+    assert "no node ever decided, in any scenario; likely cause:" in str(verdict)
+    assert 'pass allows=["vacuous:validity"] to the suite' in str(verdict)
 
 
 @pytest.mark.slow

@@ -421,7 +421,7 @@ def test_a_model_without_handlers_that_wait_imports_none_of_it():
     program = """
 import sys
 from happysim import Node, World, always, check
-assert check(always(lambda: World.of(Node("n")))(lambda world: True)).holds
+assert check(always(lambda: World.of(Node("n"), allows=["no-steps"]))(lambda world: True)).holds
 assert not [name for name in sys.modules if "real_steps" in name or "real_scheduler" in name]
 """
     subprocess.run([sys.executable, "-c", program], check=True)

@@ -7,7 +7,6 @@ import sys
 import time
 from collections.abc import Hashable
 from dataclasses import dataclass, field, replace
-from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -36,7 +35,6 @@ from happysim.front.reporting.suite_errors import error_of_property
 from happysim.front.reporting.totals import Outcome
 from happysim.front.saved_runs import SavedRuns
 from happysim.front.saved_violations import SavedViolations, is_proof
-from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner, Stage
 from happysim.spec.property import Property, Sort
@@ -108,10 +106,6 @@ class CheckResults(Observer):
             stops_at_violation=options.exitfirst,
             is_full=options.full,
         )
-
-    @cached_property
-    def _unused_code(self) -> UnusedCodeWarnings:
-        return UnusedCodeWarnings(prop for each in self.searches for prop in each.properties)
 
     @property
     def is_interrupted(self) -> bool:
@@ -257,8 +251,7 @@ class CheckResults(Observer):
         assert search.report is not None
         if self.findings is None and not self.runner.is_interrupted:
             search.report = self._search_near_saved_runs(search, search.report)
-        noted = self.chosen.noted(search.report, search.search)
-        search.report = self._unused_code.applied(noted)
+        search.report = self.chosen.noted(search.report, search.search)
         is_last = not any(each.report is None and not each.is_skipped for each in self.searches)
         if is_last or self.runner.is_interrupted or not self.is_slow:
             return

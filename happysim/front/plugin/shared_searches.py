@@ -37,7 +37,6 @@ from happysim.front.reporting.search_listener import SearchListener
 from happysim.front.reporting.state_growth import growth_in, needs_bound, proved_bound_in
 from happysim.front.saved_runs import SavedRuns
 from happysim.front.saved_violations import SavedViolations
-from happysim.front.unused_code_warnings import UnusedCodeWarnings
 from happysim.runner.observer import Observer
 from happysim.runner.runner import Runner
 from happysim.runner.worker_searches import Search
@@ -141,8 +140,6 @@ class SharedSearches(Observer):
         self._is_of_call = bool(of_call)
         # The failed test whose report waits for the rest of its suite.
         self._waiting_failure: PropertyTest | None = None
-        # The runs to caught assertions that no terminal has shown.
-        self._unused_code = UnusedCodeWarnings(each.prop for each in self._tests)
         self.long: LongSession | None = None
         if self._is_long:
             from happysim.front.plugin import long_session  # noqa: PLC0415 - seldom needed
@@ -360,8 +357,7 @@ class SharedSearches(Observer):
             return
         unused = self.chosen.unused(self._by or search.scenario.bounds.by)
         unused += unused_limits(self.limits, search.options)
-        noted = self.chosen.noted(self._saved.with_warnings(report), search, unused)
-        queued.report = self._unused_code.applied(noted)
+        queued.report = self.chosen.noted(self._saved.with_warnings(report), search, unused)
         if queued is not self.announcements.awaited:
             self.announcements.announce_all(queued.properties, report)
         if not self._is_of_call:  # Its test may expect the error.

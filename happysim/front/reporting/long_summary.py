@@ -170,7 +170,8 @@ def _unchecked_in(row: Row) -> Iterator[Unchecked]:
         return
     if row.outcome is Outcome.SKIPPED:
         yield Unchecked(Why.SKIPPED, row.home, row.name, row.headline)
-    warnings = [note for note in (*row.own, *row.shared) if is_warning(note)]
+    notes = (*row.own, *row.shared)
+    warnings = [note for note in notes if is_warning(note) or note.kind is NoteKind.VACUOUS]
     if row.outcome is Outcome.INCONCLUSIVE or (row.outcome is Outcome.ALLOWED and not warnings):
         text = "; ".join((row.headline, *row.details[:1]))
         yield Unchecked(Why.INCONCLUSIVE, row.home, row.name, text)

@@ -21,7 +21,6 @@ from happysim.spec.run_log import CUT_BY_FAILURE
 from happysim.spec.verdict import Broken, Unknown, Verdict
 
 _Verdict = TypeVar("_Verdict", bound=Verdict)
-_WARNINGS = NoteKind.VACUOUS, NoteKind.WARNING
 
 
 class ResultStatus(enum.Enum):
@@ -120,7 +119,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
     """Return the result of `prop` according to `report`.
 
     A handler that raised fails every property of its scenario. `strict` makes a pass undecided if
-    it has a warning, such as a vacuous property or a gap in what was checked.
+    it has a warning, such as a gap in what was checked.
     """
     verdict = gate.verdict_in(report, prop)
     raised = raised_in(report)
@@ -144,7 +143,7 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)
     notes = (*verdict.notes, *report.notes_on(prop))
     shown = (note for note in notes if note.kind not in (NoteKind.INFO, NoteKind.ACCEPTED))
-    said = [f"warning: {note}" if note.kind in _WARNINGS else note for note in shown]
+    said = [f"warning: {note}" if note.kind is NoteKind.WARNING else note for note in shown]
     is_rejected = strict and any(note.fails_strict for note in notes)
     status = ResultStatus.UNDECIDED if is_rejected else ResultStatus.PASSED
     return PropertyResult(prop, verdict, status, "; ".join([str(verdict), *said]), is_rejected)

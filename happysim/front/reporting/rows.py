@@ -21,7 +21,6 @@ from happysim.model.note import Note, NoteKind, as_notes, hint, info
 from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
-from happysim.spec.gate import is_vacuous_sample
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.partial_samples import has_got_no_time, partial_sample_of
 from happysim.spec.property import Sort
@@ -211,8 +210,6 @@ def _how_to_pass(result: PropertyResult, report: Report) -> str:
     prop, verdict = result.prop, result.verdict
     if isinstance(verdict, Unknown) and verdict.doubts:
         return ""
-    if is_vacuous_sample(verdict, report):
-        return "this sample does not pass, because it has never tested the invariant"
     is_sought = prop.must_break or prop.sort is Sort.REACHABLE
     is_allowed = prop.is_in_suite or prop.scenario.bounds.unknown_passes
     is_sample = verdict.unknown and report.stopped in ("worlds", "seconds", "runs", "budget")

@@ -7,12 +7,12 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Any
 
 from happysim.model.node import Node
+from happysim.model.note import NoteKind
 from happysim.model.timer import DataTimer
 from happysim.search.exhaustive.dict_order import dict_order_hint
 from happysim.search.exhaustive.outlook import unbounded_sends
 from happysim.search.state_sets.idle import is_checked_when_idle
 from happysim.search.state_sets.obstacles import obstacle_of
-from happysim.search.vacuity.notes import is_certain
 from happysim.search.vacuity.sources import attributes_read_by, is_users
 from happysim.spec.bounded_proof import NO_PROOF, BoundedProof, bounded_proof_of
 from happysim.spec.budget import budget_sample_of
@@ -46,7 +46,7 @@ def needs_bound(report: Report) -> bool:
 
 def shown_proof(report: Report, prop: Property) -> BoundedProof | None:
     """Return the bound within which `prop` was proved, unless `prop` is vacuous."""
-    if any(note.subject and is_certain(note) for note in report.notes_on(prop)):
+    if any(note.subject and note.kind is NoteKind.VACUOUS for note in report.notes_on(prop)):
         return None
     return bounded_proof_of(report[prop])
 

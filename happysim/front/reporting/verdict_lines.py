@@ -83,8 +83,8 @@ def omission_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
 
 
 def _is_omission(note: Note) -> bool:
-    if note.kind is NoteKind.IGNORED:
-        return True
+    if note.kind in (NoteKind.IGNORED, NoteKind.VACUOUS):
+        return not note.is_doubt
     return note.detail in (SET_ASIDE, LIKELY_BUG, EXCLUDED_HANDLERS) and not is_warning(note)
 
 

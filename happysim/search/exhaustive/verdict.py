@@ -14,8 +14,8 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.exhaustive.partitions import subsumed_faults
 from happysim.spec import gate
 from happysim.spec.convergence.answers import Answer, waiver_for, why_undecided
-from happysim.spec.deadlock import lack_of_ends
-from happysim.spec.evidence_rule import nothing_to_check
+from happysim.spec.deadlock import FOR_ENDLESS_RUNS, lack_of_ends
+from happysim.spec.evidence_rule import nothing_to_check, vacuity_doubt
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import OTHERS_DECIDED, Stop
@@ -125,7 +125,8 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
         return Unknown(holds.of, reason=why)
     if holds.of.is_of_deadlock:
         if not (checked or waiting) and (lack := lack_of_ends(holds.of, search.tables)):
-            return replace(holds, notes=(nothing_to_check(holds.of.name, lack),))
+            note = nothing_to_check(holds.of.name, lack)
+            return replace(holds, notes=(vacuity_doubt(note, holds.of, FOR_ENDLESS_RUNS),))
         stops = str(holds.of.__doc__) if checked or waiting else "no run ever stops"
         return replace(holds, notes=(info(stops),))
     if checked:

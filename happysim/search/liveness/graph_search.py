@@ -34,12 +34,13 @@ from happysim.search.stages.option_notes import symmetry_notes
 from happysim.search.turn_loop import Turns, turn_of
 from happysim.spec import gate
 from happysim.spec.budget import Decision, Outlook
+from happysim.spec.evidence_rule import vacuity_doubt
 from happysim.spec.policy import LivenessSearch
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import HANDLER_RAISED, NO_START, Stop
-from happysim.spec.suite import advice, is_of_suite
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Unknown, Verdict
 
 # The states expanded between two checks of the limits.
@@ -436,8 +437,8 @@ class GraphSearch(TemporalTurns):
             return search.conclude(Unknown(search.prop, reason=NO_START))
         search.found = self.found | search.found
         self.exploration.stopped = self.stopped or self.exploration.stopped
-        warnings = [*self.vacuous(), *self.doubts_about_bound(), *self.limitations]
         verdict = self.verdict()
+        warnings = [*self.vacuous(verdict.holds), *self.doubts_about_bound(), *self.limitations]
         notes = symmetry_notes(search.scenario, self.bounds, "by the graph search")
         report = search.conclude(replace(verdict, notes=(*verdict.notes, *notes)), *warnings)
         if not report[search.prop].unknown:
@@ -522,8 +523,8 @@ class GraphSearch(TemporalTurns):
         answer = "remove within=, which eventual_synchrony() does not need"
         return [doubt(unexplored(text, subject=name), answer, waiver=f"bounded-liveness:{name}")]
 
-    def vacuous(self) -> list[str]:
-        """Return a warning if the property never had to wait for its goal."""
+    def vacuous(self, is_proved: bool) -> list[Note]:
+        """Return a note if the property never had to wait for its goal; see `never_waited`."""
         search, graph, done = self.search, self.graph, self.exploration
         seen = sum(mark for mark in (ASKED, HOT) if graph.count(mark))
         is_own = not is_of_suite(search.scenario)
@@ -537,7 +538,7 @@ class GraphSearch(TemporalTurns):
             return search.never_waited(ASKED | HOT, "")
         if self.space.stays and not search.found and graph.count(ASKED) == graph.worlds:
             name, lack = search.prop.name, "true in every state"
-            remedy = advice(search.prop.scenario, "; use always")
-            return [vacuous(f"{name} is {lack}{remedy}", lack, name)]
+            note = vacuous(f"{name} is {lack}", lack, name)
+            return [vacuity_doubt(note, search.prop, "use always") if is_proved else note]
         is_bounded = done.depth_limited or done.outside
-        return search.never_waited(seen, " within the bounds" if is_bounded else "")
+        return search.never_waited(seen, " within the bounds" if is_bounded else "", is_proved)

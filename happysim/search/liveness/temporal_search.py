@@ -10,7 +10,7 @@ from happysim.content.prng import Random
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import reject_causal
-from happysim.model.note import hint, vacuous
+from happysim.model.note import Note, hint, vacuous
 from happysim.sandbox.watchdog import cause_of
 from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.liveness.explorer import new_graph
@@ -25,7 +25,7 @@ from happysim.search.property_checker import Finding
 from happysim.search.runs.walk import Picker, RandomStrategy
 from happysim.search.vacuity.observed_runs import ObservedRuns
 from happysim.spec.evidence import count_run
-from happysim.spec.evidence_rule import nothing_to_check
+from happysim.spec.evidence_rule import nothing_to_check, vacuity_doubt
 from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.gate import Evaluator
 from happysim.spec.identity.failed_check import reason_or_empty
@@ -44,8 +44,8 @@ _TOO_EARLY = "the goal is reached from here if timers keep their delays"
 _SYNCHRONY = "; fair=eventual_synchrony() rules out runs in which they keep firing too early"
 
 
-def unwaited_warnings(prop: Property, marks: int, scope: str) -> list[str]:
-    """Return a warning unless the `marks` of the states in `scope` show a wait for a goal."""
+def unwaited_notes(prop: Property, marks: int, scope: str) -> list[Note]:
+    """Return a note unless the `marks` of the states in `scope` show a wait for a goal."""
     if marks == ASKED | HOT:
         return []
     lack = "its goal was never false" if marks & ASKED else "it never had anything to wait for"
@@ -212,11 +212,11 @@ class TemporalSearch(CheckedSearch):
             for state in walk.states:
                 self.marks_in_runs |= self.space.marks(state)
 
-    def never_waited(self, marks: int, scope: str) -> list[str]:
-        """Return a warning if the property never had to wait for its goal.
+    def never_waited(self, marks: int, scope: str, is_proved: bool = False) -> list[Note]:
+        """Return a note if the property never had to wait for its goal.
 
-        `marks` has the flags of `graph.py` that some state had. `scope` is text for the warning
-        that says which states were visited.
+        `marks` has the flags of `graph.py` that some state had, and `scope` says which states were
+        visited. The note is a doubt if those were all, and the property `is_proved` on them.
         """
         prop, space = self.prop, self.space
         is_interrupted = cause_of(self.exploration.stopped) == "interrupt"
@@ -230,14 +230,15 @@ class TemporalSearch(CheckedSearch):
             # A goal is due again after each fault, and recovery is all that a suite asks of it.
             if is_of_suite(prop.scenario) and not space.ends_when_good:
                 return []
-            remedy = advice(prop.scenario, "; use leads_to to check that it recurs")
             lack = "true from the start"
             if space.ends_when_good:
                 unchecked = "no later state was checked"
             else:
                 unchecked = "only the recovery from faults was checked, and no run without a fault"
-            return [vacuous(f"{prop.name} is {lack}, so {unchecked}{remedy}", lack, prop.name)]
-        return unwaited_warnings(prop, marks, scope)
+            note = vacuous(f"{prop.name} is {lack}, so {unchecked}", lack, prop.name)
+            return [vacuity_doubt(note, prop, "use leads_to to check that it recurs")]
+        notes = unwaited_notes(prop, marks, scope)
+        return [vacuity_doubt(note, prop) for note in notes] if is_proved else notes
 
     def _step(self, start: str, walk: Walk, picker: Picker) -> bool:
         """Extend `walk` by a random step within the bounds. Return False if the run is over."""

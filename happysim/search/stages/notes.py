@@ -17,7 +17,7 @@ from happysim.search.stages.watched import EndedSearch
 from happysim.search.state_sets.obstacles import with_obstacle_notes
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.hasty_clients import hasty_clients
-from happysim.search.vacuity.notes import with_vacuity_notes
+from happysim.search.vacuity.notes import vacuity_notes
 from happysim.search.verdict_run import run_of
 from happysim.spec.continuation_rule import checked_predicate
 from happysim.spec.coverage.branches import Arcs
@@ -37,7 +37,7 @@ def annotated_report(search: EndedSearch) -> Report:
     if capabilities(bounds.by).uses_tables and report.worlds:
         report = _with_coverage(report, scenario, search.branches if bounds.coverage else None)
     report = with_stop_cause(report, search.watchdog)
-    report = with_vacuity_notes(report, search.properties, bounds, search.starts)
+    report = report.with_warnings(vacuity_notes(report, search.properties, bounds, search.starts))
     if search.starts and report.stopped != "interrupt":
         tables = search.starts[0].tables
         report = report.with_warnings(hasty_clients(report, search.properties, tables))

@@ -34,7 +34,7 @@ from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.engines import TIMED_RUNS
 from happysim.search.exhaustive.outlook import Frontier
 from happysim.search.liveness.stalls import Violation, shortest
-from happysim.search.liveness.temporal_search import unwaited_warnings
+from happysim.search.liveness.temporal_search import unwaited_notes
 from happysim.search.liveness.walk import Lasso
 from happysim.search.property_checker import Finding
 from happysim.search.runs.work import SECOND
@@ -206,14 +206,14 @@ class TimedCheck(TurnLoop):
         notes = [note for note in self.untimed.vacuity if note.detail in causes]
         return [note for note in notes if note.subject not in noted]
 
-    def _unwaited(self, prop: Property) -> list[str]:
-        """Return the warnings that the liveness property `prop` has had nothing to wait for."""
+    def _unwaited(self, prop: Property) -> list[Note]:
+        """Return the notes that the liveness property `prop` has had nothing to wait for."""
         has_trigger = prop.liveness.when is not None or prop.sort is Sort.MONITOR
         if has_trigger and self.runs and self.stopped in ("runs", "budget"):
             marks = 0
             for runs in self._all_runs:
                 marks |= runs.seen_marks
-            return unwaited_warnings(prop, marks, in_runs(self.runs))
+            return unwaited_notes(prop, marks, in_runs(self.runs))
         return [note for note in self.untimed.vacuity if note.subject == prop.name]
 
     def counts(self) -> Exploration:

@@ -7,9 +7,11 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType
 
 from happysim.model.node import Node
+from happysim.model.note import Note
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import definition_of, is_users, value_of
+from happysim.spec.evidence_rule import nothing_to_check, vacuity_doubt
 from happysim.spec.property import Property
 from happysim.spec.property_marks import PARTS
 from happysim.worlds.world import World
@@ -25,6 +27,14 @@ def absent_classes(prop: Property, starts: Iterable[World]) -> list[type[Node]]:
         each for each in classes_asked_for(prop) if not any(issubclass(k, each) for k in present)
     )
     return [*dict.fromkeys(group[0] for group in absent)]
+
+
+def absent_class_doubt(prop: Property, kind: type[Node], starts: Iterable[World]) -> Note:
+    """Return the doubt that `prop` reads the class `kind`, which no node in `starts` has."""
+    there = ", ".join(each.__name__ for each in classes_in(starts)) or "only scripts"
+    lack = f"world.nodes({kind.__name__}) is always empty"
+    note = nothing_to_check(prop.name, lack, f"; the scenario has {there}")
+    return vacuity_doubt(note, prop, "read a class that the scenario has")
 
 
 def classes_in(starts: Iterable[World]) -> list[type[Node]]:

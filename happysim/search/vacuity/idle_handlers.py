@@ -1,4 +1,4 @@
-"""Warns of actions that were never enabled, timers that are never set, and idle nodes."""
+"""Finds actions that are never enabled, timers that are never set, and idle nodes."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
 from happysim.model.node import Node
-from happysim.model.note import Note, vacuous
+from happysim.model.note import Note, doubt, vacuous
 from happysim.sandbox.cpython import names_in, nested_code
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.search.vacuity.sources import ignores_arguments, is_users
@@ -16,44 +16,45 @@ from happysim.spec.report import Report
 
 
 class Idle(NamedTuple):
-    """The handlers that a warning reports as never run. It is that warning's `Note.detail`.
+    """Handlers that never ran.
 
     Attributes:
-        handlers: The keys of `Report.handlers` that never ran.
         owner: The most general class that has them all.
+        handlers: Their keys in `Report.handlers`.
+        note: The doubt, for the case that no other scenario runs them.
     """
 
-    handlers: tuple[str, ...]
     owner: type
+    handlers: tuple[str, ...]
+    note: Note
 
 
-def idle_handlers(report: Report, classes: Iterable[type[Node]], scope: str) -> Iterator[Note]:
-    """Yield a warning for each handler of `classes` that never ran in `report`, if that is odd.
+def idle_handlers(report: Report, classes: Iterable[type[Node]]) -> Iterator[Idle]:
+    """Yield the handlers of `classes` that never ran in the complete `report`, if that is odd.
 
-    `scope` is text that qualifies "never", such as " within the state constraint". A single message
-    handler that never runs is ordinary, and is left to `--coverage`. So is the handler of a timer
-    that some code sets.
+    A single message handler that never runs is ordinary, and is left to `--coverage`. So is the
+    handler of a timer that some code sets.
     """
     for kind in classes:
         declared = kind.happysim_handlers
         for name, action in declared.actions.items():
-            # `when=lambda self: False` switches an inherited action off.
-            is_inherited = sum(name in vars(base) for base in kind.__mro__) > 1
-            is_off = is_inherited and is_users(action.when) and ignores_arguments(action.when)
-            if not is_off and (idle := _idle(report, kind, [name])):
-                yield _note(f"the action {idle.handlers[0]} was never enabled", scope, idle)
-        if not report.complete:
-            continue
+            # `when=lambda self: False` switches an action off.
+            is_off = is_users(action.when) and ignores_arguments(action.when)
+            if not is_off and (titles := _idle_titles(report, kind, [name])):
+                lack = vacuous(f"the action {titles[0]} was never enabled")
+                note = doubt(lack, "correct its when=", waiver=f"unused:{titles[0]}")
+                yield Idle(_owner(kind, [name]), titles, note)
         for timer, name in declared.timers.items():
-            if (idle := _idle(report, kind, [name])) and not _may_set(kind, timer):
-                yield _note(f"the timer {timer!r} of {idle.handlers[0]} is never set", "", idle)
+            if (titles := _idle_titles(report, kind, [name])) and not _may_set(kind, timer):
+                lack = vacuous(f"the timer {timer!r} of {titles[0]} is never set")
+                note = doubt(lack, f"call host.set_timer({timer!r})", waiver=f"unused:{titles[0]}")
+                yield Idle(_owner(kind, [name]), titles, note)
         is_passive = kind.on_start is Node.on_start and not (declared.actions or declared.timers)
-        if (
-            is_passive
-            and report.steps
-            and (idle := _idle(report, kind, [*declared.messages.values()]))
-        ):
-            yield _note(f"no {kind.__name__} ever received a message", scope, idle)
+        names = [*declared.messages.values()]
+        if is_passive and report.steps and (titles := _idle_titles(report, kind, names)):
+            lack = vacuous(f"no {kind.__name__} ever received a message")
+            note = doubt(lack, "send it one, or leave it out", waiver=f"unused:{kind.__name__}")
+            yield Idle(_owner(kind, names), titles, note)
 
 
 def _may_set(kind: type[Node], timer: str) -> bool:
@@ -69,12 +70,11 @@ def _may_set(kind: type[Node], timer: str) -> bool:
     return any(isinstance(each, str) and each == timer for each in known)
 
 
-def _idle(report: Report, kind: type[Node], names: Sequence[str]) -> Idle | None:
+def _idle_titles(report: Report, kind: type[Node], names: Sequence[str]) -> tuple[str, ...]:
+    """Return the titles of the handlers `names` of `kind`, or none if one of them may have run."""
     titles = tuple(home_of_handler(kind, name)[0] for name in names)
-    is_idle = titles and all(report.handlers.get(each) is False for each in titles)
-    owners = [base for base in kind.__mro__ if all(hasattr(base, name) for name in names)]
-    return Idle(titles, owners[-1]) if is_idle else None
+    return titles if all(report.handlers.get(title) is False for title in titles) else ()
 
 
-def _note(said: str, scope: str, idle: Idle) -> Note:
-    return vacuous(said + scope, said, detail=idle)
+def _owner(kind: type[Node], names: Sequence[str]) -> type:
+    return [base for base in kind.__mro__ if all(hasattr(base, name) for name in names)][-1]

@@ -26,12 +26,17 @@ def ineffective_checks(prop: Property) -> Iterator[str]:
     """Yield the reasons why a check in the source of `prop` can never fail."""
     for _, definition in _definitions(prop.function):
         yield from _cached_reasons_in(definition)
-    if prop.sort is Sort.STEP_ALWAYS and is_users(prop.function):
-        code = prop.function.__code__
-        before, after, *_ = *code.co_varnames[: code.co_argcount], "_", "_"
-        unused = unused_parameters(code)
-        if after in unused and before not in unused and not after.startswith("_"):
-            yield f"it never reads `{after}`, the state after the step"
+
+
+def ignored_later_state(prop: Property) -> str:
+    """Return the second parameter of a `step_always` that reads only its first, or else ""."""
+    if prop.sort is not Sort.STEP_ALWAYS or not is_users(prop.function):
+        return ""
+    code = prop.function.__code__
+    before, after, *_ = *code.co_varnames[: code.co_argcount], "_", "_"
+    unused = unused_parameters(code)
+    is_ignored = after in unused and before not in unused and not after.startswith("_")
+    return after if is_ignored else ""
 
 
 @lru_cache(maxsize=1024)
@@ -44,7 +49,10 @@ def _reasons_in(definition: Definition) -> Iterator[str]:
         match node:
             case ast.Call(ast.Name("all"), [ast.GeneratorExp(each) | ast.ListComp(each)]):
                 if _ends_in_message(each):
-                    yield f"in line {node.lineno}, all() takes the message after `or` for true"
+                    yield (
+                        f"in line {node.lineno}, all() takes the message after `or` for true; "
+                        "move it behind all(...)"
+                    )
             case ast.Assert(
                 ast.GeneratorExp() | ast.ListComp(ast.Compare(), [ast.comprehension(ifs=[])])
             ):

@@ -1,7 +1,7 @@
 """What follows if a suite's scenario lacks the evidence that an invariant needs, such as a commit.
 
-The scenario gets more work. If that does not help, its member keeps the warning of its `Witness`.
-If all members of the invariant have one, their verdicts are inconclusive.
+The scenario gets more work. If that does not help, its member keeps the note of its `Witness`.
+If all members of the invariant have one, each gets a doubt.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.model.note import Note, NoteKind, as_notes, info
+from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
 from happysim.sandbox.watchdog import cause_of
+from happysim.spec import gate
 from happysim.spec.evidence import Evidence
-from happysim.spec.evidence_rule import nothing_to_check
+from happysim.spec.evidence_rule import doubt_in, nothing_to_check
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Turn
 from happysim.spec.suite import invariant_of
-from happysim.spec.verdict import Unknown
-from happysim.spec.witness import INCONCLUSIVE, PEERS, WORK, DefaultWork, Missing
+from happysim.spec.witness import PEERS, WORK, DefaultWork, Missing
 
 # A scenario gets up to this many times its work in addition.
 _MORE = 3
@@ -31,7 +31,7 @@ _CAUSE = "the servers never do that, an accessor is wrong, or timeout= is too sh
 
 
 def missing_in(report: Report, prop: Property | None = None) -> list[Note]:
-    """Return the warnings of `report` that required evidence is missing, for `prop` if given."""
+    """Return the notes of `report` that required evidence is missing, for `prop` if given."""
     notes = as_notes(report.warnings, NoteKind.WARNING)
     missing = (each for each in notes if isinstance(each.detail, Missing))
     return [each for each in missing if prop is None or each.concerns(prop.name)]
@@ -43,7 +43,7 @@ def is_vacuous(report: Report) -> bool:
 
 
 def with_work_required(report: Report) -> Report:
-    """Return `report` with a warning on each goal, if its cluster did nothing in any observed run.
+    """Return `report` with a note on each goal, if its cluster did nothing in any observed run.
 
     Its faults have then struck before the start, so that a recovery shows little.
     """
@@ -125,7 +125,7 @@ def peers_of(prop: Property) -> set[str] | None:
 
 
 def with_inconclusive(reports: Sequence[Report]) -> list[Report]:
-    """Return `reports` with `Unknown` for each invariant of which all members lack evidence."""
+    """Return `reports` with a doubt on each invariant of which all members lack evidence."""
     lacking: dict[int, dict[str, tuple[int, Property]]] = defaultdict(dict)
     for at, report in enumerate(reports):
         for prop in report.verdicts:
@@ -138,10 +138,10 @@ def with_inconclusive(reports: Sequence[Report]) -> list[Report]:
         cause = _likely_cause([reports[at] for at, _ in members.values()])
         for at, prop in members.values():
             lack = missing_in(reports[at], prop)[0].brief
-            reason = f"{lack}, in any scenario; likely cause: {cause}"
-            note = Note(NoteKind.INFO, "no scenario has tested this invariant", detail=INCONCLUSIVE)
-            verdicts = {**changed[at].verdicts, prop: Unknown(prop, reason=reason, notes=(note,))}
-            changed[at] = replace(changed[at], verdicts=verdicts)
+            note = vacuous(f"{lack}, in any scenario", lack, prop.name)
+            name = invariant_of(prop.name).rpartition(".")[2]
+            note = doubt_in(prop.scenario, note, f"likely cause: {cause}", f"vacuous:{name}")
+            changed[at] = gate.decided(changed[at].with_warnings([note]))
     return changed
 
 

@@ -1,6 +1,6 @@
-"""Warns of a broadcast that reaches nobody, because its node has no peers.
+"""Finds a broadcast that reaches nobody, because its node has no peers.
 
-It reads the source, so the warning does not depend on the strategy or on its workers.
+It reads the source, so the doubt does not depend on the strategy or on its workers.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from types import FunctionType
 
 from happysim.model.node import Node
-from happysim.model.note import Note, vacuous
+from happysim.model.note import Note, doubt, vacuous
 from happysim.sandbox.cpython import closure_of, names_in
 from happysim.step.usage.declarations import users_methods
 from happysim.step.usage.source import nodes_of, value_of
@@ -18,7 +18,7 @@ from happysim.worlds.world import World
 
 
 def unheard_broadcasts(start: World) -> Iterator[Note]:
-    """Yield a warning for each broadcast without `to=` that only nodes of other classes handle."""
+    """Yield a doubt for each broadcast without `to=` that only nodes of other classes handle."""
     nodes = start.tables.nodes
     for sender in nodes:
         if sender.site.peers:
@@ -28,11 +28,8 @@ def unheard_broadcasts(start: World) -> Iterator[Note]:
             # A node that handles the message itself is just a cluster of one.
             if names and sender.name not in names:
                 said = f"the broadcast of {message.__name__} in {method} reaches nobody"
-                yield vacuous(
-                    f"{said}, because {sender.name} has no peer of its class; write "
-                    f"host.broadcast(message, to={names!r})",
-                    said,
-                )
+                note = vacuous(f"{said}, because {sender.name} has no peer of its class", said)
+                yield doubt(note, f"write host.broadcast(message, to={names!r})")
 
 
 def _broadcasts_to_peers(kind: type[Node]) -> Iterator[tuple[str, type]]:

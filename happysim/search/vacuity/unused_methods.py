@@ -1,6 +1,7 @@
 """Finds methods that look as if happysim called them, and that nothing calls.
 
-That is what a misspelt hook or override leaves behind, and a handler without its decorator.
+That is what a misspelt hook or override leaves behind, and a handler without its decorator. Code
+that is not read here may still call such a method, so it is a doubt and not an error.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from types import FunctionType
 
 from happysim.content.wrong_names import misspelled
 from happysim.model.node import Node
-from happysim.model.note import Note, vacuous
+from happysim.model.note import Note, doubt, vacuous
 from happysim.model.used_names import names_used_by
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.function_marks import HANDLES
@@ -20,7 +21,9 @@ from happysim.sandbox.ownership import Owner, Ownership
 from happysim.sandbox.reachable_code import ReachableCode
 from happysim.sandbox.source_files import syntax_of
 from happysim.search.vacuity.sources import definition_of, is_users
+from happysim.spec.evidence_rule import doubt_in
 from happysim.spec.property import Property
+from happysim.spec.scenario import Scenario
 
 _ALIKE = 0.85
 # With one of these, code can call a method without naming it.
@@ -28,11 +31,11 @@ _REFLECTS = frozenset({"getattr", "getmembers", "methodcaller", "dir", "vars", "
 _USERS = (Owner.USER, Owner.GENERATED)
 _HOOKS = ("on_start", "migrate")
 _NO_HOOK = "the only hook is on_start, which also runs after a restart; handlers need @on"
-_NO_DECORATOR = "if it is a handler, decorate it with @action, @on or @on.timer"
+_NO_DECORATOR = "decorate it with @action, @on or @on.timer, or begin the name of a helper with _"
 
 
-def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
-    """Yield a warning for each method of `kind` that looks like a hook but is never called.
+def unused_in_node(kind: type[Node], users: Sequence[object], scenario: Scenario) -> Iterator[Note]:
+    """Yield a doubt for each method of `kind` that looks like a hook but is never called.
 
     `users` are other functions that may call its methods.
     """
@@ -50,36 +53,37 @@ def unused_in_node(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
         is_computed = meant not in _HOOKS and _REFLECTS & _names_reached(_methods(kind.__mro__))
         if not (name in reached() or is_computed or _is_named_in_file(name, method)):
             advice = _NO_HOOK if name.startswith("on_") else _NO_DECORATOR
-            yield _note(base, name, f"did you mean {meant}?" if meant else advice)
+            yield _doubt(scenario, base, name, f"rename it to {meant}" if meant else advice)
 
 
 def unused_client_attribute(kind: type[Node], users: Sequence[object]) -> Iterator[Note]:
-    """Yield a warning if `kind` has `client = True` in its body, where only a keyword counts."""
+    """Yield a doubt if `kind` has `client = True` in its body, where only a keyword counts."""
     if kind.happysim_client is not None or getattr(kind, "client", None) is not True:
         return
     if "client" not in names_used_by(kind, users):
         name = next(base.__name__ for base in kind.__mro__ if "client" in vars(base))
         said = f"`client = True` in the body of {name} has no effect"
-        yield vacuous(f"{said}; write `class {name}(Node, client=True):`", said)
+        yield doubt(vacuous(said), f"write `class {name}(Node, client=True):`")
 
 
 def unused_in_monitor(prop: Property) -> Iterator[Note]:
-    """Yield a warning if a monitor seems meant to have the method `is_hot`, and does not."""
+    """Yield a doubt if a monitor seems meant to have the method `is_hot`, and does not."""
     kind = prop.function
     if not isinstance(kind, type) or prop.is_of_liveness:
         return
     advice = "a liveness monitor needs a plain method is_hot(self)"
     if hasattr(kind, "is_hot") and "is_hot" not in _names_in_family(kind):
-        yield _note(kind, "is_hot", advice, prop.name)
+        yield _doubt(prop.scenario, kind, "is_hot", advice, prop.name)
     for base, name, method in _own_methods(kind):
         is_alike = name == "hot" or _meant(name, method, base, {"is_hot": None})
         if is_alike and name not in _names_in_family(kind):
-            yield _note(base, name, advice, prop.name)
+            yield _doubt(prop.scenario, base, name, advice, prop.name)
 
 
-def _note(base: type, name: str, advice: str, subject: str = "") -> Note:
-    said = f"{base.__name__}.{name} is never called"
-    return vacuous(f"{said}; {advice}", said, subject)
+def _doubt(scenario: Scenario, base: type, name: str, advice: str, subject: str = "") -> Note:
+    title = f"{base.__name__}.{name}"
+    note = vacuous(f"{title} is never called", subject=subject)
+    return doubt_in(scenario, note, advice, f"unused:{title}")
 
 
 def _own_methods(kind: type) -> Iterator[tuple[type, str, FunctionType]]:

@@ -10,11 +10,10 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from happysim.model.note import Note, NoteKind, as_notes
+from happysim.model.note import Note
 from happysim.search.property_checker import bound
 from happysim.search.runs.lazy_walk import delivery_moves
 from happysim.search.vacuity.facts import as_facts, handler_of
-from happysim.search.vacuity.idle_handlers import Idle
 from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.sample import sample
 from happysim.spec.constraint import Predicate
@@ -45,7 +44,7 @@ def bounded_passes(report: Report, properties: Sequence[Property]) -> list[Holds
 def with_excluded_handlers(
     report: Report, passes: Sequence[Holds], bounds: Bounds, beyond: Reached
 ) -> Report:
-    """Return `report` with a warning, or a note on `passes`, if `bounds` exclude some handlers.
+    """Return `report` with a doubt, or a note on `passes`, if `bounds` exclude some handlers.
 
     `beyond` has the runs that the check has already made without its bound.
     """
@@ -70,11 +69,9 @@ def with_excluded_handlers(
     reached = Facts(handlers=frozenset(inside).union(first_inside or ()))
     notes = evidence_notes(reached, Facts(outside.handlers), f" within {passes[0].bounds}")
 
-    earlier = as_notes(report.warnings, NoteKind.WARNING)
-    warnings = [note for note in earlier if not _is_explained(note, outside)]
-    warnings += (note for note in notes if note.fails_strict)
-    remarks = [note for note in notes if not note.fails_strict]
-    return with_notes(replace(report, warnings=tuple(warnings)), passes, remarks + beyond.notes)
+    doubts = [note for note in notes if note.is_doubt]
+    remarks = [note for note in notes if not note.is_doubt]
+    return with_notes(report.with_warnings(doubts), passes, remarks + beyond.notes)
 
 
 def _handlers_in(reached: Reached, scenario: Scenario, constraint: Predicate | None) -> Facts:
@@ -104,13 +101,6 @@ def _takes_steps(prop: Property, scenario: Scenario) -> bool:
 
 def _has_receivers(scenario: Scenario) -> bool:
     return any(node.kind.happysim_handlers.messages for node in scenario.tables.nodes)
-
-
-def _is_explained(warning: Note, outside: Facts) -> bool:
-    """Return whether `warning` is of a handler that never ran, but that runs `outside`."""
-    if not isinstance(warning.detail, Idle):
-        return False
-    return any(handler.title in warning.detail.handlers for handler in outside.handlers)
 
 
 def _first_messages(

@@ -9,7 +9,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.errors import ScenarioError
-from happysim.model.note import info
+from happysim.model.note import Note, info
 from happysim.model.program_node import members_of
 from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
@@ -17,9 +17,9 @@ from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import step_trigger_witness, trigger_witness
 from happysim.search.vacuity.write_only import result_witness
-from happysim.spec.deadlock import lack_of_ends
+from happysim.spec.deadlock import FOR_ENDLESS_RUNS, lack_of_ends
 from happysim.spec.evidence import Evidence, is_true
-from happysim.spec.evidence_rule import Facts, evidence_notes
+from happysim.spec.evidence_rule import Facts, evidence_notes, vacuity_doubt
 from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
@@ -31,6 +31,7 @@ from happysim.spec.witness import (
     IS_COMPANION,
     IS_REQUIRED,
     SOUGHT,
+    Missing,
     Witness,
     in_runs,
     witnesses_of,
@@ -43,13 +44,14 @@ class Witnesses:
     """Detects vacuous passes, by searching for a state in which each property checks something.
 
     Each such condition (`Witness`) becomes a hidden `reachable` property, a *companion*. The caller
-    of a search never sees these, only a warning if one is not reached.
+    of a search never sees these, only a note or a doubt if one is not reached.
     """
 
     def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
         can, by = capabilities(bounds.by), bounds.by
         self._is_constrained = bounds.within is not None
         self._max_depth = bounds.max_depth
+        self._by_name = {prop.name: prop for prop in properties}
         # A replay follows one run, and a solver looks for witnesses only after its proofs.
         needs_companions = (can.uses_tables or can.is_simulated) and not can.checks_vacuity
         owners = properties if needs_companions else ()
@@ -76,8 +78,8 @@ class Witnesses:
     def applied(self, report: Report, undecided: Collection[Property] = ()) -> Report:
         """Return `report` without the hidden `reachable` properties that test for vacuity.
 
-        Add a warning for each that the search should have reached, and did not. One that is
-        `undecided`, although the report is complete, only gets a note.
+        Add a note for each that the search should have reached, and did not. One that is
+        `undecided`, although the report is complete, only gets a remark.
         """
         if not self.companions:
             return report
@@ -100,7 +102,8 @@ class Witnesses:
             expected += self._of_ends
             reached.update(companion for companion in self._of_ends if report[companion].broken)
         in_order = dict.fromkeys(expected).keys()
-        warnings = evidence_notes(Facts(witnesses=reached), Facts(witnesses=in_order), scope or "")
+        lacks = evidence_notes(Facts(witnesses=reached), Facts(witnesses=in_order), scope or "")
+        warnings = [self._as_doubt(lack, report) for lack in lacks]
         warnings += [
             info(f"it was not determined whether {prop.name} is vacuous", "", prop.name)
             for prop, _, (companion, *conditions) in self._checks
@@ -114,6 +117,17 @@ class Witnesses:
             least = {name: 1 for name in names if not evidence.counts.get(name)}
             report = replace(report, evidence=evidence + Evidence(counts=least))
         return replace(report, verdicts=verdicts, warnings=found)
+
+    def _as_doubt(self, lack: Note, report: Report) -> Note:
+        """Return `lack` as a doubt if no run has its witness, or if a sample is required to."""
+        prop = self._by_name[lack.subject]
+        has_ended = report.complete or (report.stopped is None and self._max_depth is not None)
+        if has_ended and report[prop].holds:
+            return vacuity_doubt(lack, prop)
+        is_any_sample_accepted = prop.is_in_suite or prop.scenario.bounds.unknown_passes
+        if isinstance(lack.detail, Missing) and not is_any_sample_accepted:
+            return vacuity_doubt(lack, prop)
+        return lack
 
     def _scope(self, report: Report) -> str | None:
         """Return the text that qualifies "never", or None if `report` is too short for a pass."""
@@ -221,7 +235,7 @@ def _never_ends(prop: Property, scenario: Scenario, bounds: Bounds) -> Property 
         is_wanted = not (capabilities(bounds.by).is_simulated or has_checkpoint(bounds.by))
         if not (is_wanted and (lack := lack_of_ends(prop, scenario.tables))):
             return None
-        witness = Witness(prop.applies_to, lack)
+        witness = Witness(prop.applies_to, f"{lack}; {FOR_ENDLESS_RUNS}")
     elif bounds.budget:
         witness = Witness(prop.applies_to, "no state was quiescent", name="quiescent states")
     else:

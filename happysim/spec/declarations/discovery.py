@@ -242,7 +242,7 @@ def _is_deleted(record: Record) -> bool:
 
 
 def _note_late_bindings(made: list[Record]) -> None:
-    """Attach a warning to each property in `made` that reads a loop variable by late binding.
+    """Mark each property in `made` that reads a loop variable by late binding.
 
     That is a variable that has changed since the property's function was defined.
     """

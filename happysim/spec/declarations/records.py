@@ -38,8 +38,8 @@ class Declaration:
     Attributes:
         parent: The declaration of the property from which it was derived, as by `over`.
         is_used: True if it was checked, or given to `must_break`, `together` or a suite.
-        late_binding: A warning if it reads a loop variable that has changed since, or "".
-        why_unchecked: That warning, if it also has no variable and so is not checked.
+        late_binding: The error's text if it reads a loop variable that has changed since, or "".
+        why_unchecked: That text, if it also has no variable and so is not checked.
     """
 
     parent: Declaration | None = None

@@ -18,7 +18,7 @@ from typing import Any, ClassVar
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice, Kind
-from happysim.model.note import Note, NoteKind, SampledBeyondBound, doubt, hint, info, vacuous
+from happysim.model.note import Note, NoteKind, SampledBeyondBound, doubt, hint, info
 from happysim.model.uncaught import set_aside
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
@@ -30,6 +30,7 @@ from happysim.spec import gate
 from happysim.spec.budget import BudgetSample
 from happysim.spec.constraint import combined
 from happysim.spec.evidence import count_run
+from happysim.spec.evidence_rule import nothing_to_check
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.run_rules import RunKind, RunRules
@@ -157,7 +158,7 @@ class _Search(TurnLoop):
             counts.stopped = "done" if self._has_violation else "runs"
         warnings = [*self._warnings, *sorted(self._assumed), *self._sample_warnings()]
         if stopped is None and not self._policy.only_samples:
-            warnings += self._vacuity_warnings()
+            warnings += self._vacuity_notes(verdicts)
         report = self._search.report(counts, verdicts, warnings)
         if self._sample:
             for happened, count in self._sample.runs.items():
@@ -372,18 +373,19 @@ class _Search(TurnLoop):
         run = f"a run of {count_of(len(schedule), 'step')}: {'; '.join(map(str, schedule))}"
         return doubt(Note(NoteKind.UNHANDLED, f"{text}. It ends {run}"), remedy)
 
-    def _vacuity_warnings(self) -> list[str]:
-        """Warn of each update function that has changed no replica, in any part of the search."""
+    def _vacuity_notes(self, verdicts: dict[Property, Verdict]) -> list[Note]:
+        """Return a note on each update that has changed no replica. It is a doubt in a proof."""
         if self._sample is None or self._has_violation:
             return []
         idle = self._sample.idle_updates(self._closure.effective if self._closure else ())
-        return [
-            vacuous(f"{prop.name} is vacuous: {witness.lack}", witness.lack, prop.name)
-            for prop in self._laws
-            if not prop.must_break
-            for index, witness in enumerate(witnesses_of(prop.function))
-            if index in idle
-        ]
+        notes = []
+        for prop in self._laws:
+            for index, witness in enumerate(witnesses_of(prop.function)):
+                if index in idle and not prop.must_break:
+                    note = nothing_to_check(prop.name, witness.lack)
+                    answer = "give that update arguments that take effect, or leave it out"
+                    notes.append(doubt(note, answer) if verdicts[prop].holds else note)
+        return notes
 
     # -- verdicts ----------------------------------------------------------------------------------
 

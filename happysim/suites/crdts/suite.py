@@ -137,7 +137,7 @@ def state_crdt(  # noqa: PLR0913 - each is a keyword that a user sets alone
         or_set = suites.state_crdt(MySet, updates=[lambda s: s.add("x"), lambda s: s.remove("x")])
 
     Updates and `merge` may change the replica, or return a new one; each call decides. A verdict
-    warns of an update that never changes a replica. `merge`, `value` and `state`
+    reports an update that never changes a replica. `merge`, `value` and `state`
     may be functions or the names of methods, and the last two also properties or attributes.
 
     Args:
@@ -251,7 +251,7 @@ def _definition(
 
 
 def _check(law: _Law, definition: Definition) -> Check:
-    """Return the check of `law`, which warns of each update that never changes a replica."""
+    """Return the check of `law`, which reports each update that never changes a replica."""
 
     @wraps(law)
     def checked(*worlds: World) -> bool | str:

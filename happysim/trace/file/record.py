@@ -16,7 +16,7 @@ from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.identity.failed_check import check_in
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.run_rules import RunKind
-from happysim.spec.scenario import Scenario
+from happysim.spec.scenario import Scenario, SuppliedName
 from happysim.spec.suite import Suite, members_in
 from happysim.spec.verdict import Broken, Course, Holds
 from happysim.trace.file.changed_fields import changed_fields
@@ -32,26 +32,11 @@ from happysim.trace.message_origins import times_of_sending
 _HASH_SEEDS = 6
 
 
-class SuppliedName(str):
-    """The name of a scenario's argument that a test supplies, such as the value of a fixture.
-
-    A trace that names its test leaves such an argument out, so a replay gets its present value. The
-    mark is on the name, so that it survives each copy of the scenario.
-    """
-
-    __slots__ = ()
-
-
 def supplied_by_test(scenario: Scenario, values: Mapping[str, Any]) -> Scenario:
     """Return `scenario` with the arguments `values`, each under a `SuppliedName`."""
     arguments = {name: value for name, value in scenario.arguments if name not in values}
     arguments |= {SuppliedName(name): value for name, value in values.items()}
     return replace(scenario, arguments=tuple(sorted(arguments.items())))
-
-
-def own_arguments(scenario: Scenario) -> tuple[tuple[str, Any], ...]:
-    """Return the arguments of `scenario` that no test supplies."""
-    return tuple(each for each in scenario.arguments if not isinstance(each[0], SuppliedName))
 
 
 def record(  # noqa: PLR0913 - each is a keyword, and a line of the header

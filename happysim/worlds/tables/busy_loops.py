@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note, doubt, unexplored
 from happysim.step.local_step import Event
 from happysim.worlds.tables.rows import Effect
 
@@ -15,10 +15,10 @@ _Firing = tuple[int, str]
 _Delay = Callable[[str, float, float], tuple[int, float]]
 
 
-def busy_loop_warnings(
+def busy_loop_doubts(
     name: str, steps: Mapping[tuple[int, Event], list[Effect]], delay: _Delay
 ) -> Iterator[Note]:
-    """Yield a warning if the computed `steps` of the node `name` have such a loop."""
+    """Yield a doubt if the computed `steps` of the node `name` have such a loop."""
     following: dict[_Firing, list[_Firing]] = {}
     for (state, event), effects in steps.items():
         # A loop that may also end does not stop the time.
@@ -35,6 +35,7 @@ def busy_loop_warnings(
         timer = min(timer for _, timer in error.args[1])
         text = (
             f"{name} can fire `{timer}` forever without a delay, so no later time was checked in "
-            "those runs; give that loop a delay, or wait with host.until"
+            "those runs"
         )
-        yield Note(NoteKind.WARNING, text, f"a loop of {name} stops the time")
+        note = unexplored(text, f"a loop of {name} stops the time")
+        yield doubt(note, "give that loop a delay, or wait with host.until")

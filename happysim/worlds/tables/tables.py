@@ -30,7 +30,7 @@ from happysim.worlds.client_history.history_table import HistoryTable
 from happysim.worlds.state_texts import state_texts
 from happysim.worlds.symmetry.symmetry import Symmetry
 from happysim.worlds.symmetry.symmetry_check import SymmetryCheck
-from happysim.worlds.tables.busy_loops import busy_loop_warnings
+from happysim.worlds.tables.busy_loops import busy_loop_doubts
 from happysim.worlds.tables.fault_budgets import FaultBudgets
 from happysim.worlds.tables.journal import RECORD
 from happysim.worlds.tables.kernel_view import KernelView
@@ -222,11 +222,11 @@ class Tables(LocalSteps):
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
-        """See `LocalSteps`. Under a timing, it also warns of loops in which no time passes."""
+        """See `LocalSteps`. Under a timing, a loop in which no time passes is a doubt."""
         notes = list(super().held_fixed)
         if self.declared.timing is not None and not self.has_programs:
             for name, steps in zip(self.names, self._by_event, strict=True):
-                notes += busy_loop_warnings(name, steps, self.declared.delay_ns)
+                notes += busy_loop_doubts(name, steps, self.declared.delay_ns)
         return tuple(notes)
 
     @property

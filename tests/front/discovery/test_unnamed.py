@@ -97,6 +97,10 @@ def test_a_lost_property_that_reads_its_loop_variable_is_reported(project: Proje
     assert project.run("check", "bound.py").code == 1
 
 
-def test_a_kept_property_that_reads_its_loop_variable_is_warned_of(project: Project) -> None:
+def test_a_kept_property_that_reads_its_loop_variable_is_an_error(project: Project) -> None:
     project.count("p.py", "ps = [always(counting)(lambda w: w['a'].n <= k) for k in (1, 9)]")
-    assert "ps[0] reads the loop variable `k`" in project.run("check", "p.py").flat
+    said = project.run("check", "p.py")
+    assert said.code == 2
+    assert "ps[0] reads the loop variable `k`" in said.err
+    project.count("q.py", "ps = [always(counting)(lambda w, k=k: w['a'].n <= k) for k in (1, 9)]")
+    assert project.run("check", "q.py").code == 1

@@ -50,7 +50,7 @@ import pytest
 def later(world):
     return True
 """
-UNCHECKED = [("error", "twins"), ("inconclusive", "undecided"), ("vacuous", "empty")]
+UNCHECKED = [("error", "twins"), ("inconclusive", "undecided"), ("inconclusive", "empty")]
 SUITE = """
 from happysim.suites import Case, Suite
 

@@ -11,7 +11,7 @@ from happysim.front.reporting import progress, search_listener
 from happysim.front.reporting.reporter import warned
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
-from happysim.model.note import approximation, vacuous
+from happysim.model.note import approximation, unexplored, vacuous
 from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
 from happysim.search.shrinking import delta_debugger, shortest
 from happysim.search.shrinking.deadline import Deadline
@@ -38,9 +38,9 @@ def test_a_vacuous_property_does_not_taint_its_neighbor(project):
     vacuous = "from happysim.invariants import mutual_exclusion\n"
     vacuous += "alone = mutual_exclusion(counting, holds=lambda node: node.n > 9)\n"
     project.count("p.py", HOLDS + vacuous)
-    said = project.run("check", "p.py", "--strict")
+    said = project.run("check", "p.py")
     assert said.code == 3
-    assert said.out.count("warning: ") == 1
+    assert said.out.count("doubt: ") == 1
     assert said.out.endswith("\n1 passed, 0 failed, 1 inconclusive\n")
 
 
@@ -185,7 +185,7 @@ def listed(world):
 
 
 def test_the_totals_say_that_they_count_approximations():
-    row = Row("p.py", "p", Outcome.PASSED, "Holds", own=(vacuous("no drops"),))
+    row = Row("p.py", "p", Outcome.PASSED, "Holds", own=(unexplored("no drops"),))
     inexact = replace(row, own=(approximation("no TCP keepalive"),))
     assert warned([row]) == "1 with a warning"
     assert warned([row, inexact]) == "2 with a warning or an approximation"

@@ -153,19 +153,14 @@ def test_an_expected_violation_behind_a_raising_handler_fails_and_says_why() -> 
     assert found.verdict.of.name == "no_handler_raises"
 
 
-def test_a_fault_that_never_happened_is_inconclusive_in_strict_mode() -> None:
-    prop = below_four.over(counting, faults=Faults(drops=1))
-    for strict, status in ((False, ResultStatus.PASSED), (True, ResultStatus.UNDECIDED)):
-        found = result(prop, strict=strict)
-        assert found.status is status
-        assert found.text == ("Holds (exhaustive); warning: Faults(drops=1) was never injected")
-    assert result(below_four, strict=True).status is ResultStatus.PASSED
+def test_a_pass_names_a_fault_that_never_happened() -> None:
+    found = result(below_four.over(counting, faults=Faults(drops=1)))
+    assert found.status is ResultStatus.PASSED
+    assert found.text == "Holds (exhaustive); Faults(drops=1) was never injected"
 
 
-def test_simulations_without_their_requested_faults_are_vacuous_too() -> None:
+def test_a_simulation_says_if_its_requested_faults_never_happened() -> None:
     policy = simulated(runs=2, until=1, faults=[randomly(Crash(), every=1e9)])
-    prop = below_four.over(looking)
-    for strict, status in ((False, ResultStatus.PASSED), (True, ResultStatus.UNDECIDED)):
-        found = result(prop, strict=strict, by=policy)
-        assert found.status is status
-        assert found.text.endswith("; warning: no fault ever happened, although some were declared")
+    found = result(below_four.over(looking), by=policy)
+    assert found.status is ResultStatus.PASSED
+    assert found.text.endswith("; no fault ever happened, although some were declared")

@@ -7,7 +7,7 @@ from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import verdict_lines
-from happysim.model.note import approximation, assumption, info, vacuous
+from happysim.model.note import approximation, assumption, info, unexplored
 
 COUNTS = "1,234,567 states, depth 9, 12.0 s", "1,234,567 states, 12.0 s", "1,234,567 states"
 ASSUMED = tuple(assumption(f"the sentence {n}", f"assumption number {n}") for n in range(12))
@@ -45,13 +45,13 @@ def test_many_assumptions_and_an_approximation_take_three_lines():
 
 
 def test_warnings_are_never_folded_away():
-    notes = tuple(vacuous(f"lack {n}") for n in range(9))
+    notes = tuple(unexplored(f"lack {n}") for n in range(9))
     assert lines(holds(own=notes))[1:] == [f"    warning: {note}" for note in notes]
 
 
 def test_the_notes_of_a_scenario_stand_once_and_those_of_a_property_below_it():
-    shared = (vacuous("no drop"),)
-    rows = holds("a", own=(vacuous("no leader"),), shared=shared), holds("b", shared=shared)
+    shared = (unexplored("no drop"),)
+    rows = holds("a", own=(unexplored("no leader"),), shared=shared), holds("b", shared=shared)
     assert [line.partition("  Holds")[0] for line in lines(*rows, holds("c"))] == [
         "  a",
         "    warning: no leader",
@@ -62,7 +62,7 @@ def test_the_notes_of_a_scenario_stand_once_and_those_of_a_property_below_it():
 
 
 def test_a_row_keeps_the_kinds_of_its_notes_on_the_way_from_a_worker():
-    row = holds(details=("why",), own=(vacuous("no leader"),), shared=ASSUMED)
+    row = holds(details=("why",), own=(unexplored("no leader"),), shared=ASSUMED)
     assert lines(Row.loads(row.dumps())) == lines(row)
 
 

@@ -26,6 +26,7 @@ from happysim import (
     weakly_fair,
 )
 from happysim.model.note import NoteKind
+from happysim.spec.verdict import without_doubts
 from tests.support.waiting import LockServer, LockUser, Store, after, endings, verdict
 
 
@@ -243,7 +244,7 @@ def test_a_method_with_an_argument_that_cannot_be_stored_begins_at_once_and_the_
             self.total = sum(numbers)
 
     found = verdict(lambda world: world["n"].total == 3, Starter("n"))
-    assert found.holds
+    assert without_doubts(found).holds
     assert any("Starter.add and the handler that starts" in note for note in found.notes)
 
 

@@ -22,9 +22,7 @@ from happysim import (
     action,
     always,
     bfs,
-    check,
     dfs,
-    explore,
     message,
     on,
     ordered,
@@ -38,6 +36,7 @@ from properties.support.sizes import sized
 from tests.oracles.models.tabled import Rule, Tabled
 from tests.oracles.test_naive_agrees import Case, cases, choices_found, properties
 from tests.support.kernels import one_kernel
+from tests.support.without_doubts import check, explore
 
 # A larger space is compared up to the last depth that fits.
 WORLDS_MAX = 120

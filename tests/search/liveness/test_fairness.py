@@ -84,8 +84,11 @@ class Hearer(Node):
                 host.respond("heard")
 
 
+AWAKE = ["unused:Hearer.wake"]
+
+
 def heard(repeats: bool = False, wants: int = 1, is_ready: bool = True, **world: Any) -> Property:
-    made = World.of(Pinger("a", repeats), Hearer("b", wants, is_ready), **world)
+    made = World.of(Pinger("a", repeats), Hearer("b", wants, is_ready), allows=AWAKE, **world)
     return eventually(made)(lambda world: not world["b"].wants)
 
 
@@ -349,7 +352,7 @@ def calls(wants: int, timeout: float | None = None) -> World:
         yield call("b", Ping(1), timeout=timeout)
         yield call("b", Ping(2), timeout=timeout)
 
-    return World.of(Hearer("b", wants), Script("c", client))
+    return World.of(Hearer("b", wants), Script("c", client), allows=AWAKE)
 
 
 def test_every_call_is_answered_and_giving_up_does_not_count() -> None:

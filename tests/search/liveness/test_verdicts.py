@@ -184,22 +184,19 @@ def test_a_cycle_that_needs_a_timer_is_probed_for_a_dead_state():
     assert check(prop, by=bfs()).stall is not None
 
 
-RECURS = "; use leads_to to check that it recurs"
-
-
 @pytest.mark.parametrize(
     ("make", "options", "warning"),
     [
         (
             lambda: eventually(machine())(at(0)),
             {},
-            f"true from the start, so no later state was checked{RECURS}",
+            "true from the start, so no later state was checked",
         ),
         (
             lambda: eventually(machine(faults=Faults(crashes=1)))(at(0, 1, 2, 3)),
             {},
             "true from the start, so only the recovery from faults was checked, and no run "
-            f"without a fault{RECURS}",
+            "without a fault",
         ),
         (
             lambda: leads_to(machine(), at(9))(at(3)),
@@ -219,13 +216,13 @@ RECURS = "; use leads_to to check that it recurs"
         (
             lambda: eventually_always(machine())(at(0, 1, 2, 3)),
             {},
-            "true in every state; use always",
+            "true in every state",
         ),
         (lambda: leads_to(machine(), at(9))(at(3)), {"max_worlds": 2}, None),
         (lambda: leads_to(machine(), at(9))(at(3)), {"by": uniform(runs=9), "max_worlds": 2}, None),
     ],
 )
-def test_a_complete_search_warns_if_the_property_never_had_to_wait(make, options, warning):
+def test_a_complete_search_says_if_the_property_never_had_to_wait(make, options, warning):
     notes = check(make(), **{"by": bfs(), **options}).notes
     expected = [(NoteKind.VACUOUS, f"goal is {warning}")] if warning else []
     assert [(note.kind, str(note)) for note in notes] == expected

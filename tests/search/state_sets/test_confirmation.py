@@ -14,6 +14,7 @@ from happysim.search.state_sets.checks import Check
 from happysim.search.state_sets.local_graph import LocalGraph
 from happysim.search.state_sets.weaker_network import TcpSteps
 from happysim.search.strategies.portfolio import Portfolio
+from happysim.spec.verdict import without_doubts
 from tests.oracles.models.phased import Protocol
 from tests.support.cheap_traces import only_new_modules  # noqa: F401 - a fixture
 from tests.support.kernels import one_kernel
@@ -133,7 +134,7 @@ def test_a_scenario_can_waive_it(monkeypatch) -> None:
     lose_steps_from(0, monkeypatch)
     scenario = counters(allows=[UNCONFIRMED_PROOFS])
     verdict = check(always(scenario)(lambda world: True), by=state_sets())
-    assert verdict.holds
+    assert without_doubts(verdict).holds
     assert UNCONFIRMED_PROOFS in " ".join(verdict.notes)
 
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from happysim import Faults, Host, Node, World, action, always, bfs, check, ordered, reachable
+from happysim import Faults, Host, Node, World, action, always, bfs, ordered, reachable
 from happysim.networks import tcp
 from happysim.proofs import bounded_proof_of, state_sets
 from happysim.search.state_sets import weaker_network
 from tests.oracles.models.calling import Caller, Closer
 from tests.oracles.models.phased import Connected, Phased, Protocol, condition
+from tests.support.without_doubts import check
 
 SENDS_TWO = "act a: send n1 x, send n1 y, go b"
 RESENDS = "start a: set; timer a: send n1 x, set"

@@ -243,8 +243,8 @@ class Miscounter(Node):
 def test_a_witness_that_only_a_repeated_message_reaches_is_missing():
     prop = agreement(lambda: World.of(Miscounter("a"), Miscounter("b")), decided="decided")
     verdict = check(prop, by=state_sets())
-    assert verdict.holds
-    assert any("no node ever decided" in note for note in verdict.notes if note.fails_strict)
+    assert verdict.withheld.holds
+    assert any("no node ever decided" in doubt for doubt in verdict.doubts)
 
 
 TALKER = """

@@ -8,6 +8,8 @@ import pytest
 
 from happysim import (
     Node,
+    PropertyError,
+    ScenarioError,
     Script,
     World,
     action,
@@ -90,25 +92,33 @@ def both_sides(before, after):
 @pytest.mark.parametrize(
     ("kind", "slip", "right", "said"),
     [
-        (always, message_inside, message_outside, "all() takes the message"),
         (always, count_of_typo, count_of_state, "was always 0"),
         (always, elements_typo, elements, "was never true"),
         (always, any_typo, any_state, "was never true"),
-        (always, list_without_all, message_outside, "without all()"),
         (step_always, one_side, both_sides, "never reads `after`"),
     ],
 )
 def test_a_check_that_cannot_fail_is_vacuous(kind, slip, right, said):
-    assert said in warnings(kind(pair)(slip))
-    assert not warnings(kind(pair)(right))
+    assert said in check(kind(pair)(slip)).reason
+    assert check(kind(pair)(right)).holds
 
 
-def test_an_assertion_of_a_tuple_is_vacuous(tmp_path):
+@pytest.mark.parametrize(
+    ("slip", "said"), [(message_inside, "takes the message"), (list_without_all, "without all")]
+)
+def test_a_check_that_is_always_true_is_an_error(slip, said):
+    with pytest.raises(PropertyError, match=said):
+        check(always(pair)(slip))
+    assert check(always(pair)(message_outside)).holds
+
+
+def test_an_assertion_of_a_tuple_is_an_error(tmp_path):
     path = tmp_path / "slip.py"
     path.write_text("def idle(world):\n    assert (world['p'].pc[0] == 'idle', 'busy')\n")
     with pytest.warns(SyntaxWarning):
         idle = runpy.run_path(str(path))["idle"]
-    assert "line 2 asserts a tuple" in warnings(always(pair)(idle))
+    with pytest.raises(PropertyError, match="line 2 asserts a tuple"):
+        check(always(pair)(idle))
 
 
 ASSERTING = """
@@ -119,12 +129,12 @@ class Failing(Node):
     def fail(self, host):
         assert False
 
-print(*check(always(lambda: World.of(Failing("a")))(lambda world: world["a"].is_up)).notes)
+print(*check(always(lambda: World.of(Failing("a")))(lambda world: world["a"].is_up)).doubts)
 """
 
 
 @pytest.mark.slow
-def test_a_pass_says_if_python_has_removed_the_assertions():
+def test_nothing_passes_if_python_has_removed_the_assertions():
     command = [sys.executable, "-O", "-c", ASSERTING]
     output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
     assert "no `assert` was checked" in output
@@ -145,9 +155,9 @@ def forgetful():
     reading()
 
 
-def test_a_script_that_drops_a_generator_is_vacuous():
-    said = warnings(no_deadlock(World.of(Store("s"), Script("c", forgetful))))
-    assert "calls reading() in line" in said
+def test_a_script_that_drops_a_generator_is_an_error():
+    with pytest.raises(ScenarioError, match=r"calls reading\(\) in line"):
+        check(no_deadlock(World.of(Store("s"), Script("c", forgetful))))
     assert not warnings(no_deadlock(World.of(Store("s"), Script("c", reading))))
 
 
@@ -176,6 +186,6 @@ def through_read(world):
 
 
 def test_a_property_that_reads_a_global_of_a_program_directly_is_vacuous():
-    assert "the initial `STOCK.values`" in warnings(always(shop)(stock_directly))
-    assert "the initial `SOLD`" in warnings(always(shop)(sold_directly))
-    assert not warnings(always(shop)(through_read))
+    assert "the initial `STOCK.values`" in check(always(shop)(stock_directly)).doubts[0]
+    assert "the initial `SOLD`" in check(always(shop)(sold_directly)).doubts[0]
+    assert check(always(shop)(through_read)).holds

@@ -41,8 +41,8 @@ def states(world):
 
 def suspicions(prop):
     report = explore(prop.scenario, prop, by=bfs())
-    assert report[prop].holds
-    return [note for note in report.notes_on(prop) if "did you mean" in note]
+    assert not report[prop].broken
+    return [note for note in report.notes_on(prop) if "compares with" in note]
 
 
 def matches(world):
@@ -63,10 +63,9 @@ def matches(world):
         lambda world: bool(matches(world)),
     ],
 )
-def test_a_misspelling_is_a_warning(function):
+def test_a_misspelling_is_a_doubt(function):
     (note,) = suspicions(always(pair)(function))
-    assert note.fails_strict
-    assert "did you mean 'committed'?" in note
+    assert note.answer.startswith("write 'committed'")
 
 
 def test_accessors_conditions_and_parts_are_read_too():
@@ -92,5 +91,5 @@ def asserts(world):
         asserts,
     ],
 )
-def test_a_correct_property_gets_no_warning(function):
+def test_a_correct_property_has_no_doubt(function):
     assert not suspicions(always(pair)(function))

@@ -15,7 +15,6 @@ from happysim import (
     at,
     bfs,
     call,
-    check,
     dfs,
     eventually,
     explore,
@@ -178,9 +177,9 @@ class Resetting(Counter):
 
 @pytest.mark.parametrize("by", STRATEGIES)
 def test_an_action_that_is_never_enabled(by):
-    (note,) = explore(counter(Resetting), _small, by=by).warnings
-    assert note.brief == "the action Resetting.reset was never enabled"
-    assert note.endswith(" runs") is (by in STRATEGIES[3:])
+    is_sample = by in STRATEGIES[3:]
+    wanted = [] if is_sample else ["the action Resetting.reset was never enabled"]
+    assert briefs(_small.over(counter, kind=Resetting), by=by) == wanted
 
 
 @pytest.mark.parametrize("by", STRATEGIES)
@@ -222,12 +221,7 @@ def test_a_resumed_search_knows_which_actions_ran_before(tmp_path, kernel):
     assert briefs(prop, by=bfs(resume=saved)) == []
 
 
-def test_a_dead_action_leaves_the_text_of_the_verdict_alone():
-    verdict = check(_small.over(counter, kind=Resetting))
-    assert (str(verdict), len(verdict.notes)) == ("Holds (exhaustive)", 1)
-
-
-def test_a_subclass_may_switch_an_action_off():
+def test_an_action_may_be_switched_off():
     class Steady(Resetting):
         @action(when=lambda self: False)
         def reset(self, host): ...
@@ -237,7 +231,7 @@ def test_a_subclass_may_switch_an_action_off():
         def later(self, host): ...
 
     assert briefs(_small.over(counter, kind=Steady)) == []
-    assert briefs(_small.over(counter, kind=Stub)) == ["the action Stub.later was never enabled"]
+    assert briefs(_small.over(counter, kind=Stub)) == []
 
 
 @message
@@ -300,11 +294,11 @@ def dispatch(node):
 @pytest.mark.parametrize("by", [None, slow_case(SAMPLE), slow_case(SIMULATION)])
 def test_methods_that_nothing_calls(by):
     notes = explore(counter(Sloppier), _small, by=by).warnings
-    assert [note.split(" is never called; ")[0] for note in notes] == [
+    assert [note.removesuffix(" is never called") for note in notes] == [
         "Sloppier.incremnet", "Sloppy.on_strat", "Sloppy.on_restart", "Sloppy.undecorated",
     ]  # fmt: skip
-    assert notes[0].endswith("did you mean increment?")
-    assert notes[1].endswith("did you mean on_start?")
+    assert notes[0].answer.startswith("rename it to increment;")
+    assert notes[1].answer.startswith("rename it to on_start;")
 
 
 def test_an_unrelated_node_class_does_not_call_a_method():

@@ -103,7 +103,7 @@ def test_the_runs_beyond_a_bound_also_show_its_excluded_handlers(monkeypatch):
     monkeypatch.delattr("happysim.search.vacuity.sample.Episode")
     prop = always(tickers)(lambda world: world["a"].term >= 0)
     verdict = check(prop, by=bfs(), within=at_most(ticks=2), max_depth=20)
-    assert any("Ticker.win" in note and "widen the bound" in note for note in verdict.notes)
+    assert any("Ticker.win" in note and "widen the bound" in note.answer for note in verdict.notes)
 
 
 @pytest.mark.slow

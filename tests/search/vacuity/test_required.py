@@ -14,7 +14,7 @@ from happysim.spec.evidence import Evidence
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds
 from happysim.spec.verdict import Broken, Holds, Unknown
-from happysim.spec.witness import INCONCLUSIVE, PEERS, WORK, DefaultWork, Missing
+from happysim.spec.witness import PEERS, WORK, DefaultWork, Missing
 from tests.support.kernels import one_kernel
 from tests.support.nodes import chain
 
@@ -154,8 +154,9 @@ def test_an_invariant_is_inconclusive_if_all_its_scenarios_lack_evidence(stopped
     for each in found:
         [verdict] = each.verdicts.values()
         assert verdict.unknown
-        assert verdict.reason == f"no commits, in any scenario; likely cause: {cause}"
-        assert [note.detail for note in verdict.notes] == [INCONCLUSIVE]
+        (doubt,) = verdict.doubts
+        assert doubt == "no commits, in any scenario"
+        assert doubt.answer.startswith(f"likely cause: {cause}")
 
 
 def test_one_scenario_with_evidence_or_without_a_report_keeps_the_verdicts():

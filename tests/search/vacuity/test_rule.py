@@ -1,11 +1,10 @@
-"""Each kind of property gets its warning from each kind of check, if it could not have failed."""
+"""Each kind of property gets a note or a doubt from each kind of check, if it cannot fail."""
 
 from __future__ import annotations
 
 import pytest
 
 from happysim import (
-    Faults,
     Node,
     Script,
     Timing,
@@ -23,6 +22,7 @@ from happysim import (
     uniform,
 )
 from happysim.front.verification import verify_alone
+from happysim.model.note import NoteKind
 from happysim.objects import Register, Write
 
 ENDLESS = 10**9
@@ -63,12 +63,13 @@ def leads(world):
 def within_budget(prop, budget=BUDGET):
     """Return the verdict of `verify`, without adding its warnings to this session's summary."""
     (verdict,), failure = verify_alone([prop], {"budget": budget})
-    assert not failure
+    assert bool(failure) == any(note.is_doubt for note in verdict.notes)
     return verdict
 
 
 def lacks_in(verdict):
-    return [note.brief.partition(";")[0] for note in verdict.notes if note.fails_strict]
+    lacks = [note for note in verdict.notes if note.kind is NoteKind.VACUOUS]
+    return [note.brief.partition(";")[0] for note in lacks]
 
 
 @pytest.mark.parametrize("is_timed", [False, True])
@@ -133,20 +134,3 @@ def test_a_condition_on_what_a_step_has_changed_is_not_sought_in_one_state():
                 assert node.beats < 2
 
     assert not lacks_in(check(beats_are_small))
-
-
-class Watching(Deaf):
-    @on.timer("beat")
-    def beat(self, host):
-        host.set_timer("beat", 1)
-        self.beats += 1 + (host.now < 0)
-
-
-@pytest.mark.parametrize("has_messages", [False, True])
-def test_a_timed_sample_names_a_declared_fault_that_never_occurred(has_messages):
-    def lossy():
-        clients = [Script("c", client)] if has_messages else []
-        return World.of(Watching("a"), *clients, faults=Faults(drops=1), timing=Timing())
-
-    verdict = within_budget(always(lossy)(lambda world: world["a"].beats >= 0), budget=3 * BUDGET)
-    assert lacks_in(verdict) == ([] if has_messages else ["Faults(drops=1) was never injected"])

@@ -52,7 +52,7 @@ def warnings_for(leader, **options):
 def test_a_broadcast_that_only_other_classes_handle_names_its_receivers(leader, options):
     (warning,) = warnings_for(leader, **options)
     assert f"{leader.__name__}.on_start" in warning
-    assert "to=['a']" in warning
+    assert "to=['a']" in warning.answer
 
 
 def test_a_cluster_of_one_and_a_broadcast_with_receivers_get_no_warning():

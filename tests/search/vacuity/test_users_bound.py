@@ -7,6 +7,7 @@ import pytest
 from happysim import Node, World, action, always, bfs, check, dfs, on
 from happysim.model.note import EXCLUDED_HANDLERS
 from happysim.proofs import state_sets
+from happysim.spec.verdict import without_doubts
 from tests.models.ticking import TICKS, Campaign, Ticker, at_most, tickers
 
 
@@ -21,41 +22,41 @@ def has_no_negative_term(world):
 
 def checked(kind=Ticker, **options):
     verdict = check(always(tickers, kind=kind)(has_no_negative_term), **options)
-    assert verdict.holds
+    assert without_doubts(verdict).holds
     return verdict
 
 
-def warnings_of(verdict):
-    return [note.brief for note in verdict.notes if note.fails_strict]
+def doubts_of(verdict):
+    return [note.brief for note in verdict.notes if note.is_doubt]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("by", [None, bfs(), dfs(), state_sets()], ids=str)
-def test_a_bound_without_any_message_is_a_warning(by):
-    assert warnings_of(checked(by=by, within=at_most(ticks=2))) == ["no message is handled"]
-    assert not warnings_of(checked(by=by, within=at_most(term=1)))
+def test_a_bound_without_any_message_is_a_doubt(by):
+    assert doubts_of(checked(by=by, within=at_most(ticks=2))) == ["no message is handled"]
+    assert not doubts_of(checked(by=by, within=at_most(term=1)))
 
 
 def test_a_message_whose_delivery_leaves_the_bound_is_not_handled_inside():
     verdict = checked(within=lambda world: world["a"].term <= 1 and world["b"].term == 0)
-    assert warnings_of(verdict) == ["no message is handled"]
+    assert doubts_of(verdict) == ["no message is handled"]
 
 
 def test_a_depth_is_a_bound_too():
-    assert not warnings_of(checked(max_depth=1))
-    assert warnings_of(checked(max_depth=TICKS + 1)) == ["no message is handled"]
+    assert not doubts_of(checked(max_depth=1))
+    assert doubts_of(checked(max_depth=TICKS + 1)) == ["no message is handled"]
     verdict = checked(max_depth=TICKS + 2)
-    assert not warnings_of(verdict)
+    assert not doubts_of(verdict)
     assert f"Ticker.win never ran within depth {TICKS + 2}, only beyond it" in verdict.notes
 
 
-def test_a_depth_that_leaves_an_invariant_nothing_to_check_is_a_warning():
+def test_a_depth_that_leaves_an_invariant_nothing_to_check_is_a_doubt():
     @always(tickers)
     def leaders_have_terms(world):
         return all(node.term > 0 for node in world.nodes() if node.leads)
 
     verdict = check(leaders_have_terms, max_depth=TICKS + 2)
-    assert warnings_of(verdict) == ["`node.leads` was never true"]
+    assert doubts_of(verdict) == ["`node.leads` was never true"]
 
 
 def test_an_invariant_that_takes_steps_of_its_own_is_not_limited_by_the_bound():
@@ -63,11 +64,11 @@ def test_an_invariant_that_takes_steps_of_its_own_is_not_limited_by_the_bound():
     def can_tick(world):
         return world.step("fire a tick")["a"].ticks > 0
 
-    assert not warnings_of(check(can_tick, max_depth=2))
+    assert not doubts_of(check(can_tick, max_depth=2))
 
 
 def test_nothing_is_expected_beyond_an_assumption():
-    assert not warnings_of(checked(assuming=at_most(ticks=2), within=at_most(ticks=1)))
+    assert not doubts_of(checked(assuming=at_most(ticks=2), within=at_most(ticks=1)))
 
 
 class Counter(Node):
@@ -86,7 +87,7 @@ class Counter(Node):
 def test_another_excluded_handler_is_only_a_note(by):
     prop = always(lambda: World.of(Counter("a")))(has_no_negative_term)
     verdict = check(prop, by=by, within=at_most(term=2))
-    assert not warnings_of(verdict)
+    assert not doubts_of(verdict)
     (note,) = (note for note in verdict.notes if note.detail == EXCLUDED_HANDLERS)
     assert note.startswith("Counter.wrap never ran")
 

@@ -26,6 +26,7 @@ from happysim import (
     uniform,
 )
 from happysim.errors import ProtocolError
+from happysim.spec.verdict import without_doubts
 from tests.support.tables import slow_case
 
 
@@ -124,7 +125,7 @@ def by_fail(world):
 
 @pytest.mark.parametrize("function", [conditional, by_method, by_fail])
 def test_a_property_that_only_asserts_holds_even_where_no_assert_runs(function):
-    assert check(always(lamps)(function)).holds
+    assert without_doubts(check(always(lamps)(function))).holds
 
 
 def no_assert(world):

@@ -169,16 +169,22 @@ def test_a_selection_leaves_the_pass_of_all_tests(project, session):
     assert "2 cached" in session()
 
 
+LOSSY = """
+from happysim import Faults
+
+lossy = small.over(lambda: World.of(Counter("a"), faults=Faults(drops=1)))
+"""
+
+
 def test_a_cached_pass_reads_like_the_first(project, session):
-    idle = "\n    @action(when=lambda self: self.n > 5)\n    def idle(self, host): ...\n\ndef "
     runs = """
 full = reachable(counting)(lambda world: world["a"].n == 3)
 caught = must_break(always(counting)(lambda world: world["a"].n < 2))
 """
-    project.write("test_a.py", COUNTER.replace("\ndef ", idle) + SMALL + runs)
+    project.write("test_a.py", COUNTER + SMALL + runs + LOSSY)
     first, second = (session("-Werror", "--happysim-witnesses") for _ in range(2))
-    assert "3 cached" in second
-    assert "Counter.idle was never enabled" in second
+    assert "4 cached" in second
+    assert "Faults(drops=1) was never injected" in second
     assert "= witnesses =" in second
     second = re.sub(r" \(cached\)| note: cached, because its code has not changed", "", second)
     verdicts = re.compile("= verdicts =.* happysim: ")

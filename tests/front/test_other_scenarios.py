@@ -1,6 +1,9 @@
-"""An action or a class that another scenario of the check uses draws no warning."""
+"""An action or a class that another scenario of the file uses is no doubt."""
 
 from __future__ import annotations
+
+import subprocess
+import sys
 
 import pytest
 
@@ -37,10 +40,24 @@ ACTION, CLASS = "Resetting.reset was never enabled", "world.nodes(Watcher) is al
         slow_case("resets_at=2, watchers=1", []),
     ],
 )
-def test_a_warning_stays_unless_a_later_scenario_makes_up_for_it(
+def test_a_doubt_stays_unless_a_later_scenario_makes_up_for_it(
     project: Project, arguments: str, left: list[str]
 ) -> None:
     project.count("p.py", f"{MODEL}variant = bounded_by_three.over(system, {arguments})")
-    said = project.run("check", "--strict", "p.py")
+    said = project.run("check", "p.py")
     assert [each for each in (ACTION, CLASS) if each in said.flat] == left
     assert said.code == (3 if left else 0)
+
+
+def test_the_verdict_does_not_depend_on_what_is_selected(project: Project) -> None:
+    variant = "variant = bounded_by_three.over(system, resets_at=2, watchers=1)"
+    project.count("p.py", MODEL + variant)
+    assert project.run("check", "p.py::bounded_by_three").code == 0
+
+
+def test_check_reads_the_other_scenarios_of_a_script(project: Project) -> None:
+    variant = "variant = bounded_by_three.over(system, resets_at=2, watchers=1)"
+    calls = "from happysim import check\nprint(check(bounded_by_three).holds)"
+    project.count("p.py", f"{MODEL}{calls}\n{variant}\n{calls}")
+    said = subprocess.run([sys.executable, "p.py"], capture_output=True, text=True, check=True)
+    assert said.stdout.split() == ["False", "True"]

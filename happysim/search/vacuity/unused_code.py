@@ -1,0 +1,70 @@
+"""The doubts about a handler or a class that neither a scenario nor the others of its file use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from happysim.model.note import Note
+from happysim.search.vacuity.absent_classes import absent_class_doubt, absent_classes, classes_in
+from happysim.search.vacuity.idle_handlers import idle_handlers
+from happysim.search.vacuity.notes import passing_in, starts_of
+from happysim.search.vacuity.other_scenarios import OtherScenarios, Search
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds
+from happysim.spec.suite import is_of_suite
+from happysim.spec.verdict import Holds
+from happysim.worlds.world import World
+
+
+def unused_code_doubts(
+    report: Report, properties: Sequence[Property], bounds: Bounds, search: Search
+) -> Iterator[Note]:
+    """Yield the doubts about idle handlers, and about absent classes that `properties` read."""
+    passing = passing_in(report, properties)
+    if not passing or is_of_suite(report.scenario):
+        return
+    starts = starts_of(report)
+    if not starts or starts[0].tables.has_programs:
+        return
+    idle = []
+    if _has_seen_all_runs(report, passing, bounds, starts[0]):
+        idle = list(idle_handlers(report, classes_in(starts)))
+    invariants = [prop for prop in passing if prop.sort is not Sort.REACHABLE]
+    absent = [(prop, kind) for prop in invariants for kind in absent_classes(prop, starts)]
+    if not (idle or absent):
+        return
+    others = OtherScenarios(report.scenario, properties)
+    for prop, kind in absent:
+        if not others.may_read(kind):
+            yield absent_class_doubt(prop, kind, starts)
+    for owner, handlers, note in idle:
+        if not others.may_run(owner, handlers, search):
+            yield note
+
+
+def _has_seen_all_runs(
+    report: Report, properties: Sequence[Property], bounds: Bounds, start: World
+) -> bool:
+    """Return whether a handler that has not run in `report` never does."""
+    if not report.complete or start.tables.gap:
+        return False
+    if start.tables.has_prefix or bounds.assuming is not None:
+        return False  # The user has ruled out some runs.
+    for prop in properties:
+        verdict = report[prop]
+        if isinstance(verdict, Holds) and verdict.exhaustive and _follows_runs(prop, start):
+            return True
+    return False
+
+
+def _follows_runs(prop: Property, start: World) -> bool:
+    """Return whether the search for `prop` sees whole runs from `start`.
+
+    It does not if it stops where the goal is reached, or if a `view` merges states.
+    """
+    liveness = prop.liveness
+    ends_at_goal = not (liveness.when or liveness.stays or any(start.tables.budgets))
+    if prop.sort is Sort.REACHABLE or (prop.sort is Sort.EVENTUALLY and ends_at_goal):
+        return False
+    return not liveness.view
