@@ -65,11 +65,12 @@ class Candidate(Node):
         self.has_won = await host.call("voter", self.request)
 
 
-def election(new, request=VoterV1.ask(1), ignores_unknown=False):  # noqa: B008 - it is immutable
+def election(new, request=VoterV1.ask(1), ignores_unknown=False, allows=()):  # noqa: B008 - it is immutable
     faults = Faults(
         crashes=1, crashable=("voter",), upgrades=(("voter", new),), ignores_unknown=ignores_unknown
     )
-    return World.of(VoterV1("voter"), Candidate("p"), Candidate("q", request), faults=faults)
+    nodes = VoterV1("voter"), Candidate("p"), Candidate("q", request)
+    return World.of(*nodes, faults=faults, allows=allows)
 
 
 def one_winner(*arguments, **options):
@@ -98,7 +99,9 @@ def test_other_parameters_are_an_error_or_a_doubt():
         one_winner(Renamed)
     held = one_winner(Renamed, ignores_unknown=True)
     assert held.withheld.holds
-    assert "dropped:ask" in [doubt.waiver for doubt in held.doubts]
+    waivers = [doubt.waiver for doubt in held.doubts]
+    assert "dropped:ask" in waivers
+    assert one_winner(Renamed, ignores_unknown=True, allows=waivers).holds
 
 
 def test_upgraded_peers_call_each_other_and_a_peer_that_is_never_upgraded():

@@ -8,6 +8,7 @@ import pytest
 
 from happysim import Faults, check, explore, program, suites
 from happysim.errors import ScenarioError
+from happysim.front.verification import verify_alone
 from happysim.notes import Evidence, NoteKind
 from happysim.sans_io import connect
 from tests.support.tables import slow_case
@@ -72,6 +73,14 @@ def test_a_suite_without_evidence_is_unknown_with_a_cause():
     verdict = check(safety("consensus", "nodes", "never elects").validity, max_worlds=200)
     assert "no node ever decided, in any scenario; likely cause:" in str(verdict)
     assert 'pass allows=["vacuous:validity"] to the suite' in str(verdict)
+    accepting = safety("consensus", "nodes", "never elects", allows=["vacuous:validity"])
+    assert not check(accepting.validity, max_worlds=200).doubts
+
+
+def test_each_invariant_of_a_scenario_gets_its_own_doubt():
+    made = safety("consensus", "nodes", "never elects")
+    verdicts, _ = verify_alone([*made.agreement, *made.validity], {"max_worlds": 50})
+    assert all(verdict.doubts for verdict in verdicts)
 
 
 @pytest.mark.slow

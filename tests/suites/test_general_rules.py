@@ -102,8 +102,7 @@ def test_a_founder_is_not_an_election(style):
 @pytest.mark.parametrize("kind", [servers.OnlyFounded, servers.Founded])
 def test_a_suite_is_inconclusive_if_only_its_founder_ever_leads(kind):
     verdict = check(suite(ELECTION, kind, "nodes", nodes=3).single_leader_per_term)
-    assert ("only the founder led" in verdict.reason) == (kind is servers.OnlyFounded)
-    assert bool(fails_strict(verdict)) == (kind is servers.OnlyFounded)
+    assert ("only the founder led" in " ".join(verdict.doubts)) == (kind is servers.OnlyFounded)
 
 
 @pytest.mark.slow

@@ -32,7 +32,7 @@ POSTGRES_BUGS = {
 def test_a_lock_that_is_never_granted_is_inconclusive() -> None:
     made = suites.server_lock(redis_server("db"), expiry=2, acquire=lambda: False, release=print)
     verdict = check(made.mutual_exclusion, max_worlds=60)
-    assert verdict.reason.startswith("no contender ever held the lock, in any scenario")
+    assert verdict.doubts[0].endswith("no contender ever held the lock, in any scenario")
 
 
 def members(suite):

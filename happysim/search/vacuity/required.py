@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from happysim.content.prng import Random
-from happysim.model.note import Note, NoteKind, as_notes, info, vacuous
+from happysim.model.note import Note, NoteKind, as_notes, info
 from happysim.sandbox.watchdog import cause_of
 from happysim.spec import gate
 from happysim.spec.evidence import Evidence
@@ -138,7 +138,7 @@ def with_inconclusive(reports: Sequence[Report]) -> list[Report]:
         cause = _likely_cause([reports[at] for at, _ in members.values()])
         for at, prop in members.values():
             lack = missing_in(reports[at], prop)[0].brief
-            note = vacuous(f"{lack}, in any scenario", lack, prop.name)
+            note = nothing_to_check(prop.name, lack, ", in any scenario")
             name = invariant_of(prop.name).rpartition(".")[2]
             note = doubt_in(prop.scenario, note, f"likely cause: {cause}", f"vacuous:{name}")
             changed[at] = gate.decided(changed[at].with_warnings([note]))

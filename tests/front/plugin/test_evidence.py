@@ -59,10 +59,10 @@ def test_an_invariant_is_inconclusive_only_if_all_its_members_were_checked(proje
     whole = run("-k", "per_term")
     assert whole.ret == 1
     assert "passed" not in whole.parseoutcomes()
-    whole.stdout.fnmatch_lines(["*no leader was ever elected, in any scenario*"])
+    whole.stdout.fnmatch_lines(["*doubt: *is vacuous: no leader*"])
     one = run("-v", "-k", "per_term and random_faults")
     assert one.ret == 0
-    one.stdout.fnmatch_lines(["*warning:*vacuous*", "evidence in*random_faults*elections 0*"])
+    one.stdout.fnmatch_lines(["*note:*vacuous*", "evidence in*random_faults*elections 0*"])
 
 
 FAILS_ONCE = """

@@ -165,10 +165,6 @@ def test_a_suite_draws_one_run_and_lists_its_other_failures(project: Project, ru
 
 @pytest.mark.slow
 def test_the_settings_of_the_session_apply(project: Project, run: Runner) -> None:
-    vacuous = "always(counting)(lambda world: all(it.n < 0 for it in world.nodes(Other)))"
-    write(project, f"class Other(Node): ...\ndef test_it():\n    verify({vacuous})\n")
-    run().assert_outcomes(passed=1)
-    run("--happysim-strict").stdout.fnmatch_lines(["E *rejected by strict mode*"])
     write(project, "def test_it():\n    verify(below(4))\n")
     limited = run("-o", "happysim_max_worlds=2")
     limited.stdout.fnmatch_lines(["E *Unknown*", "E *budget ran out*", "*1 inconclusive"])

@@ -24,6 +24,7 @@ from happysim import (
     leads_to,
     linearizable,
     message,
+    monitor,
     no_deadlock,
     on,
     reachable,
@@ -286,6 +287,15 @@ def test_a_class_attribute_does_not_declare_a_client():
     class Declared(Counter, client=True): ...
 
     assert check(always(of(Declared("a"))([]))(is_positive)).holds
+
+
+def test_a_simulated_monitor_that_keeps_a_live_node():
+    class Keeps:
+        def __call__(self, world, name):
+            self.last = world["a"]
+            return True
+
+    answered(lambda allows: monitor(COUNTER(allows))(Keeps), "keeps a node", by=SAMPLES[-1])
 
 
 def test_a_timer_that_stops_the_time():

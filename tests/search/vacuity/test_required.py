@@ -155,7 +155,7 @@ def test_an_invariant_is_inconclusive_if_all_its_scenarios_lack_evidence(stopped
         [verdict] = each.verdicts.values()
         assert verdict.unknown
         (doubt,) = verdict.doubts
-        assert doubt == "no commits, in any scenario"
+        assert doubt == f"{verdict.of.name} is vacuous: no commits, in any scenario"
         assert doubt.answer.startswith(f"likely cause: {cause}")
 
 
