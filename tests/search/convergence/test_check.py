@@ -21,6 +21,7 @@ from happysim.proofs import state_sets
 from happysim.search.guided import batches, episode, guided_search
 from happysim.spec import gate
 from happysim.spec.property import PropertyError
+from happysim.spec.verdict import without_doubts
 from tests.invariants.test_gossip import Replica, Ring
 from tests.invariants.test_updates import Eager, agree, cluster, vacuity
 from tests.support.tables import slow_case
@@ -59,14 +60,14 @@ def test_an_error_of_the_accessor_is_reported(strategy):
 
 
 def test_undecided_states_are_counted_and_forbid_a_proof():
-    assert check(agree(breaks_ties=False), by=bfs(), max_depth=2).holds
+    assert without_doubts(check(agree(breaks_ties=False), by=bfs(), max_depth=2)).holds
     # Only the state after both writes has a tie, and a further write would end it.
     verdict = check(agree(None, breaks_ties=False), by=bfs(), max_depth=3)
     assert "from at least 1 state:" in verdict.reason
 
 
 def test_many_writes_are_followed_to_their_end():
-    assert check(agree(None, writes=40), by=bfs(), max_depth=1).holds
+    assert without_doubts(check(agree(None, writes=40), by=bfs(), max_depth=1)).holds
 
 
 def test_a_simulation_compares_the_survivors_of_a_declared_permanent_crash():
