@@ -170,6 +170,11 @@ def no_client_is_forgotten(world: World) -> bool | str:
     return no_request_is_dropped(world, lambda w, call: any(call in n.waiting for n in nodes_of(w)))
 
 
+def only_n1_proposes(world: World) -> bool:
+    """After a second proposer's `Prepare`, a node may accept nothing, and must ask to learn."""
+    return all(node.promised.name in ("", "n1") for node in nodes_of(world))
+
+
 @quiescent(one_proposer)
 def everyone_learns(world: World) -> bool | str:
     """In a quiescent state all live nodes know the decision, unless none of them has a value."""
@@ -193,7 +198,9 @@ promises_are_kept_through_a_crash_of_the_proposer = promises_are_kept.over(parti
 bystanders_ask = slow(retry_is_scheduled.over(bystander))
 # Undecided nodes ask for as long as the decision is delayed, so this needs fairness.
 everyone_learns_by_asking = slow(eventually(bystander)(everyone_learns.function))
-everyone_learns_after_a_crash = everyone_learns.over(partial_broadcast)
+everyone_learns_after_a_crash = bounded(assuming=only_n1_proposes)(
+    everyone_learns.over(partial_broadcast)
+)
 
 
 # -- witnesses: the invariants are not vacuous ----------------------------------------------------

@@ -58,7 +58,7 @@ _WORK_OF_RUNS = 2 * prices.SECOND
 # The limit on one call of the user's code, in seconds.
 _CALL_SECONDS = 2.0
 # The cap on the whole sample, in CPU seconds. It also gets as long as the proof took.
-_SECONDS_MAX = 15.0
+_SECONDS_MAX = 30.0
 
 
 class _Stopped(Exception):
