@@ -169,9 +169,11 @@ def _note_skipped_lines(verdict: LogVerdict, files: list[Log]) -> None:
             verdict.notes.append(f"{log.name}: {count} were not mapped or checked: {some}")
         elif not log.mapped:
             verdict.notes.append(f"{log.name} is empty")
-        verdict.warnings += [*log.warnings.values()][:_WARNINGS_MAX]
+        # A pass has no damaged line, and has checked those that were read by a guess.
+        texts = verdict.notes if verdict.holds else verdict.warnings
+        texts += [*log.warnings.values()][:_WARNINGS_MAX]
         if (more := len(log.warnings) - _WARNINGS_MAX) > 0:
-            verdict.warnings.append(f"{log.name} has {more:,} more such lines")
+            texts.append(f"{log.name} has {more:,} more such lines")
 
 
 def _note_unchecked(verdict: LogVerdict, skipped: list[str], others: list[Property]) -> None:

@@ -82,7 +82,12 @@ def _decide_joined(
     if not as_written.holds:
         return by_time
     place = f"{by_time.file}, line {by_time.line}"
-    as_written.warnings.append(f"the events fit only if a clock was set back: see {place}")
+    order = "file" if len(chains) == len(files) else "containers"
+    as_written.kind = "unknown"
+    as_written.reason = (
+        f"the events fit only if a clock was set back: see {place}; if one was, pass "
+        f'order="{order}" to log_mapping'
+    )
     return as_written
 
 

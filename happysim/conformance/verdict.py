@@ -37,7 +37,7 @@ class LogVerdict:
         unexercised: If it holds, the actions and handlers that the explanation does not run.
         violated: The property that the explanation `run` violates, if any.
         notes: What qualifies the result.
-        warnings: The lines that may have been misread, such as damaged events.
+        warnings: Unless it holds, the lines that may have been misread, such as damaged events.
     """
 
     def __init__(self, kind: str, reason: str, scenario: Scenario) -> None:

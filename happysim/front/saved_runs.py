@@ -62,6 +62,10 @@ class SavedRuns:
                 continue  # It names no property. Its replay reports the error.
         return traces
 
+    def is_left_to_its_test(self, path: Path) -> bool:
+        """Return whether the trace at `path` is not recent, and pytest replays it in full."""
+        return path in self._others and not path.is_relative_to(self.folder)
+
     def may_have(self, scenario: Scenario, properties: Iterable[Property]) -> bool:
         """Return whether a trace names `scenario` or one of its `properties`, in any module."""
         names = {scenario.name.partition(":")[2], *(prop.name for prop in properties)}

@@ -4,8 +4,8 @@ A search may miss a bug that an earlier one has found. So a property whose saved
 not searched, and neither is one whose replay is too slow to show whether it does.
 
 1. The steps of all traces are taken again. That may take as long as the search might.
-2. The bug of a recent trace may only have moved, so the runs near it are searched. That is given
-   up early. Older traces get this search as regression tests.
+2. The bug of a trace may only have moved, so the runs near it are searched. That is given up
+   early, which only makes the sample smaller.
 """
 
 from __future__ import annotations
@@ -23,13 +23,14 @@ from happysim.front.reporting.errors_as_text import short_path
 from happysim.front.reporting.replay_text import verdict_of
 from happysim.front.reporting.trace_commands import ReplayedRun, quoted, replay_note
 from happysim.front.saved_runs import SavedRuns
-from happysim.model.note import Note, NoteKind, UnfinishedReplay, info
+from happysim.model.note import Note, UnfinishedReplay, info
 from happysim.runner.time_shares import TimeShares
 from happysim.runner.worker_searches import Search
 from happysim.sandbox.cap import Cap, CutShort
 from happysim.sandbox.watchdog import capped
 from happysim.search.jobs import budget_factor
 from happysim.search.search_key.code_files import file_of, is_users
+from happysim.spec import gate
 from happysim.spec.budget import cap_seconds_of
 from happysim.spec.property import Property, Sort, no_handler_raises
 from happysim.spec.report import Report
@@ -82,8 +83,8 @@ class SavedViolations:
         self._saved = saved
         self._tests = tests
         self._replay = replay
-        # The properties whose search near a saved run was stopped.
-        self._stopped: set[Property] = set()
+        # By property: what the search near its saved runs adds to a verdict that is no proof.
+        self._notes: dict[Property, list[Note]] = {}
 
     def on_saved_steps(
         self, search: Search, seconds_left: float, replayed: Collection[Path] = ()
@@ -98,40 +99,43 @@ class SavedViolations:
         verdicts: dict[Property, Verdict] = {}
         seconds = max(_STEPS_SECONDS_MIN, min(_seconds_of(search), seconds_left))
         for run in self._replay_all(search, runs, Effort.STEPS, capped(Cap(seconds)), verdicts):
-            is_of_all = run.prop.sort is Sort.NO_RAISE
-            for prop in _meant_to_pass(search) if is_of_all else [run.prop]:
+            for prop in _concerned(search, run):
                 verdicts.setdefault(prop, _unfinished(prop, run.path, seconds))
         return _with_rest_if_raised(verdicts, search)
 
-    def near_recent_runs(
+    def near_saved_runs(
         self, search: Search, decided: Collection[Property]
     ) -> dict[Property, Verdict]:
-        """Return the violations near recent traces, of properties of `search` not yet `decided`.
+        """Return the violations near saved runs, of properties of `search` not yet `decided`.
 
-        If that takes too long, `with_warnings` says so.
+        `with_notes` has the doubts that this meets, and says if it took too long.
         """
-        folder = self._saved.folder
         search = replace(search, properties=[e for e in search.properties if e not in decided])
-        runs = [run for run in self._runs_of(search) if run.path.is_relative_to(folder)]
+        runs = [
+            run for run in self._runs_of(search) if not self._saved.is_left_to_its_test(run.path)
+        ]
         verdicts: dict[Property, Verdict] = {}
         share = self._shares.phase(search.scenario, _NEARBY_SECONDS, is_replay=True)
         for run in self._replay_all(search, runs, Effort.NEARBY, share, verdicts):
-            is_of_all = run.prop.sort is Sort.NO_RAISE
-            self._stopped.update(_meant_to_pass(search) if is_of_all else [run.prop])
+            text = "the search near its saved runs was stopped for lack of time"
+            self._add_notes(search, run, [info(f"{text}; `happysim replay` finishes it")])
         return _with_rest_if_raised(verdicts, search)
 
-    def with_warnings(self, report: Report) -> Report:
-        """Return `report` with a warning on each verdict that a stopped search leaves in doubt."""
-        text = (
-            f"its saved steps pass, but the search near them was stopped for lack of time; "
-            f"`{_replay_command(self._saved.folder)}` finishes that"
-        )
-        warnings = [
-            Note(NoteKind.WARNING, text, "a saved bug may have moved", prop.name)
+    def with_notes(self, report: Report) -> Report:
+        """Return `report` with the notes and doubts from the search near its saved runs."""
+        notes = [
+            note.about(prop.name)
             for prop, verdict in report.verdicts.items()
-            if prop in self._stopped and not verdict.broken and not is_proof(verdict)
+            for note in self._notes.get(prop, ())
+            if not verdict.broken and not is_proof(verdict) and note not in report.notes_on(prop)
         ]
-        return report.with_warnings(warnings) if warnings else report
+        if not notes:
+            return report
+        return gate.decided(replace(report, warnings=(*report.warnings, *notes)))
+
+    def _add_notes(self, search: Search, run: _SavedRun, notes: Collection[Note]) -> None:
+        for prop in _concerned(search, run):
+            self._notes[prop] = [*dict.fromkeys([*self._notes.get(prop, ()), *notes])]
 
     def _runs_of(self, search: Search) -> Iterator[_SavedRun]:
         """Yield the saved runs of the properties of `search`, the newest of each first."""
@@ -189,6 +193,8 @@ class SavedViolations:
             replayed = self._replay(bound, self._saved.root, effort, shared)
         except HappysimError:
             return None  # The trace is stale, and the search that follows does not need it.
+        if effort is Effort.NEARBY:
+            self._add_notes(search, run, replayed.doubts)
         # In a list, the trace may be of the item that had the place of the property.
         failed = replayed.prop
         is_own = failed.function is run.prop.function or failed.sort is Sort.NO_RAISE
@@ -239,6 +245,11 @@ def _meant_to_pass(search: Search) -> list[Property]:
         for prop in search.properties
         if not prop.must_break and prop.sort is not Sort.REACHABLE
     ]
+
+
+def _concerned(search: Search, run: _SavedRun) -> list[Property]:
+    """Return the properties of `search` that fail if `run` does."""
+    return _meant_to_pass(search) if run.prop.sort is Sort.NO_RAISE else [run.prop]
 
 
 def _seconds_of(search: Search) -> float:

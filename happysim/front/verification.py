@@ -65,7 +65,13 @@ class _WithSavedRuns(Observer):
 
     def known_verdicts(self, queued: QueuedSearch) -> dict[Property, Verdict]:
         """Return the verdicts of the saved traces; see `Observer`."""
-        return self._saved.on_saved_steps(queued.search, inf)
+        known = self._saved.on_saved_steps(queued.search, inf)
+        return known | self._saved.near_saved_runs(queued.search, known)
+
+    def on_end(self, queued: QueuedSearch) -> None:
+        """Add the doubts that the replays have met; see `Observer`."""
+        if queued.report is not None:
+            queued.report = self._saved.with_notes(queued.report)
 
 
 def members_of(subject: object) -> list[Property]:

@@ -1,8 +1,8 @@
 """Searches for a saved bug if its schedule passes: near the schedule, then in the scenario.
 
 All budgets count work. They are sized so that a passing trace takes about two CPU seconds, and the
-traces of one scenario divide them; see `SharedSearch`. A pass that would warn because the search
-that found its bug was larger gets a few times more.
+traces of one scenario divide them; see `SharedSearch`. If the search that found the bug was larger,
+a pass gets a few times more.
 """
 
 from __future__ import annotations

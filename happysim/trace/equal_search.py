@@ -140,7 +140,8 @@ def _search_to_level(prop: Property, level: int, share: float) -> Report:
 def _result_of_levels(report: Report, prop: Property, levels: int) -> ScenarioSearchResult:
     # A search that has ended by itself has left no run of that length.
     visited = report.levels if report.stopped else levels
-    return ScenarioSearchResult(result_in(report, prop).found, report.worlds, levels=visited)
+    result = result_in(report, prop)
+    return ScenarioSearchResult(result.found, report.worlds, levels=visited, doubts=result.doubts)
 
 
 def _states_max(prop: Property) -> int:

@@ -6,18 +6,18 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from happysim.model.note import LIKELY_BUG, NoteKind
+from happysim.model.note import LIKELY_BUG, Note, NoteKind, answered
 from happysim.search.programs.horizon_verdicts import doubt_at_horizon
 from happysim.search.strategies.guided import guided
 from happysim.search.vacuity.witnesses import is_tested_along
+from happysim.spec.assumptions import assumed_in
 from happysim.spec.convergence.answers import Answer
 from happysim.spec.property import Sort
-from happysim.spec.search_size import SearchSize
 from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from happysim.trace.file.format import TraceError
 from happysim.trace.replayed import Replayed
-from happysim.trace.whole_scenario_search import explore_briefly, result_in
+from happysim.trace.whole_scenario_search import explore_briefly, plain_doubt, result_in
 
 # So many runs look for something to check, if the saved steps no longer lead to it.
 _RUNS_FOR_WITNESS = 300
@@ -34,7 +34,9 @@ def questioned_pass(
     trace names something that no longer exists.
     """
     result = passed
-    if effort is Effort.FULL and (own_size := _size_if_too_small(passed)):
+    # If the scenario has changed, no search of the same size would settle it.
+    own_size = None if passed.may_hide_bug else passed.smaller_search
+    if effort is Effort.FULL and own_size:
         result = followed.with_search(search.enlarged(passed.searched, own_size))
         if result.broken:
             return result
@@ -48,11 +50,20 @@ def questioned_pass(
     elif effort is Effort.FULL:
         result = _with_evidence_checked(result)
     # A daemon's run is cut after so many timers. If the property was still false then, say so.
-    return replace(result, cut_off=doubt_at_horizon(result.prop, result.run.worlds[-1]))
+    cut_off = doubt_at_horizon(result.prop, result.run.worlds[-1])
+    return replace(result, cut_off=cut_off, doubts=_doubts_of_check(result))
+
+
+def _doubts_of_check(replayed: Replayed) -> tuple[Note, ...]:
+    """Return the open doubts that the steps and the searches of `replayed` have met."""
+    tables = replayed.run.worlds[0].tables
+    of_steps = [answered(note, tables.allows) for note in assumed_in(tables, replayed.run.kind)]
+    notes = (*of_steps, *replayed.searched.scenario.doubts)
+    return tuple(dict.fromkeys(plain_doubt(note) for note in notes if note.is_doubt))
 
 
 def _with_evidence_checked(replayed: Replayed) -> Replayed:
-    """Return `replayed` with the warning of a check that says why it could not have failed."""
+    """Return `replayed` with the note of a check that says why it could not have failed."""
     prop = replayed.prop
     steps = len(replayed.trace.steps)
     if _is_accepted(replayed) or prop.sort is Sort.REACHABLE:
@@ -93,17 +104,6 @@ def _why_end_is_undecided(replayed: Replayed) -> str:
     return f"after its last step, {counted.why}" if counted.answer in _NO_REPAIR else ""
 
 
-def _size_if_too_small(replayed: Replayed) -> SearchSize | None:
-    """Return the size of the replay's search, if the only doubt is that a larger one found the bug.
-
-    Otherwise return None. If the scenario has changed, no search of the same size would settle it.
-    """
-    has_found_nothing = replayed.searched.found is None
-    if has_found_nothing and replayed.is_doubtful and not replayed.changed_setup:
-        return replayed.smaller_search
-    return None
-
-
 def with_hash_seed_doubt(
     replayed: Replayed, root: Path, announce: Callable[[str], None] | None = None
 ) -> Replayed:
@@ -126,7 +126,7 @@ def reject_if_hidden_by_hash_seed(
 ) -> None:
     """Raise `TraceError` if the trace that `replayed` passes fails under another hash seed.
 
-    A replay tries none if it warns for another reason. Call this before that warning is accepted.
+    A replay with a doubt tries none. Call this before that doubt is accepted.
     """
     if replayed.is_doubtful and not (replayed.exact or replayed.hash_seed_doubt):
         doubt_about(replayed.trace, replayed.run, root, announce)

@@ -5,7 +5,7 @@
 2. Search: if the run shows no violation, the bug may only have moved. So search near the saved
    steps, and then the whole scenario.
 3. Question the pass: if that finds nothing either, look for a reason to think that the bug is still
-   there, such as that a much larger search had found it. The user sees such a *doubt* as a warning.
+   there, such as that the scenario has lost its fault. A replay with such a *doubt* is no pass.
 
 If a stage finds another failure than the saved one, the first two are repeated without it.
 
@@ -15,7 +15,7 @@ The `Effort` says how far stages 2 and 3 go:
     -------  ----------------------------  --------------------------  ------------------------
     STEPS    a replay before a full check  nothing, if the steps pass  does nothing
     MATCH    drawing a saved run           nearby, if the run differs  does nothing
-    NEARBY   the same, for a recent trace  nearby                      does nothing
+    NEARBY   a replay beside a full check  nearby                      does nothing
     FULL     a regression test             nearby, then the scenario   more search; hash seeds
 
 The result is a `Replayed`. It is `broken` if any stage has found a violation, and `exact` if

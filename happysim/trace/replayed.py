@@ -7,6 +7,7 @@ from functools import cached_property
 from typing import NamedTuple
 
 from happysim.model.choice import Choice
+from happysim.model.note import Note
 from happysim.search.schedule import Run
 from happysim.spec.failure_kinds import reason_at_deadline
 from happysim.spec.liveness.recovery_search import recoveries_in
@@ -30,7 +31,8 @@ class EarlierPass(NamedTuple):
     searched: BugSearchResult
     hash_seed_doubt: str
     cut_off: str
-    untested: str = ""
+    untested: str
+    doubts: tuple[Note, ...]
 
 
 @dataclass(frozen=True)
@@ -49,7 +51,8 @@ class Replayed:
         hash_seed_doubt: Why the hash seed of this process may have hidden the bug, or "".
         cut_off: Set if the property is still false when the horizon of daemons cuts the run.
         is_cached: Whether `searched` comes from an earlier replay on the same code.
-        untested: A warning that the code has stopped short of the bug, or "".
+        untested: Why the replay could not have failed, or "".
+        doubts: Those that it has met, and that would also keep a check from passing.
         is_hidden: Whether another failure ends the saved steps, behind which theirs may remain.
         other_failure: The reason of another failure that has turned up beside the saved one.
         is_claim_outdated: Whether the header `found` does not apply to the current code.
@@ -67,6 +70,7 @@ class Replayed:
     cut_off: str = ""
     is_cached: bool = False
     untested: str = ""
+    doubts: tuple[Note, ...] = ()
     is_hidden: bool = False
     other_failure: str | None = None
     is_claim_outdated: bool = False
@@ -74,7 +78,7 @@ class Replayed:
     def as_earlier_pass(self) -> EarlierPass:
         """For the engine: return what `with_earlier_pass` needs of this passing replay."""
         searched = replace(self.searched, course=None, closest=())  # Only an update needs them.
-        doubts = self.hash_seed_doubt, self.cut_off, self.untested
+        doubts = self.hash_seed_doubt, self.cut_off, self.untested, self.doubts
         return EarlierPass(self.exact, self.missing, searched, *doubts)
 
     def with_earlier_pass(self, earlier: EarlierPass) -> Replayed | None:
@@ -87,6 +91,7 @@ class Replayed:
             hash_seed_doubt=earlier.hash_seed_doubt,
             cut_off=earlier.cut_off,
             untested=earlier.untested,
+            doubts=earlier.doubts,
             is_cached=True,
         )
 
@@ -158,32 +163,51 @@ class Replayed:
 
     @property
     def is_doubtful(self) -> bool:
-        """Whether it passes, although there is a reason to doubt that the bug is fixed."""
-        if self.broken or self.prop.sort is Sort.REACHABLE:
+        """Whether it is no pass, although it has found no violation."""
+        return self.may_hide_bug or (self._seems_fixed and bool(self.doubts))
+
+    @property
+    def may_hide_bug(self) -> bool:
+        """Whether an edit may only have hidden the bug. An update of the trace answers that."""
+        if not self._seems_fixed:
             return False
-        if self.hash_seed_doubt or self.untested or (self.cut_off and self.trace.accepted is None):
+        if self.untested or (self.cut_off and self.trace.accepted is None):
             return True
-        if not self._needs_evidence:
+        if self._do_steps_suffice or not self.changed_setup:
             return False
-        return self.trace.search_size is None or bool(self.changed_setup or self.smaller_search)
+        if self._has_missed_steps or self.searched.is_impossible:
+            return True
+        # The scenario may give the same steps other amounts. The initial state does not show the
+        # arguments of a program.
+        world = self.run.worlds[0]
+        return world.tables.has_programs or bool(changed_numbers(self.trace, world))
+
+    @property
+    def is_exhaustive(self) -> bool:
+        """Whether its search has left out no run, within the bounds that it names."""
+        is_sample = self.hash_seed_doubt or self.smaller_search
+        return self.searched.scenario.is_complete and not is_sample
+
+    @property
+    def _seems_fixed(self) -> bool:
+        return not self.broken and self.prop.sort is not Sort.REACHABLE
 
     @cached_property
     def changed_setup(self) -> list[str]:
         """The parts of the scenario that have changed since the trace was saved."""
-        if not self.trace.setup.keys() - {ITEM}:
-            return []
         scenario = self.prop.scenario
         world = self.run.worlds[0]
-        changed = changed_parts(self.trace.setup, setup_of(scenario, world))
-        if changed or "settings" in self.trace.setup:
-            return changed
+        if self.trace.setup.keys() - {ITEM}:
+            changed = changed_parts(self.trace.setup, setup_of(scenario, world))
+            if changed or "settings" in self.trace.setup:
+                return changed
         return [*changed_settings(self.trace, scenario, world)]
 
     @property
     def smaller_search(self) -> SearchSize | None:
-        """The size of its search, if the trace says that a larger one has found the bug."""
+        """The size of its search, if a larger one has found the bug and is still needed."""
         wanted = self.trace.search_size
-        if wanted is None:
+        if wanted is None or not self._seems_fixed or not self._needs_search:
             return None
         # The search that found the bug has not finished its last level either. Of the runs of that
         # length, a replay that takes all saved steps has tried the failing one and those near it.
@@ -192,24 +216,31 @@ class Replayed:
         return smaller_search(wanted, self.prop, self.searched.scenario, self.searched.nearby_runs)
 
     @property
-    def _needs_evidence(self) -> bool:
-        """Whether it needs a search, because following the saved steps does not show a fix."""
+    def _has_missed_steps(self) -> bool:
+        """Whether it has taken fewer steps than the trace has, or than the user has accepted."""
         steps = len(self.trace.steps)
-        if self.trace.accepted is not None:  # The user has accepted a pass of so many steps.
-            return self.followed < min(self.trace.accepted, steps)
-        if self.followed < steps:
-            return True
-        # The steps are not enough if they have led through other states, or if the failure lies
-        # outside those states: in their future, or in their times.
-        steps_suffice = self.exact and not (self.looks_ahead or self.searched.is_impossible)
-        if steps_suffice:
+        accepted = self.trace.accepted
+        return self.followed < (steps if accepted is None else min(accepted, steps))
+
+    @property
+    def _do_steps_suffice(self) -> bool:
+        """Whether taking the saved steps shows a fix, or the user has accepted that it does.
+
+        They are not enough if they have led through other states, or if the failure lies outside
+        those states: in their future, or in their times.
+        """
+        if self._has_missed_steps:
             return False
-        # Even a proof says little if the scenario now gives the same steps other amounts.
-        # The initial state does not show the arguments of a program.
-        world = self.run.worlds[0]
-        if (world.tables.has_programs or changed_numbers(self.trace, world)) and self.changed_setup:
+        if self.trace.accepted is not None:
             return True
-        return not self.searched.scenario.is_complete
+        return self.exact and not (self.looks_ahead or self.searched.is_impossible)
+
+    @property
+    def _needs_search(self) -> bool:
+        """Whether only a search as large as the one that found the bug can show a fix."""
+        if self._do_steps_suffice:
+            return False
+        return self._has_missed_steps or not self.searched.scenario.is_complete
 
     @property
     def start(self) -> str:

@@ -85,8 +85,8 @@ def update_passing(path: Path, replayed: Replayed) -> Updated:
         if trace.setup:
             new = replace(new, setup={**trace.setup, **setup_of(replayed.prop.scenario, world)})
         return _record_again(path, trace, new)
-    if not replayed.is_doubtful:
-        return Updated("it passes without a warning, and stays as it is")
+    if not replayed.may_hide_bug:
+        return Updated("it stays as it is")
     accept(path, trace, replayed.followed)
     if is_followed:
         return Updated("accepted that it passes", path)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 
 from happysim.model.choice import Choice, Kind
 from happysim.spec.scenario import Scenario
 from happysim.trace.file.format import Trace
-from happysim.trace.file.initial_state import fields_of
+from happysim.trace.file.initial_state import checksum, fields_of
 from happysim.trace.file.setup import settings_of
 from happysim.worlds.world import World
 
@@ -18,11 +19,18 @@ _NUMBER = re.compile(r"-?[\d.]+")
 def changed_numbers(trace: Trace, world: World) -> dict[str, str]:
     """Return the fields of the initial `world` that `trace` has with another number."""
     saved = dict(trace.first.changed)
-    return {
-        field.name: field.text
-        for field in fields_of(world)
-        if _NUMBER.fullmatch(field.text) and saved.get(field.name, field.text) != field.text
-    }
+    fields = fields_of(world)
+    # The trace omits the fields that had their defaults. If those are all there, the rest are new.
+    has_same_defaults = checksum(field for field in fields if field.is_default) == trace.defaults
+    changed = {}
+    for field in fields:
+        if field.name in saved:
+            is_changed = saved[field.name] != field.text
+        else:
+            is_changed = bool(trace.defaults) and not (field.is_default or has_same_defaults)
+        if is_changed and _NUMBER.fullmatch(field.text):
+            changed[field.name] = field.text
+    return changed
 
 
 def changed_settings(trace: Trace, scenario: Scenario, world: World) -> Iterator[str]:
@@ -33,6 +41,10 @@ def changed_settings(trace: Trace, scenario: Scenario, world: World) -> Iterator
             yield f"value for {name}"
     faults = world.tables.declared.faults
     choices = [] if trace.loose else [*filter(None, map(Choice.parse, trace.schedule))]
+    for budget, count in Counter(name for choice in choices for name in choice.budgets).items():
+        limit = getattr(faults, budget, None)
+        if limit is not None and count > limit:
+            yield f"budget of {budget}"
     crashed = {choice.node for choice in choices if choice.is_crash}
     drops = [choice for choice in choices if choice.kind is Kind.DROP]
     lossy = {name for choice in drops for name in (choice.source, choice.node)}

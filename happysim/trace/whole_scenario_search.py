@@ -18,14 +18,16 @@ from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_CALL_WORK, SCENARI
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
+from happysim.search.vacuity.idle_handlers import Idle
 from happysim.sim.runtime.event_queue import NS
+from happysim.spec import gate
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import DEFAULT_SEEDS, with_idle
-from happysim.spec.verdict import Broken, Course, Holds
+from happysim.spec.verdict import Broken, Course, Holds, Unknown, without_doubts
 
 # The handler calls and evaluations of a search of states, and the steps of the simulated runs.
 CALLS_MAX, SIMULATED_STEPS_MAX = 3_000, 20_000
@@ -52,6 +54,7 @@ class ScenarioSearchResult:
     that no state was left, even if that is no proof. `whole_runs` were not cut short by a budget.
     `levels` and `jobs` are those of `Report`. `warnings` are of exceptions and of vacuity.
     `skips_last_level` says that only the level of the saved bug is missing, which is out of reach.
+    `doubts` are those that a check of the property would have too.
     """
 
     found: Broken | Holds | None = None
@@ -66,12 +69,15 @@ class ScenarioSearchResult:
     jobs: int = 0
     warnings: tuple[Note, ...] = ()
     skips_last_level: bool = False
+    doubts: tuple[Note, ...] = ()
 
     def with_runs_of(self, other: ScenarioSearchResult) -> ScenarioSearchResult:
         """Return a copy that also counts the runs of `other`."""
         whole_runs = self.whole_runs + other.whole_runs
         warnings = self.warnings + other.warnings
-        return replace(self, runs=self.runs + other.runs, whole_runs=whole_runs, warnings=warnings)
+        doubts = self.doubts + other.doubts
+        runs = self.runs + other.runs
+        return replace(self, runs=runs, whole_runs=whole_runs, warnings=warnings, doubts=doubts)
 
     def with_larger(self, other: ScenarioSearchResult) -> ScenarioSearchResult:
         """Return a copy with the finding and the counts of `other`, which has repeated a part."""
@@ -84,6 +90,7 @@ class ScenarioSearchResult:
             whole_runs=max(self.whole_runs, other.whole_runs),
             levels=max(self.levels, other.levels),
             skips_last_level=other.skips_last_level,
+            doubts=self.doubts + other.doubts,
         )
 
 
@@ -233,16 +240,19 @@ def search_worlds_if_possible(
 
 def result_in(report: Report, prop: Property) -> ScenarioSearchResult:
     """Return what `report` says about `prop`. A handler that raises counts as a violation."""
-    verdict = report[prop]
+    verdict = without_doubts(report[prop])
     raised = [each for of, each in report.verdicts.items() if of.sort is Sort.NO_RAISE]
     for each in (verdict, *raised):
         if isinstance(each, Broken | Holds) and each.schedule is not None:
             return ScenarioSearchResult(each)
     jobs = report.jobs.jobs if report.jobs else 0
     warnings = tuple(_warnings_in(report, prop))
+    doubts = tuple(_doubts_in(report, prop))
     if report.is_simulated:
         runs = report.runs
-        return ScenarioSearchResult(runs=runs, whole_runs=runs, jobs=jobs, warnings=warnings)
+        return ScenarioSearchResult(
+            runs=runs, whole_runs=runs, jobs=jobs, warnings=warnings, doubts=doubts
+        )
     bounds = verdict.bounds if isinstance(verdict, Holds) else ""
     # A `reachable` property is broken, without a schedule, once every state was visited.
     result = ScenarioSearchResult(None, report.worlds, report.runs, not verdict.unknown, bounds)
@@ -254,7 +264,29 @@ def result_in(report: Report, prop: Property) -> ScenarioSearchResult:
         levels=report.levels,
         jobs=jobs,
         warnings=warnings,
+        doubts=doubts,
     )
+
+
+def _doubts_in(report: Report, prop: Property) -> Iterator[Note]:
+    """Yield the doubts on `prop` in `report` that a check would have too."""
+    verdict = gate.verdict_in(report, prop)
+    if not isinstance(verdict, Unknown):
+        return
+    is_proved = verdict.withheld is not None and not verdict.withheld.bounds
+    for note in verdict.doubts:
+        if not note.subject:
+            # Another scenario of the check may use the code that is idle in this one.
+            if not isinstance(note.detail, Idle):
+                yield plain_doubt(note)
+        # A check makes more runs, also beyond a bound. Vacuity is among the `warnings`.
+        elif is_proved and note.kind is not NoteKind.VACUOUS:
+            yield plain_doubt(note)
+
+
+def plain_doubt(note: Note) -> Note:
+    """Return the doubt `note` without its detail, which the cache may be unable to store."""
+    return Note(note.kind, note.text, note.brief, answer=note.answer, waiver=note.waiver)
 
 
 def _warnings_in(report: Report, prop: Property) -> Iterator[Note]:

@@ -182,8 +182,17 @@ def test_the_order_between_the_streams_of_one_node_is_in_doubt(check):
 
 
 def test_a_clock_that_is_set_back_does_not_reorder_a_container(check):
-    for form in TIMED.values():
+    for form in NAMED.values():
         assert check(bridge, written(form, "east enter 5, east leave 1")).holds
+
+
+@pytest.mark.parametrize("form", UNNAMED.values(), ids=UNNAMED)
+def test_without_names_only_the_user_can_say_that_a_clock_was_set_back(form, check):
+    text = written(form, "east enter 5, east leave 1")
+    verdict = check(bridge, text)
+    assert verdict.unknown
+    assert 'pass order="file" to log_mapping' in verdict.reason
+    assert check(log_mapping(bridge, order="file"), text).holds
 
 
 @pytest.mark.parametrize("form", UNNAMED.values(), ids=UNNAMED)

@@ -218,7 +218,8 @@ def test_each_object_of_a_line_is_searched_for_stray_bytes_alone():
 
 
 def test_an_event_behind_an_unusual_prefix_is_checked_but_accuses_nobody(check):
-    assert check(f"{sold(1)}INFO:shop:{sold(2)}{sold(3)}").events == 3
+    verdict = check(f"{sold(1)}INFO:shop:{sold(2)}{sold(3)}")
+    assert (verdict.kind, verdict.events, verdict.warnings) == ("holds", 3, [])
     assert check("".join(f"{sold(e)}forwarded {sold(e)}" for e in (1, 2))).unknown
 
 

@@ -11,8 +11,10 @@ import pytest
 
 from happysim.front import saved_violations
 from happysim.front.cli import main
+from happysim.model.note import doubt, unexplored
 from happysim.sandbox import cap, watchdog
 from happysim.spec.budget import Budget, cap_seconds_of, default_seconds
+from happysim.trace import pass_doubts
 from happysim.trace.bug_search import BugSearch, Effort
 from tests.support.project import fresh_imports
 
@@ -95,11 +97,13 @@ def test_a_smaller_search_does_not_pass_while_a_saved_run_fails(front, folder):
     assert front(_model(2, code="None"))[0] == 2
 
 
-def test_a_bug_that_has_only_moved_is_found_near_its_saved_run(front):
+@pytest.mark.parametrize("folder", [".happysim", "traces"])
+def test_a_bug_that_has_only_moved_is_found_near_its_saved_run(front, folder):
     front(_model(5))
+    Path(".happysim").rename(folder)
     passed, text = front(_model(2, code="(1, 0, 0)"))
     assert passed == 1
-    assert "found near the saved run in .happysim/model/stays_shut--" in text
+    assert f"found near the saved run in {folder}/model/stays_shut--" in text
 
 
 def test_a_saved_exception_fails_all_properties_and_is_drawn_once(front):
@@ -128,7 +132,7 @@ def test_only_the_search_near_a_run_that_passes_is_given_up_early(front, monkeyp
     assert front(_model(2))[0] == 1
     passed, text = front(_model(2, code="None"))
     assert passed == 2
-    assert "warning: its saved steps pass, but the search near them was stopped" in text
+    assert "warning" not in text
 
 
 @pytest.mark.slow
@@ -162,3 +166,24 @@ def test_replays_and_the_search_share_one_and_a_half_caps(front, monkeypatch, re
     assert passed == 2
     # The rest is for saving, shrinking and drawing.
     assert whole < clock.now < 1.35 * whole
+
+
+def test_a_doubt_near_a_saved_run_is_one_of_the_check_and_of_the_replay(front, monkeypatch, capsys):
+    front(_model(5))
+    Path(".happysim").rename("traces")
+    planted = doubt(unexplored("a step is approximate"), waiver="vacuous:planted")
+    monkeypatch.setattr(pass_doubts, "assumed_in", lambda tables, kind: [planted])
+
+    def replayed():
+        with fresh_imports(Path.cwd()):
+            code = main(["replay", "traces"])
+        capsys.readouterr()
+        return code
+
+    fixed = _model(2, code="None")
+    passed, text = front(fixed)
+    assert passed == 1
+    assert 'pass allows=["vacuous:planted"]' in text
+    assert replayed() == 3
+    assert front(fixed.replace('Safe("safe")', 'Safe("safe"), allows=["vacuous:planted"]'))[0] == 2
+    assert replayed() == 0

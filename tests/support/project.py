@@ -20,7 +20,7 @@ from happysim.front import cli
 from happysim.front.discovery.property_files import import_file
 from happysim.spec.policy import POLICIES
 from happysim.trace.file.record import trace_of
-from happysim.trace.file.storage import read, save
+from happysim.trace.file.storage import save
 
 LOCK = '''
 """A lease lock, and a store that must refuse writers that overslept their lease."""
@@ -134,11 +134,6 @@ def fresh_imports(root: Path) -> Iterator[None]:
         for name in [name for name in new if _is_below(folder, sys.modules[name])]:
             del sys.modules[name]
         sys.path[:] = path
-
-
-def without_search_size(path: Path) -> None:
-    """Make the trace at `path` one of an earlier release, which warns if its run differs."""
-    path.write_text(read(path).text_of_run, encoding="utf-8")
 
 
 def _is_below(folder: str, module: ModuleType) -> bool:

@@ -6,9 +6,11 @@ has read that log before `b` got the entry.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 from happysim import Broken, check, replay
+from happysim.spec.search_size import SearchSize, Unit
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import save
 from tests.support.project import Project
@@ -121,6 +123,7 @@ SCHEDULE = [
 ]
 # After it, a replay cannot deliver `Stored`, and so follows 5 of the 6 steps.
 FIX = "        return True\n", "        return not self.epoch\n"
+OTHER_SCENARIO = "faults=Faults()", "faults=Faults(duplicates=1)"
 _APPEND = "        self.store(host, request)\n"
 _ROUND_TRIP = _APPEND, "        host.reply(Ping(request))\n"
 CHANGES = {
@@ -146,4 +149,6 @@ def saved_trace(project: Project, file: str = "store.py") -> Path:
     with project.imported(file) as module:
         verdict = check(module.nothing_is_lost, by=replay(SCHEDULE))
         assert isinstance(verdict, Broken)
-        return save(trace_of(verdict), Path("traces"))
+        # Only the trace of a search has the header `setup`.
+        searched = replace(verdict, search_size=SearchSize(1, Unit.RUNS))
+        return save(trace_of(searched), Path("traces"))

@@ -166,35 +166,53 @@ ALL_BUT_THE_LAST = {"searched": scenario_search(levels=3, skips_last_level=True)
 GOAL = {"prop": eventually(dials)(lambda world: True)}
 
 
+CHANGED = {"setup": {"faults": "0000"}}
+COMPLETE = {"searched": scenario_search(is_complete=True)}
+
+
 @pytest.mark.parametrize(
-    ("saved", "replayed", "is_doubtful"),
+    ("saved", "replayed", "is_smaller"),
     [
-        ({}, {}, False),
-        ({}, {"hash_seed_doubt": "a seed"}, True),
-        ({}, {"cut_off": "a daemon"}, True),
-        ({"accepted": 2}, {"cut_off": "a daemon"}, False),
-        ({}, DRIFTED, True),
-        ({}, DRIFTED | {"searched": scenario_search(is_complete=True)}, False),
-        ({}, SKIPPED | {"searched": scenario_search(is_complete=True)}, True),
-        ({}, {"searched": BugSearchResult(is_impossible=True)}, True),
-        ({}, GOAL, True),
-        ({"accepted": 1}, SKIPPED, False),
-        ({"accepted": 2}, SKIPPED, True),
-        ({"accepted": 2}, SKIPPED | {"searched": BugSearchResult(matched_steps=2)}, False),
-        ({"accepted": 3}, DRIFTED, False),
+        (FOUR_LEVELS, {"searched": scenario_search(levels=3)}, False),
         (FOUR_LEVELS, DRIFTED | {"searched": scenario_search(levels=3)}, True),
+        (FOUR_LEVELS, GOAL | {"searched": scenario_search(levels=3)}, True),
+        (FOUR_LEVELS, DRIFTED | COMPLETE, False),
         (FOUR_LEVELS, DRIFTED | ALL_BUT_THE_LAST, False),
         (FOUR_LEVELS, SKIPPED | ALL_BUT_THE_LAST, True),
         (FIVE_STATES, SKIPPED | {"searched": scenario_search(worlds=4)}, True),
         (FIVE_STATES, SKIPPED | {"searched": scenario_search(worlds=5)}, False),
-        (
-            FIVE_STATES | {"setup": {"faults": "0000"}},
-            SKIPPED | {"searched": scenario_search(worlds=5)},
-            True,
-        ),
     ],
 )
-def test_a_pass_needs_its_saved_steps_an_equal_search_or_acceptance(saved, replayed, is_doubtful):
+def test_a_smaller_search_is_a_sample_and_no_doubt(saved, replayed, is_smaller):
+    passing = Replayed(
+        trace_of(**saved), **{"prop": holding(), "run": follow(dials(), []), **replayed}
+    )
+    assert bool(passing.smaller_search) == is_smaller
+    assert not passing.is_doubtful
+
+
+@pytest.mark.parametrize(
+    ("saved", "replayed", "is_doubtful"),
+    [
+        ({}, SKIPPED, False),
+        ({}, {"hash_seed_doubt": "a seed"}, False),
+        ({}, {"cut_off": "a daemon"}, True),
+        ({"accepted": 2}, {"cut_off": "a daemon"}, False),
+        (CHANGED, {}, False),
+        (CHANGED, DRIFTED, False),
+        (CHANGED, SKIPPED | COMPLETE, True),
+        (CHANGED, {"searched": BugSearchResult(is_impossible=True)}, True),
+        (CHANGED | {"accepted": 1}, SKIPPED, False),
+        (CHANGED | {"accepted": 2}, SKIPPED, True),
+        (
+            CHANGED | {"accepted": 2},
+            SKIPPED | {"searched": BugSearchResult(matched_steps=2)},
+            False,
+        ),
+        (CHANGED | {"accepted": 3}, DRIFTED, False),
+    ],
+)
+def test_a_changed_scenario_needs_the_saved_steps_or_acceptance(saved, replayed, is_doubtful):
     passing = Replayed(
         trace_of(**saved), **{"prop": holding(), "run": follow(dials(), []), **replayed}
     )

@@ -1,4 +1,4 @@
-"""A replay that could not have failed gets the warning that a check would give."""
+"""A replay that could not have failed has the doubt that a check would have."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from happysim import check
-from happysim.front.reporting.replay_text import warning_of
+from happysim.front.reporting.replay_text import doubts_of
 from happysim.trace.divergence import other_hash_seeds
 from happysim.trace.divergence.other_hash_seeds import _replayed as replayed_in_new_process
 from happysim.trace.file.record import trace_of
@@ -67,7 +67,7 @@ def _no_bytecode(monkeypatch):
     monkeypatch.setattr("sys.dont_write_bytecode", True)
 
 
-def warning_after(root, source, old, new, accepted=None, is_older=False):
+def doubt_after(root, source, old, new, accepted=None, is_older=False):
     project = Project(root)
     project.write(source)
     with project.imported() as module:
@@ -78,32 +78,32 @@ def warning_after(root, source, old, new, accepted=None, is_older=False):
     with fresh_imports(root):
         replayed = replay(trace, root, Effort.FULL)
         assert not replayed.broken
-        return warning_of(replayed)
+        return "; ".join(doubts_of(replayed))
 
 
 @pytest.mark.parametrize("step", ["0", slow_case("1")])
 def test_a_change_that_leaves_nothing_to_check_is_not_a_fix(tmp_path, step):
     source = LOCK.replace("STEP", step)
-    assert "no node ever held the lock" in warning_after(tmp_path, source, "True", "False")
-    assert not warning_after(tmp_path, source, "True", "self.name == 'a'")
-    assert not warning_after(tmp_path, source, "True", "False", accepted=0)
+    assert "no node ever held the lock" in doubt_after(tmp_path, source, "True", "False")
+    assert not doubt_after(tmp_path, source, "True", "self.name == 'a'")
+    assert not doubt_after(tmp_path, source, "True", "False", accepted=0)
 
 
 def test_a_change_that_kills_the_tasks_is_not_a_fix(tmp_path):
-    assert "NameError" in warning_after(tmp_path, SHOP, "sleep(1)", "sleep(delay)")
-    assert not warning_after(tmp_path, SHOP, "stock[0] -= 1", "stock[0] -= stock[0] > 0")
+    assert "NameError" in doubt_after(tmp_path, SHOP, "sleep(1)", "sleep(delay)")
+    assert not doubt_after(tmp_path, SHOP, "stock[0] -= 1", "stock[0] -= stock[0] > 0")
 
 
 def test_tasks_that_die_under_gather_are_not_a_fix(tmp_path):
     source = SHOP.replace("asyncio.sleep(2)", "asyncio.gather(*tasks, return_exceptions=True)")
-    assert "NameError" in warning_after(tmp_path, source, "sleep(1)", "sleep(delay)")
+    assert "NameError" in doubt_after(tmp_path, source, "sleep(1)", "sleep(delay)")
 
 
 def test_threads_that_die_are_not_a_fix(tmp_path):
     source = SHOP.replace("asyncio.create_task(sell())", "threading.Thread(target=sell).start()")
     source = source.replace("async ", "").replace("await asyncio", "time")
     source = source.replace("import asyncio", "import threading, time")
-    assert "NameError" in warning_after(tmp_path, source, "sleep(1)", "sleep(delay)")
+    assert "NameError" in doubt_after(tmp_path, source, "sleep(1)", "sleep(delay)")
 
 
 STORE = """
@@ -142,17 +142,43 @@ def safe(world):
     "change", [('=["a"]', '=["b"]'), ("writes = 2", "writes = 1"), ('"step": 3', '"step": 1')]
 )
 def test_a_weaker_setting_is_not_a_fix(tmp_path, change, is_older):
-    assert "scenario has changed" in warning_after(tmp_path, STORE, *change, is_older=is_older)
+    assert "scenario has changed" in doubt_after(tmp_path, STORE, *change, is_older=is_older)
+
+
+def test_a_lost_fault_shows_even_in_a_trace_without_the_header_setup(tmp_path):
+    project = Project(tmp_path)
+    project.write(STORE)
+    with project.imported() as module:
+        trace = replace(trace_of(check(module.safe)), setup={})
+    project.change('crashes=1, crashable=["a"]', "")
+    with fresh_imports(tmp_path):
+        (found,) = doubts_of(replay(trace, tmp_path, Effort.FULL))
+    assert "its budget of crashes" in found
+
+
+def test_a_fix_that_needs_a_new_number_from_the_scenario_passes(tmp_path):
+    project = Project(tmp_path)
+    project.write(STORE)
+    with project.imported() as module:
+        trace = trace_of(check(module.safe))
+    project.change("kept: int = 0", "kept: int = durable(0)\n    copies: int = 0")
+    project.change('Store("b")', 'Store("b", copies=2)')
+    project.change("MODE)", "MODE, copies=2)")
+    with fresh_imports(tmp_path):
+        replayed = replay(trace, tmp_path, Effort.FULL)
+        assert replayed.changed_setup
+        assert not replayed.broken
+        assert not replayed.is_doubtful
 
 
 def test_a_word_is_a_setting_too(tmp_path):
-    assert "its settings" in warning_after(tmp_path, STORE, '"busy"', '"idle"')
+    assert "its settings" in doubt_after(tmp_path, STORE, '"busy"', '"idle"')
 
 
 @pytest.mark.parametrize("is_older", [False, True])
 def test_a_fix_that_leaves_the_settings_alone_is_quiet(tmp_path, is_older):
     fix = "kept: int = 0", "kept: int = durable(0)"
-    assert not warning_after(tmp_path, STORE, *fix, is_older=is_older)
+    assert not doubt_after(tmp_path, STORE, *fix, is_older=is_older)
 
 
 @pytest.mark.slow
@@ -164,7 +190,7 @@ def test_other_arguments_of_a_program_are_not_a_fix(tmp_path, change):
     source = source.replace(
         "sell()) for _ in range(2)", "sell(amount * (x == 'tea'))) for x in items"
     )
-    assert "scenario has changed" in warning_after(tmp_path, source, *change)
+    assert "scenario has changed" in doubt_after(tmp_path, source, *change)
 
 
 PAYMENTS = """
@@ -195,18 +221,18 @@ def safe(world):
     ("typo", "name"), [("slep(1)", "AttributeError"), ("sleep()", "TypeError")]
 )
 def test_a_likely_bug_that_gather_returns_is_not_a_fix(tmp_path, typo, name):
-    assert name in warning_after(tmp_path, PAYMENTS, "sleep(1)", typo)
+    assert name in doubt_after(tmp_path, PAYMENTS, "sleep(1)", typo)
 
 
 def test_a_fix_that_raises_on_purpose_is_quiet_also_under_another_hash_seed(tmp_path, monkeypatch):
     monkeypatch.setattr(other_hash_seeds, "_replayed", replayed_in_new_process)
     racy = "if event not in charged:\n        await asyncio.sleep(1)\n    "
     fixed = "if event in charged:\n        raise KeyError(event)\n"
-    assert not warning_after(tmp_path, PAYMENTS, racy, fixed)
+    assert not doubt_after(tmp_path, PAYMENTS, racy, fixed)
 
 
 def test_a_workload_of_several_words_is_a_setting(tmp_path):
-    assert "its settings" in warning_after(tmp_path, PAYMENTS, '1 paid"]', '2 paid"]')
+    assert "its settings" in doubt_after(tmp_path, PAYMENTS, '1 paid"]', '2 paid"]')
 
 
 def test_paths_messages_and_computed_texts_are_not_settings(tmp_path):

@@ -38,8 +38,8 @@ def is_proved(replayed: Replayed) -> bool:
     return replayed.searched.scenario.is_complete
 
 
-def passes_without_warning(replayed: Replayed) -> bool:
-    return not (replayed.broken or replayed.is_doubtful)
+def has_searched_as_far(replayed: Replayed) -> bool:
+    return not (replayed.broken or replayed.smaller_search)
 
 
 class _OverLimit(Exception):
@@ -146,7 +146,7 @@ ROWS = [
         "a search of equal size",
         "raft/same_term_double_vote: fixed",
         returning("bug_search.search_as_far", _NOTHING),
-        goal=passes_without_warning,
+        goal=has_searched_as_far,
     ),
     row(
         "timed: new times", "raft_rs: a lease of 8 s", replacing("timed.under_timing._MANNERS", [])

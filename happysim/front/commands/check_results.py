@@ -152,14 +152,14 @@ class CheckResults(Observer):
         ]
         try:
             with self.display(search.title):
-                found = self._saved_violations.near_recent_runs(search.search, decided)
+                found = self._saved_violations.near_saved_runs(search.search, decided)
         except KeyboardInterrupt:
             self.reporter.limits.interrupt()
             return report
         if found:
             report = search.take(replace(report, verdicts={**report.verdicts, **found}))
             self.on_turn(search, report, search.scenario)
-        return self._saved_violations.with_warnings(report)
+        return self._saved_violations.with_notes(report)
 
     def may_fail(self, queued: ScenarioSearch, prop: Property) -> bool:
         """See `Observer`."""

@@ -28,6 +28,7 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import (
     Fields,
     add_json,
+    doubt_fields,
     explained_run_fields,
     verdict_fields,
     verdict_record,
@@ -37,10 +38,11 @@ from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import (
     cause_lines,
     details_of,
+    doubt_lines,
+    doubts_of,
     evidence_of,
     summary_of,
     verdict_of,
-    warning_of,
 )
 from happysim.front.reporting.reporter import Reporter
 from happysim.front.reporting.results import ResultStatus
@@ -48,7 +50,7 @@ from happysim.front.reporting.rows import Row, headline_of
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.front.reporting.trace_commands import Origin, is_long
-from happysim.model.note import Note, NoteKind
+from happysim.model.note import Note
 from happysim.sandbox.debugger import DebuggerQuit
 from happysim.search.schedule import Run, follow_under
 from happysim.search.verdict_run import run_of
@@ -78,13 +80,12 @@ _RESULTS = (
     "saved steps lead there through other states); on a schedule near the saved one; or on another "
     "schedule of the scenario, which may be a different bug. It is also 1 if a handler raises or a "
     "program deadlocks, which may hide the saved bug. It is 2 if the file is damaged, or names "
-    "something that no longer exists and no violation was found, and 3 if a witness no longer "
-    "reaches its goal. Each of several traces gets its result, and 1 comes before 2, and 2 before "
-    "3. Otherwise it is 0: `exhaustive` means that no state within the named bounds "
-    "violates the property; `not exhaustive` is evidence, not proof. A pass that differs from "
-    "the saved run has a warning if it searched less than the check that found the bug, or if the "
-    "scenario has changed, unless the trace has a line such as `accept: 10 steps`. Budgets count "
-    "work, and take a few CPU seconds for all the traces of one scenario."
+    "something that no longer exists and no violation was found. It is 3 if a witness no longer "
+    "reaches its goal, or for a doubt: say, the scenario has changed and the saved steps cannot be "
+    "followed, until the trace has a line such as `accept: 10 steps`. Each of several traces gets "
+    "its result, and 1 comes before 2, and 2 before 3. Otherwise it is 0: `exhaustive` means that "
+    "no state within the named bounds violates the property; `not exhaustive` is evidence, not "
+    "proof. Budgets count work, and take a few CPU seconds for all the traces of one scenario."
 )
 
 
@@ -168,23 +169,27 @@ class _Result:
         if self.prop.sort is Sort.REACHABLE:
             # A stale witness proves nothing, because another run may still reach the property.
             return ResultStatus.UNDECIDED if self.verdict is None else ResultStatus.PASSED
-        return ResultStatus.PASSED if self.verdict is None else ResultStatus.FAILED
+        if self.verdict is not None:
+            return ResultStatus.FAILED
+        return ResultStatus.UNDECIDED if self.doubts else ResultStatus.PASSED
 
     @property
     def outcome(self) -> Outcome:
         if self.status is not ResultStatus.PASSED:
             return Outcome.FAILED if self.status is ResultStatus.FAILED else Outcome.INCONCLUSIVE
-        is_complete = self.replayed is not None and self.replayed.searched.scenario.is_complete
+        is_complete = self.replayed is not None and self.replayed.is_exhaustive
         return Outcome.PASSED if is_complete or self.verdict is not None else Outcome.SAMPLED
 
     @property
-    def warning(self) -> str:
-        return "" if self.replayed is None else warning_of(self.replayed)
+    def doubts(self) -> list[Note]:
+        return [] if self.replayed is None else doubts_of(self.replayed)
 
     @property
     def headline(self) -> str:
         if self.verdict is not None:
             return headline_of(self.verdict)
+        if self.doubts:
+            return "Unknown"
         if self.outcome is Outcome.SAMPLED:
             return Outcome.SAMPLED.value
         return "no longer violated" if self.outcome is Outcome.PASSED else "no longer reached"
@@ -201,23 +206,17 @@ def _replay(options: argparse.Namespace, console: Console) -> int:
     shared = SharedSearch(Path.cwd(), paths)
     reporter = Reporter(Screen.of(console), is_verbose=options.verbose, is_full=options.full)
     groups = ReplayGroups()
-    outcomes, warned, errors = [], 0, 0
+    outcomes = []
+    errors = 0
     for path in paths:
         try:
-            outcome, has_warning = _replay_file(path, options, reporter, shared, groups)
+            outcomes.append(_replay_file(path, options, reporter, shared, groups))
         except BaseException as error:
             if len(paths) == 1 or not is_error_of_trace(error):
                 raise
             _report_error(path, error, options)
             errors += 1
-        else:
-            outcomes.append(outcome)
-            warned += has_warning
-    reporter.totals(
-        outcomes,
-        f"{warned} with a warning" if warned else "",
-        count_of(errors, "error") if errors else "",
-    )
+    reporter.totals(outcomes, count_of(errors, "error") if errors else "")
     if Outcome.FAILED in outcomes:
         return ResultStatus.FAILED.value
     if errors:
@@ -232,18 +231,18 @@ def _replay_file(
     reporter: Reporter,
     shared: SharedSearch,
     groups: ReplayGroups,
-) -> tuple[Outcome, bool]:
-    """Replay and report the trace at `path`. Return its outcome, and whether it has a warning."""
+) -> Outcome:
+    """Replay and report the trace at `path`. Return its outcome."""
     if (trace := read(path)).scenario == TRIAL:
-        return replay_trial(trace, options, reporter), False
+        return replay_trial(trace, options, reporter)
     # With other fixtures, the same scenario may behave differently.
     own = SharedSearch(Path.cwd()) if trace.test else shared
     try:
         result = in_host(trace, options, partial(_replay_one, path, options, reporter, own, groups))
     except TraceSkipped as why:
         reporter.write([f"{path}: {why}"])
-        return Outcome.INCONCLUSIVE, False
-    return result.outcome, bool(result.warning)
+        return Outcome.INCONCLUSIVE
+    return result.outcome
 
 
 def is_error_of_trace(error: BaseException) -> bool:
@@ -322,11 +321,12 @@ def _replay_one(
 
 def _row(path: Path, trace: Trace, result: _Result) -> Row:
     details = [result.summary, *result.lines]
+    if result.replayed is not None:
+        details += doubt_lines(result.replayed)
     if result.status is not ResultStatus.PASSED and (place := _place(trace, result.prop)):
         details.append(f"property: {place}")
-    own = (Note(NoteKind.WARNING, result.warning),) if result.warning else ()
     name, headline = result.prop.name, result.headline
-    return Row(str(path), name, result.outcome, headline, details=(*details,), own=own)
+    return Row(str(path), name, result.outcome, headline, details=(*details,))
 
 
 def _place(trace: Trace, prop: Property) -> str:
@@ -435,7 +435,7 @@ def _add_to_document(
             "followed_steps": None if replayed is None or replayed.broken else replayed.followed,
             **({"must_break": True} if result.prop.must_break else {}),
             **({"other_failure": True} if replayed and replayed.finds_other_failure else {}),
-            "warning": result.warning or None,
+            "warning": "; ".join(result.doubts) or None,
             **notes.fields(),
         },
     )
@@ -447,9 +447,12 @@ def _verdict_fields(result: _Result) -> Fields:
     if result.replayed is None:
         return verdict_record("unknown", reason=_ONLY_FOLLOWED)
     scenario, evidence = result.replayed.searched.scenario, evidence_of(result.replayed)
-    warnings = [*filter(None, [result.warning])]
-    if not scenario.is_complete or result.prop.sort is Sort.REACHABLE:
-        return verdict_record("unknown", reason=evidence, notes=warnings)
+    if result.doubts:
+        doubts = [doubt_fields(note) for note in result.doubts]
+        reason = "; ".join(result.doubts)
+        return verdict_record("unknown", reason=reason, notes=[evidence]) | {"doubts": doubts}
+    if not result.replayed.is_exhaustive or result.prop.sort is Sort.REACHABLE:
+        return verdict_record("unknown", reason=evidence)
     return verdict_record(
-        "holds", exhaustive=not scenario.bounds, bounds=scenario.bounds, notes=[evidence, *warnings]
+        "holds", exhaustive=not scenario.bounds, bounds=scenario.bounds, notes=[evidence]
     )

@@ -62,8 +62,8 @@ def add_arguments(shrink: argparse.ArgumentParser) -> None:
     place.add_argument(
         "--update",
         action="store_true",
-        help="record the trace again for the current code, and replace its file; if it passes "
-        "with a warning, keep its steps and accept that",
+        help="record the trace again for the current code, and replace its file; if its bug "
+        "may only be hidden, keep its steps and accept that",
     )
     add_host_options(shrink)
     shrink.set_defaults(run=_shrink)

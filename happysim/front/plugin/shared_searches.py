@@ -308,7 +308,7 @@ class SharedSearches(Observer):
     def known_verdicts(self, queued: TestsSearch) -> dict[Property, Verdict]:
         """Return the verdicts of the saved traces; see `Observer`."""
         known = self._saved.on_saved_steps(queued.search, self.runner.seconds_left)
-        return known | self._saved.near_recent_runs(queued.search, known)
+        return known | self._saved.near_saved_runs(queued.search, known)
 
     def report_of_turn(self, queued: TestsSearch, take_turn: Callable[[], Report]) -> Report:
         """See `Observer`."""
@@ -357,7 +357,7 @@ class SharedSearches(Observer):
             return
         unused = self.chosen.unused(self._by or search.scenario.bounds.by)
         unused += unused_limits(self.limits, search.options)
-        queued.report = self.chosen.noted(self._saved.with_warnings(report), search, unused)
+        queued.report = self.chosen.noted(self._saved.with_notes(report), search, unused)
         if queued is not self.announcements.awaited:
             self.announcements.announce_all(queued.properties, report)
         if not self._is_of_call:  # Its test may expect the error.

@@ -6,7 +6,6 @@ import json
 import os
 import subprocess
 import tempfile
-import warnings
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -37,11 +36,11 @@ from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import (
     cause_lines,
+    doubt_lines,
     evidence_of,
     other_failure_of,
     summary_of,
     verdict_of,
-    warning_of,
 )
 from happysim.front.reporting.results import ResultStatus
 from happysim.front.reporting.rows import headline_of
@@ -68,7 +67,7 @@ _GROUPS = pytest.StashKey[ReplayGroups]()
 
 
 class PartialReplayWarning(UserWarning):
-    """A trace has passed although its recorded run could not be repeated in full."""
+    """Fails the test of a trace whose replay has found no violation, but has a doubt."""
 
 
 class TraceFailure(AssertionError):
@@ -126,11 +125,11 @@ class TraceItem(pytest.Item):
         self.user_properties.append(("evidence", evidence_of(replayed)))
         self.add_report_section("call", "drift", replayed.drift)
         self.add_report_section("call", "evidence", evidence_of(replayed))
-        if self._updates and replayed.is_doubtful:
+        if self._updates and replayed.may_hide_bug and not replayed.doubts:
             reject_if_hidden_by_hash_seed(replayed, root)
             self._note_update(update_passing(self.file, replayed).text)
-        else:
-            self._warn(warning_of(replayed))
+        elif replayed.is_doubtful:
+            raise PartialReplayWarning("\n".join([*doubt_lines(replayed), self._replay_line]))
 
     def _replay_and_search(self, trace: Trace) -> Replayed:
         config = self.config
@@ -188,17 +187,6 @@ class TraceItem(pytest.Item):
             self.session.stash[_SHARED] = SharedSearch(self.config.rootpath, paths, checked)
         return self.session.stash[_SHARED]
 
-    def _warn(self, text: str | None) -> None:
-        """Add `text` to pytest's warnings, unless it is empty. In strict mode, fail with it."""
-        if text and self.config.getoption("happysim_strict"):
-            raise TraceFailure(f"rejected by strict mode: {text}\n{self._replay_line}")
-        if text:
-            self.user_properties.append(("warning", text))
-            with warnings.catch_warnings():
-                # A filter must neither hide it, nor fail the trace of a fixed bug.
-                warnings.simplefilter("always", PartialReplayWarning)
-                warnings.warn_explicit(text, PartialReplayWarning, str(self.file), 1)
-
     def _replay_in_host(self, has_json: bool) -> None:
         """Replay the trace of a test or of `happysim try` in a subprocess, which sets it up."""
         done = self._run_command("replay", "--json") if has_json else self._run_command("replay")
@@ -213,10 +201,11 @@ class TraceItem(pytest.Item):
         if details.get("must_break"):
             if done.returncode != ResultStatus.FAILED.value or not details["as_recorded"]:
                 raise TraceFailure(f"{text}it must be violated as recorded\n{self._replay_line}")
+        elif details.get("warning"):
+            raise PartialReplayWarning(f"{text}{self._replay_line}")
         elif done.returncode:
             raise TraceFailure(f"{text}{self._replay_line}")
         self.add_report_section("call", "evidence", text)
-        self._warn(details.get("warning"))
 
     def _update_in_host(self) -> None:
         before = self.file.read_bytes()
@@ -281,7 +270,7 @@ class TraceItem(pytest.Item):
 
     def repr_failure(self, excinfo: pytest.ExceptionInfo[BaseException], style: Any = None) -> Any:
         """Format a failure as its message, and an error with the user's lines that led to it."""
-        if isinstance(excinfo.value, TraceFailure):
+        if isinstance(excinfo.value, TraceFailure | PartialReplayWarning):
             return str(excinfo.value)
         if isinstance(excinfo.value, Exception):
             return error_as_text(excinfo.value)
@@ -327,10 +316,10 @@ class TraceInTest(TraceItem, pytest.Function):
 
 
 def _needs_update(details: Mapping[str, Any], exit_code: int) -> bool:
-    """Return whether a replay with these JSON `details` has warned, or must not diverge."""
+    """Return whether a replay with these JSON `details` has a doubt, or must not diverge."""
     if details.get("must_break"):
         return exit_code == ResultStatus.FAILED.value and not details["as_recorded"]
-    return not exit_code and bool(details.get("warning"))
+    return bool(details.get("warning"))
 
 
 def sort_suites(items: list[pytest.Item]) -> None:

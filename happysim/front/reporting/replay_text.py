@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from happysim.content.plain_text import count_of, excerpt
 from happysim.front.reporting.results import possible_causes, with_possible_causes
+from happysim.model.note import Note, doubt, vacuous
 from happysim.search.timing.validation import forbidden_by_timing
 from happysim.spec.assumptions import assumed_in
 from happysim.spec.identity.failed_check import reason_or_empty
 from happysim.spec.property import Sort
 from happysim.spec.verdict import Broken, Holds, goal_reached
-from happysim.trace.divergence.set_order import HASH_SEED_HINT, has_advice
+from happysim.trace.divergence.set_order import has_advice
 from happysim.trace.file.format import accept_text, one_line
 from happysim.trace.file.rules import constraint_of
 from happysim.trace.replayed import Replayed
@@ -89,38 +90,42 @@ def _is_quiet_pass(replayed: Replayed) -> bool:
     return bool(replayed.trace.hash_seeds) or not replayed.run.worlds[0].tables.has_programs
 
 
-def warning_of(replayed: Replayed) -> str:
-    """Return the warning for a pass that has not repeated the recorded run, or ""."""
+def doubts_of(replayed: Replayed) -> list[Note]:
+    """Return the doubts that keep `replayed` from passing, although it has found no violation."""
     if not replayed.is_doubtful:
-        return ""
+        return []
+    if not replayed.may_hide_bug:
+        return [*replayed.doubts]
+    text = f"{_why_hidden(replayed)}, so the bug may be hidden and not fixed"
+    answer = (
+        f"if it is fixed, add `accept: {accept_text(replayed.followed)}` to the trace's header, "
+        "or run `happysim shrink --update` on the trace"
+    )
+    return [*replayed.doubts, doubt(vacuous(text), answer)]
+
+
+def doubt_lines(replayed: Replayed) -> list[str]:
+    """Return a line for each doubt of `replayed`, followed by one for its answer."""
+    return [line for note in doubts_of(replayed) for line in (f"doubt: {note}", note.answer)]
+
+
+def _why_hidden(replayed: Replayed) -> str:
     if replayed.cut_off:
         return replayed.cut_off
-    steps = count_of(len(replayed.trace.steps), "step")
-    why = f"the replay could follow only {replayed.followed} of {steps}"
-    if replayed.followed == len(replayed.trace.steps):
-        why = "the replay led through other states"
-        if replayed.exact and replayed.searched.is_impossible:
-            why = "only their times rule out the saved steps"
-        elif replayed.exact:
-            why = "only what can follow the saved steps has changed"
-        if replayed.trace.search_size is None:
-            why += ", and the search was not exhaustive"
+    steps = len(replayed.trace.steps)
     if replayed.untested:
         why = replayed.untested
-    elif replayed.hash_seed_doubt:
-        why = f"the run did not repeat, and {replayed.hash_seed_doubt}"
-    elif not replayed.exact and replayed.run.worlds[0].tables.has_programs:
-        why += HASH_SEED_HINT
+    elif replayed.followed < steps:
+        why = f"the replay could follow only {replayed.followed} of {count_of(steps, 'step')}"
+    elif not replayed.exact:
+        why = "the replay led through other states"
+    elif replayed.searched.is_impossible:
+        why = "only their times rule out the saved steps"
+    else:
+        why = "only what can follow the saved steps has changed"
     if replayed.changed_setup:
         why += f", and the scenario has changed (its {'; its '.join(replayed.changed_setup)})"
-    elif replayed.smaller_search and not replayed.untested:
-        sizes = f"{replayed.smaller_search}, against {replayed.trace.search_size}"
-        why += f", and its search was smaller than the one that found the bug ({sizes})"
-    return (
-        f"{why}, so the bug may be hidden "
-        f"and not fixed; if it is fixed, add `accept: {accept_text(replayed.followed)}` to the "
-        "trace's header, or run `happysim shrink --update` on the trace"
-    )
+    return why
 
 
 def evidence_of(replayed: Replayed) -> str:
@@ -150,8 +155,13 @@ def evidence_of(replayed: Replayed) -> str:
         shared = ", in the test of its property" if scenario.is_of_check else ""
         tried.append(f"{' and '.join(own)} of the scenario{shared}")
     extent = "not exhaustive"
-    if scenario.is_complete:
+    if replayed.is_exhaustive:
         extent = f"exhaustive within {scenario.bounds}" if scenario.bounds else "exhaustive"
+    if replayed.smaller_search:
+        sizes = f"{replayed.smaller_search}, against {replayed.trace.search_size}"
+        extent += f", and smaller than the search that found the bug ({sizes})"
+    if replayed.hash_seed_doubt:
+        extent += f"; {replayed.hash_seed_doubt}"
     if replayed.is_cached:
         extent += " (cached)"
     return f"the schedule was {followed}; searched {', then '.join(tried) or 'nothing'}: {extent}"

@@ -1,4 +1,4 @@
-"""The trace of a fixed bug warns only after a smaller search, or in a changed scenario."""
+"""The trace of a fixed bug passes, unless a changed scenario may hide the bug."""
 
 from __future__ import annotations
 
@@ -113,10 +113,10 @@ def by(strategy: str) -> tuple[str, str]:
     return "unknown_passes=True", f"unknown_passes=True, by={strategy}"
 
 
-def warning(project: Project, path: Path) -> str:
+def doubt(project: Project, path: Path) -> str:
     said = project.run("replay", str(path), "--json")
-    assert said.code == 0, said.err
     (result,) = document_of(said.out)["results"]
+    assert said.code == (3 if result["details"]["warning"] else 0), said.err
     return result["details"]["warning"] or ""
 
 
@@ -135,7 +135,7 @@ def test_a_fix_passes_quietly_with_each_strategy(project: Project, strategy: str
     assert size is not None
     assert size.unit is unit
     project.edit("shop.py", FIX)
-    assert warning(project, path) == ""
+    assert doubt(project, path) == ""
 
 
 @pytest.mark.slow
@@ -152,7 +152,7 @@ def test_a_fix_passes_quietly_with_each_kind_of_system_and_property(
     assert paths
     for path in paths:
         assert read(path).search_size is not None
-        assert warning(project, path) == ""
+        assert doubt(project, path) == ""
 
 
 @pytest.mark.slow
@@ -160,15 +160,15 @@ def test_a_fix_passes_quietly_in_a_suite_unless_its_faults_are_gone(project: Pro
     project.write("store.py", STORE)
     path = project.trace("store.py::store.linearizable[3_nodes_given_faults]")
     project.edit("store.py", ("# sync", "host.sync()"))
-    assert warning(project, path) == ""
+    assert doubt(project, path) == ""
     project.edit("store.py", ("host.sync()", "# sync"), ("crashes=1", "crashes=0, drops=1"))
-    assert "the scenario has changed (its faults" in warning(project, path)
+    assert "the scenario has changed (its faults" in doubt(project, path)
 
 
 def test_a_fix_passes_quietly_under_a_timing(project: Project) -> None:
     path = saved(project, ("faults=Faults(drops=1)", "timing=Timing(latency=(0, 5))"))
     project.edit("shop.py", FIX)
-    assert warning(project, path) == ""
+    assert doubt(project, path) == ""
 
 
 @pytest.mark.slow
@@ -184,19 +184,21 @@ def test_the_size_does_not_depend_on_the_workers(project: Project, strategy: str
 
 
 @pytest.mark.parametrize("unit", sized([Unit.STATES], Unit))
-def test_a_smaller_search_warns(project: Project, unit: Unit) -> None:
+def test_a_smaller_search_passes_as_a_sample(project: Project, unit: Unit) -> None:
     path = saved(project)
     set_size(path, SearchSize(10**7, unit))
     project.edit("shop.py", FIX)
-    assert re.search(rf"smaller .*, against 10,000,000 {unit.value}s\)", warning(project, path))
+    said = project.run("replay", str(path))
+    assert said.code == 0
+    assert re.search(rf"smaller .*, against 10,000,000 {unit.value}s\)", said.flat)
 
 
 @pytest.mark.slow
-def test_a_trace_without_a_size_warns(project: Project) -> None:
+def test_a_trace_without_a_size_passes(project: Project) -> None:
     path = saved(project)
     set_size(path, None)
     project.edit("shop.py", FIX)
-    assert "the search was not exhaustive, so the bug may be hidden" in warning(project, path)
+    assert doubt(project, path) == ""
 
 
 def test_a_replay_makes_as_many_runs_as_found_the_bug(project: Project) -> None:
@@ -205,7 +207,7 @@ def test_a_replay_makes_as_many_runs_as_found_the_bug(project: Project) -> None:
     project.edit("shop.py", FIX)
     said = project.run("replay", str(path)).flat
     assert "45 runs of the scenario" in said
-    assert "warning" not in said
+    assert "smaller" not in said
 
 
 def test_that_larger_search_can_fail_the_trace(
@@ -229,16 +231,16 @@ def test_that_larger_search_can_fail_the_trace(
         (("unknown_passes=True", "unknown_passes=True, max_depth=200"), "bounds"),
     ],
 )
-def test_a_changed_scenario_warns(project: Project, change: tuple[str, str], part: str) -> None:
+def test_a_changed_scenario_is_a_doubt_if_a_saved_step_is_gone(project, change, part) -> None:
     path = saved(project)
-    project.edit("shop.py", FIX, change)
-    assert f"the scenario has changed (its {part}" in warning(project, path)
+    project.edit("shop.py", change, ("range(self.wanted)", "range(self.name == 'b0')"))
+    assert f"the scenario has changed (its {part}" in doubt(project, path)
 
 
-def test_a_scenario_that_hides_the_bug_warns(project: Project) -> None:
+def test_a_scenario_that_hides_the_bug_is_no_pass(project: Project) -> None:
     path = saved(project)
     project.edit("shop.py", ('Shop("shop")', 'Shop("shop", stock=5)'))
-    assert "the scenario has changed" in warning(project, path)
+    assert "the scenario has changed" in doubt(project, path)
 
 
 def test_renames_comments_and_new_fields_leave_the_scenario_unchanged(project: Project) -> None:
@@ -246,7 +248,7 @@ def test_renames_comments_and_new_fields_leave_the_scenario_unchanged(project: P
     comment = "def market():\n", 'def market():\n    """Two buyers."""\n    # One shop.\n'
     field = "    days: int = 0\n", "    days: int = 0\n    is_open: bool = True\n"
     project.edit("shop.py", FIX, comment, field, ("buyers", "clients"), ("Shop", "Store"))
-    assert warning(project, path) == ""
+    assert doubt(project, path) == ""
 
 
 @pytest.mark.slow
@@ -292,7 +294,7 @@ def test_update_takes_a_folder_and_goes_on_after_a_damaged_trace(project: Projec
     assert (said.code, "merge conflict" in said.flat) == (2, True)
     assert said.flat.endswith("1 of 2 traces updated; 1 error")
     damaged.unlink()
-    assert "warning" not in project.run("replay", "traces").flat
+    assert project.run("replay", "traces").code == 0
     assert project.run("shrink", "--update", "traces").flat.endswith("0 of 1 trace updated")
     project.edit("shop.py", FIX[::-1])
     assert project.run("replay", "traces").code == 1

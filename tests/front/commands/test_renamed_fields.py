@@ -2,8 +2,6 @@
 
 import pytest
 
-from tests.support.project import without_search_size
-
 MODEL = """
 from happysim import Node, World, action, always
 class Door(Node):
@@ -22,16 +20,14 @@ def stays_shut(world):
 
 
 @pytest.mark.usefixtures("short_replays")
-def test_a_renamed_field_does_not_bring_the_warning_back(project):
+def test_a_renamed_field_leaves_the_states_as_recorded(project):
     project.write("doors.py", MODEL.format(step=1))
     project.run("check", "doors.py", "--save", "traces")
-    (saved,) = project.root.rglob("*.trace")
-    without_search_size(saved)
     project.write("doors.py", MODEL.format(step=-1))
-    assert "may be hidden" in project.run("replay", "traces").flat
+    assert "through other states" in project.run("replay", "traces").flat
     project.run("shrink", "--update", *map(str, project.root.rglob("*.trace")))
     (trace,) = project.root.rglob("*.trace")
     trace.write_text(trace.read_text().replace("opened", "angle"))
-    for step, warns in (-1, False), (-2, True):
+    for step, differs in (-1, False), (-2, True):
         project.write("doors.py", MODEL.format(step=step).replace("opened", "angle"))
-        assert ("may be hidden" in project.run("replay", "traces").flat) == warns
+        assert ("through other states" in project.run("replay", "traces").flat) == differs

@@ -11,7 +11,7 @@ from happysim.trace import bug_search
 from happysim.trace.file.storage import read
 from happysim.trace.shared_search import SharedSearch
 from properties.support.sizes import sized
-from tests.support.project import Project, without_search_size
+from tests.support.project import Project
 
 # A watchdog whose timeout is shorter than a worker's longest pause.
 WATCHDOG = """
@@ -153,31 +153,27 @@ def few_runs(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("few_runs")
-def test_a_longer_timeout_warns_until_it_is_accepted(project: Project) -> None:
+def test_a_longer_timeout_is_a_fix(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = kept(project, "yard.py")
-    without_search_size(Path(trace))
     project.write("yard.py", WATCHDOG.replace("WAITS = 2.5", "WAITS = 4.5"))
-    said = project.run("replay", trace)
-    assert (said.code, "warning: only their times rule out" in said.flat) == (0, True)
-    assert project.run("shrink", "--update", trace).code == 0
-    assert "warning" not in project.run("replay", trace).out
+    assert project.run("replay", trace).code == 0
 
 
 @pytest.mark.usefixtures("few_runs")
-def test_update_accepts_a_fix_that_leads_through_other_states(project: Project) -> None:
+def test_update_accepts_a_longer_timeout_in_a_changed_scenario(project: Project) -> None:
     project.write("yard.py", WATCHDOG)
     trace = Path(kept(project, "yard.py"))
-    without_search_size(trace)
     before = trace.read_text()
-    project.write("yard.py", WATCHDOG.replace("self.barks = True", "self.barks = False"))
-    assert "the replay led through other states" in project.run("replay", str(trace)).flat
+    changed = WATCHDOG.replace("World.of(", "World.of(Node('spare'), ")
+    project.write("yard.py", changed.replace("WAITS = 2.5", "WAITS = 4.5"))
+    said = project.run("replay", str(trace))
+    assert (said.code, "the scenario has changed" in said.flat) == (3, True)
     said = project.run("shrink", "--update", str(trace))
     assert (said.code, "accepted that it passes" in said.flat) == (0, True)
     accept = f"accept: {len(read(trace).steps)} steps"
     assert trace.read_text() == before.replace("scenario:", f"{accept}\nscenario:")
-    said = project.run("replay", str(trace))
-    assert (said.code, "warning" in said.flat) == (0, False)
+    assert project.run("replay", str(trace)).code == 0
     project.write("yard.py", WATCHDOG)
     assert project.run("replay", str(trace)).code == 1
 

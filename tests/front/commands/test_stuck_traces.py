@@ -11,7 +11,6 @@ import pytest
 from happysim.spec.liveness import dead_states
 from tests.models import stalls
 from tests.support.json_output import document_of
-from tests.support.project import without_search_size
 
 STATED = """
 from happysim import bounded, eventual_synchrony, eventually, recovers
@@ -87,19 +86,12 @@ def test_the_trace_fails_until_the_bug_is_fixed(project):
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_replays")
 @pytest.mark.parametrize("name", ["granted", "can_be_granted"])
-def test_a_stall_that_is_gone_after_the_same_states_warns_until_it_is_accepted(project, name):
+def test_a_stall_that_is_gone_after_the_same_states_passes(project, name):
     write(project)
     path = str(project.trace(f"p.py::{name}"))
     project.edit("p.py", ("not (self.has_granted and self.forgets_retries)", "True"))
-    assert "warning" not in project.run("replay", path).out
-    without_search_size(Path(path))
     said = project.run("replay", path)
-    assert "every state is as recorded" in said.flat
-    assert (said.code, "warning: only what can follow the saved" in said.flat) == (0, True)
-    assert project.run("shrink", "--update", path).code == 0
-    (updated,) = Path(path).parent.glob("*.trace")
-    said = project.run("replay", str(updated))
-    assert (said.code, "warning" in said.out) == (0, False)
+    assert (said.code, "every state is as recorded" in said.flat) == (0, True)
 
 
 # `b` gives way only after a greeting. It then never wins at some phases between the timers.

@@ -13,7 +13,7 @@ from properties.support.sizes import sized
 from tests.front.plugin.conftest import Runner
 from tests.support.project import Project
 from tests.support.saved_failures import FAILURES
-from tests.support.staged_commit import FIX, SCHEDULE, saved_trace
+from tests.support.staged_commit import FIX, OTHER_SCENARIO, SCHEDULE, saved_trace
 
 CHECK = "properties", "--happysim-save", "traces"
 
@@ -157,31 +157,30 @@ def test_a_trace_uses_the_search_of_its_property_unless_a_fixture_may_have_patch
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("short_replays")
-def test_a_partial_replay_warns_and_fails_only_in_strict_mode(
-    project: Project, run: Runner
-) -> None:
+def test_a_partial_replay_fails_only_in_a_changed_scenario(project: Project, run: Runner) -> None:
     saved_trace(project, STORE)
     project.edit(STORE, FIX)
-    result = run("traces", "-W", "error::UserWarning")
-    result.assert_outcomes(passed=1, warnings=1)
-    result.stdout.fnmatch_lines(["*PartialReplayWarning: the replay could follow only 5 of 6 *"])
-    run("traces", "--happysim-strict").assert_outcomes(failed=1)
+    run("traces").assert_outcomes(passed=1, warnings=0)
+    project.edit(STORE, OTHER_SCENARIO)
+    result = run("traces")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(
+        ["doubt: the replay could follow only 5 of 6 *", "*accept: 5 steps*"]
+    )
 
 
 @pytest.mark.usefixtures("short_replays")
 @pytest.mark.slow
-def test_the_flag_accepts_a_pass_with_a_warning_and_leaves_a_failure(
-    project: Project, run: Runner
-) -> None:
+def test_the_flag_answers_a_doubt_and_leaves_a_failure(project: Project, run: Runner) -> None:
     path = saved_trace(project, STORE)
     before = path.read_text()
     run("traces", "--happysim-update").assert_outcomes(failed=1)
     assert path.read_text() == before
-    project.edit(STORE, FIX)
+    project.edit(STORE, FIX, OTHER_SCENARIO)
     result = run("traces", "--happysim-update")
     result.assert_outcomes(passed=1, warnings=0)
     result.stdout.fnmatch_lines(["*.trace: accepted that it follows 5 of 6 steps*"])
-    run("traces", "--happysim-strict").assert_outcomes(passed=1)
+    run("traces").assert_outcomes(passed=1)
 
 
 @pytest.mark.slow

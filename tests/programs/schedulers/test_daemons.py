@@ -347,14 +347,14 @@ def test_a_daemon_in_a_long_job_is_accused_only_if_it_would_not_finish(
 
 
 @pytest.mark.slow
-def test_the_trace_of_a_job_that_is_now_too_long_for_the_horizon_warns(tmp_path) -> None:
+def test_the_trace_of_a_job_that_is_now_too_long_for_the_horizon_is_no_pass(tmp_path) -> None:
     with commands(dict(os.environ), 120) as run:
         (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=1, seconds=11, is_done=False))
         assert run(tmp_path, ["check", "jobs.py", "--workers", "1", "--save", "traces"])[0] == 1
         assert run(tmp_path, ["replay", "traces"])[0] == 1
         (tmp_path / "jobs.py").write_text(SLOW_JOB.format(sleeps=40, seconds=11, is_done=True))
         code, said = run(tmp_path, ["replay", "traces"])
-    assert code == 0
+    assert code == 3
     assert "false when the horizon cut a run" in " ".join(said.split())
 
 

@@ -81,7 +81,7 @@ def test_the_new_process_does_not_take_a_saved_trace_for_an_edited_one(tmp_path)
 
 
 @pytest.mark.slow
-def test_a_replay_warns_only_if_the_hash_seed_hides_the_bug(tmp_path):
+def test_a_replay_objects_only_if_the_hash_seed_hides_the_bug(tmp_path):
     python = partial(python_in, tmp_path)
     seeds = {python(each, "-c", "print(*{'a', 'b'})")[0]: each for each in "123456"}
     (tmp_path / "app.py").write_text(SOURCE.format("{'a', 'b'}"))
@@ -109,7 +109,7 @@ def test_a_replay_warns_only_if_the_hash_seed_hides_the_bug(tmp_path):
 @pytest.mark.parametrize(
     "update", [("happysim", "shrink", "--update"), ("pytest", "--happysim-update")], ids=" ".join
 )
-def test_an_update_keeps_a_trace_that_warns_if_another_hash_seed_shows_its_bug(tmp_path, update):
+def test_an_update_keeps_a_trace_with_a_doubt_if_another_hash_seed_shows_its_bug(tmp_path, update):
     python = partial(python_in, tmp_path)
     seeds = {python(each, "-c", "print(*{'a', 'b'})")[0]: each for each in "123456"}
     source = SOURCE.format("itertools.chain({'a', 'b'}, itertools.count())")
@@ -117,8 +117,8 @@ def test_an_update_keeps_a_trace_that_warns_if_another_hash_seed_shows_its_bug(t
     (tmp_path / "app.py").write_text(source.replace("def world", bounded))
     python(seeds["b"], "-m", "happysim", "check", "app.py", "--save", "traces")
     (trace,) = tmp_path.rglob("*.trace")
-    # The replay warns, because it searches less than the check that found the bug.
-    text = re.sub("search: .*", "search: 900 jobs", trace.read_text())
+    # The replay has a doubt, because the scenario seems to have changed.
+    text = re.sub(r"faults \w+", "faults 0000", trace.read_text())
     trace.write_text(text)
     said = python(seeds["a"], "-m", *update, str(trace))
     assert [path.read_text() for path in tmp_path.rglob("*.trace")] == [text]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from pathlib import Path
 
@@ -9,7 +10,7 @@ import pytest
 
 from happysim.front.cli import main
 from happysim.front.plugin.every_order import search
-from tests.support.project import fresh_imports, without_search_size
+from tests.support.project import fresh_imports
 
 RACE = """
 import asyncio, time
@@ -82,11 +83,13 @@ def test_the_update_flag_accepts_the_trace_of_a_test(pytester) -> None:
     pytester.makepyfile(test_race=RACE)
     pytester.runpytest(*QUIET, "--happysim-save", "traces")
     (path,) = traces(pytester)
-    without_search_size(path)
+    path.write_text(re.sub(r"faults \w+", "faults 0000", path.read_text()))
     pytester.makepyfile(test_race=RACE.replace("await asyncio.sleep(0.01)", "pass"))
-    pytester.runpytest("traces", "--happysim-strict").assert_outcomes(failed=1)
+    result = pytester.runpytest("traces")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*doubt: *"])
     pytester.runpytest("traces", "--happysim-update").assert_outcomes(passed=1)
-    pytester.runpytest("traces", "--happysim-strict").assert_outcomes(passed=1)
+    pytester.runpytest("traces").assert_outcomes(passed=1)
 
 
 @pytest.mark.slow
