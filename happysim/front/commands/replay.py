@@ -361,8 +361,10 @@ def _replay_drawn(trace: Trace) -> _Result:
     if trace.reason:
         failure = Broken(prop, trace.reason, run.schedule, trace.start, run_kind=run.kind)
     summary = f"{prop.name} {'fails' if trace.reason else 'passes'} on the saved run"
-    doubt = Replayed(trace, prop, run, missing=lost) if lost and not trace.reason else None
-    return _Result(prop, run, trace.start, failure, summary, trace.reason.splitlines(), doubt)
+    if trace.reason or not lost:
+        return _Result(prop, run, trace.start, failure, summary, trace.reason.splitlines())
+    replayed = Replayed(trace, prop, run, missing=lost)
+    return _Result(prop, run, trace.start, None, summary, [evidence_of(replayed)], replayed)
 
 
 def _replay_timed(

@@ -22,4 +22,5 @@ def test_a_trace_replays_under_the_bounds_of_its_property(project):
     (trace,) = project.root.rglob("*.trace")
     assert project.run("replay", str(trace)).code == 1
     project.count("model.py", source.format("1 + 1"))
-    assert project.run("replay", str(trace)).code == 0
+    said = project.run("replay", str(trace))
+    assert (said.code, "the scenario has changed" in said.flat) == (3, True)

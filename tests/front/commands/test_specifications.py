@@ -115,4 +115,6 @@ def test_a_failure_is_saved_and_replays_until_it_is_fixed(
     replayed = project.run("replay", str(path))
     assert (replayed.code, "as recorded" in replayed.out) == (1, True)
     project.write("p.py", CLOCKS + source.replace("BUG", fix))
-    assert project.run("replay", str(path)).code == 0
+    # A search of states sees that the goal is then true in each of them.
+    is_vacuous = "eventually_always(clock)" in source
+    assert project.run("replay", str(path)).code == (3 if is_vacuous else 0)

@@ -47,21 +47,20 @@ def test_it_replays_as_recorded_and_names_its_assumption_once(project: Project, 
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "why"),
+    ("old", "new", "why", "code"),
     [
-        ("seconds=9", "seconds=7", "must fire by"),
-        ("latency=(0, 2)", "latency=(0, 0.5)", "given the latency of its link"),
+        ("seconds=9", "seconds=7", "must fire by", 0),
+        ("latency=(0, 2)", "latency=(0, 0.5)", "given the latency of its link", 3),
     ],
 )
-def test_it_passes_after_a_fix_of_a_duration_and_says_why(
-    project: Project, trace: str, old: str, new: str, why: str
+def test_another_duration_is_a_fix_in_the_code_and_a_doubt_in_the_scenario(
+    project: Project, trace: str, old: str, new: str, why: str, code: int
 ) -> None:
     project.edit(FILE, (old, new))
     said = project.run("replay", trace)
-    assert said.code == 0
+    assert said.code == code
     assert "no longer violated: the timing rules out step" in said.flat
     assert why in said.flat
-    assert "warning" not in said.flat
 
 
 @pytest.mark.slow
@@ -84,7 +83,7 @@ def test_a_trace_from_before_the_timing_is_given_times(project: Project) -> None
     assert (said.code, "the bound is 2 s" in said.flat) == (1, True)
     project.edit(FILE, ("(0, 2)", "(0, 0.5)"))
     said = project.run("replay", trace)
-    assert (said.code, "no times were found" in said.flat) == (0, True)
+    assert (said.code, "no times were found" in said.flat) == (3, True)
 
 
 def test_diff_compares_times_and_graph_says_that_it_has_none(project: Project, trace: str) -> None:

@@ -61,7 +61,7 @@ def test_a_trace_fails_until_the_test_is_fixed(pytester, happysim, timing) -> No
     code, text = happysim("replay", path)
     assert (code, "passes on the saved run" in text, "warning" in text) == (0, True, False), text
     pytester.makepyfile(test_counter=source(timing).replace("self.count < 3", "False"))
-    assert "could follow only" in happysim("replay", path)[1]
+    assert "the schedule was followed for" in happysim("replay", path)[1]
 
 
 @pytest.mark.parametrize(

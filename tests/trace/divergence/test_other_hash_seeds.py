@@ -118,7 +118,7 @@ def test_an_update_keeps_a_trace_with_a_doubt_if_another_hash_seed_shows_its_bug
     python(seeds["b"], "-m", "happysim", "check", "app.py", "--save", "traces")
     (trace,) = tmp_path.rglob("*.trace")
     # The replay has a doubt, because the scenario seems to have changed.
-    text = re.sub(r"faults \w+", "faults 0000", trace.read_text())
+    text = re.sub(r"\bfaults \w+", "faults 0000", trace.read_text())
     trace.write_text(text)
     said = python(seeds["a"], "-m", *update, str(trace))
     assert [path.read_text() for path in tmp_path.rglob("*.trace")] == [text]

@@ -83,7 +83,7 @@ def test_the_update_flag_accepts_the_trace_of_a_test(pytester) -> None:
     pytester.makepyfile(test_race=RACE)
     pytester.runpytest(*QUIET, "--happysim-save", "traces")
     (path,) = traces(pytester)
-    path.write_text(re.sub(r"faults \w+", "faults 0000", path.read_text()))
+    path.write_text(re.sub(r"\bfaults \w+", "faults 0000", path.read_text()))
     pytester.makepyfile(test_race=RACE.replace("await asyncio.sleep(0.01)", "pass"))
     result = pytester.runpytest("traces")
     result.assert_outcomes(failed=1)
