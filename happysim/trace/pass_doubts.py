@@ -11,7 +11,7 @@ from happysim.search.programs.horizon_verdicts import doubt_at_horizon
 from happysim.search.strategies.guided import guided
 from happysim.search.vacuity.witnesses import is_tested_along
 from happysim.spec.assumptions import assumed_in
-from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.answers import Answer, waiver_for
 from happysim.spec.property import Sort
 from happysim.trace.bug_search import BugSearch, Effort
 from happysim.trace.divergence.other_hash_seeds import doubt_about
@@ -98,7 +98,7 @@ def _why_end_is_undecided(replayed: Replayed) -> str:
     divergence = replayed.prop.divergence
     world = replayed.run.worlds[-1]
     continuations = divergence and divergence.continuations(world)
-    if not continuations:
+    if not continuations or waiver_for(replayed.prop.name) in world.tables.allows:
         return ""
     counted = continuations.outcome(world).counted_for(replayed.prop.name)
     return f"after its last step, {counted.why}" if counted.answer in _NO_REPAIR else ""

@@ -55,7 +55,10 @@ def test_a_saved_trace_fails_until_the_bug_is_fixed(style, happysim):
     assert happysim("diff", trace, trace)[0] == 0
 
     write_model("election", style)
-    assert happysim("replay", trace)[0] == 0
+    # The fix is an argument of the scenario, so the user must confirm it.
+    assert happysim("replay", trace)[0] == 3
+    assert happysim("shrink", "--update", trace)[0] == 0
+    assert happysim("replay", "traces")[0] == 0
     code, output = happysim("check", "model.py::one_winner", "--strict", "--workers", 1)
     assert code == 0
     assert "Holds (exhaustive)" in output
