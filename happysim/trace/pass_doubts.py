@@ -69,10 +69,8 @@ def _with_evidence_checked(replayed: Replayed) -> Replayed:
     if _is_accepted(replayed) or prop.sort is Sort.REACHABLE:
         return replayed
     searched = replayed.searched.scenario
-    died = [note.text for note in searched.warnings if note.kind is NoteKind.UNHANDLED]
-    if replayed.followed < steps:
-        died += [note.text for note in searched.warnings if note.detail == LIKELY_BUG]
-    if died and not replayed.exact:
+    died = [note.text for note in searched.warnings if note.detail == LIKELY_BUG]
+    if died and replayed.followed < steps:
         return replace(replayed, untested=died[0])
     if not (searched.is_complete or searched.is_of_check):
         # The search was too short to say that something never happens.

@@ -294,8 +294,6 @@ def _warnings_in(report: Report, prop: Property) -> Iterator[Note]:
     for note in (*report[prop].notes, *report.notes_on(prop)):
         if note.subject and note.kind is NoteKind.VACUOUS:
             yield Note(note.kind, note.text)
-        elif note.kind is NoteKind.UNHANDLED:
-            yield Note(note.kind, note.brief)
         elif note.detail == LIKELY_BUG:
             yield note
 

@@ -253,3 +253,16 @@ def stores():
         with project.imported() as module:
             setups.append(trace_of(check(module.safe)).setup)
     assert setups[0] == setups[1]
+
+
+POOL = """import concurrent.futures
+    pool = concurrent.futures.ProcessPoolExecutor()
+    await asyncio.get_running_loop().run_in_executor(pool, abs, 1)
+    await sell()"""
+
+
+def test_a_doubt_of_the_check_takes_its_own_answer_and_no_acceptance(tmp_path):
+    tasks = "tasks = [asyncio.create_task(sell()) for _ in range(2)]"
+    assert "process" in doubt_after(tmp_path, SHOP, tasks, POOL, accepted=0)
+    allowed = SHOP.replace('"shop", main', '"shop", main, allows=["process-pools"]')
+    assert not doubt_after(tmp_path, allowed, tasks, POOL)
