@@ -18,7 +18,6 @@ from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_CALL_WORK, SCENARI
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
-from happysim.search.vacuity.idle_handlers import Idle
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec import gate
 from happysim.spec.liveness.recovery_search import continues_states
@@ -28,6 +27,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import DEFAULT_SEEDS, with_idle
 from happysim.spec.verdict import Broken, Course, Holds, Unknown, without_doubts
+from happysim.spec.witness import Missing
 
 # The handler calls and evaluations of a search of states, and the steps of the simulated runs.
 CALLS_MAX, SIMULATED_STEPS_MAX = 3_000, 20_000
@@ -276,8 +276,8 @@ def _doubts_in(report: Report, prop: Property) -> Iterator[Note]:
     is_proved = verdict.withheld is not None and not verdict.withheld.bounds
     for note in verdict.doubts:
         if not note.subject:
-            # Another scenario of the check may use the code that is idle in this one.
-            if not isinstance(note.detail, Idle):
+            # The larger sample of a check may have the evidence that this one lacks.
+            if not isinstance(note.detail, Missing):
                 yield plain_doubt(note)
         # A check makes more runs, also beyond a bound. Vacuity is among the `warnings`.
         elif is_proved and note.kind is not NoteKind.VACUOUS:

@@ -68,6 +68,7 @@ def _no_bytecode(monkeypatch):
 
 
 def doubt_after(root, source, old, new, accepted=None, is_older=False):
+    """Return why the saved bug does not count as fixed after an edit, or ""."""
     project = Project(root)
     project.write(source)
     with project.imported() as module:
@@ -77,7 +78,9 @@ def doubt_after(root, source, old, new, accepted=None, is_older=False):
     project.change(old, new)
     with fresh_imports(root):
         replayed = replay(trace, root, Effort.FULL)
-        assert not replayed.broken
+        if replayed.broken:
+            assert replayed.finds_other_failure
+            return replayed.run.wrong
         return "; ".join(doubts_of(replayed))
 
 
