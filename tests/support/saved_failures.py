@@ -59,8 +59,8 @@ class Starter(Node):
         self.begin(host)
 
 def world_of(*nodes, link=LINK, **faults):
-    network = Network("net", default=link)
-    return World.of(*nodes, Relay("relay"), network=network, faults=Faults(**faults))
+    given = {"network": Network("net", default=link), "faults": Faults(**faults)}
+    return World.of(*nodes, Relay("relay"), allows=["unused:Relay"], **given)
 """
 
 _NODE_REFACTORINGS: dict[str, Edits] = {
