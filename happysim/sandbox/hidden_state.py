@@ -488,14 +488,15 @@ def _in_globals(
     if "globals" in names:  # The name is usually one of its strings.
         own |= space.keys() & {each for each in code.co_consts if type(each) is str}
     values = []
-    spaces = [(space, own), *((inside, names & inside.keys()) for inside in _imported(code, space))]
+    spaces: list[tuple[dict[str, Any], Iterable[str]]] = [(space, own)]
+    spaces += [(inside, names & inside.keys()) for inside in _imported(code, space)]
     seen: set[int] = set()
     for inside, named in spaces:
         module = str(inside.get("__name__"))
         if inside is not space and not _is_followed(module, ownership):
             continue
         for name in sorted(named):
-            value = inside.get(name)
+            value: Any = inside.get(name)
             values.append(value)
             found[_global(module, name)] = Global(inside, name)
             if issubclass(type(value), ModuleType) and id(value) not in seen:

@@ -31,7 +31,8 @@ class HandlerSandbox(RejectingSandbox):
         observer = self._site.observer
         if observer is None:
             return super().run(function, *args)
-        return observer.run(super().run, function, *args)
+        result: _T = observer.run(super().run, function, *args)
+        return result
 
     def run_unobserved(self, function: Callable[..., _T], *args: Any) -> _T:
         """Like `run`, for a step that `runs_only_shipped_code`."""

@@ -22,7 +22,7 @@ class Stamper(Node):
 
 
 def stampers():
-    return World.of(Stamper("a"), Stamper("b"))
+    return World.of(Stamper("a"), Stamper("b"), allows=["time"])
 
 
 @always(stampers)
