@@ -63,12 +63,17 @@ def fate_of(error: AssertionError, ownership: Ownership) -> Fate:
         return Fate.EXPECTED
     catcher, line = lines[0]
     owner, package = ownership.of_frame(catcher), package_of(catcher)
-    if owner is Owner.USER:
+    # A validator rejects its input by an assertion, which compiled code catches.
+    if catcher.f_back is not None and package_of(catcher.f_back) == "pydantic":
+        fate = Fate.EXPECTED
+    elif owner is Owner.USER:
         fate = _fate_in(source_of(catcher.f_code.co_filename), line)
     elif package in ("_pytest", "unittest"):
         fate = Fate.EXPECTED
     elif owner is Owner.ENGINE or package in ("asyncio", "concurrent"):
         fate = Fate.STORED
+    elif _fate_in(source_of(catcher.f_code.co_filename), line) is Fate.EXPECTED:
+        fate = Fate.EXPECTED
     else:
         fate = Fate.CAUGHT
     if fate is Fate.STORED and _INSPECTS.search(source_of(raisers[-1][0].f_code.co_filename)):

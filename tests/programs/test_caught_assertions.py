@@ -6,6 +6,7 @@ import importlib
 import re
 import sys
 import textwrap
+from contextlib import suppress
 
 import pytest
 
@@ -44,6 +45,12 @@ async def in_task(job):
 async def gathered(job):
     await asyncio.gather(job(), return_exceptions=True)
 
+def validate(job):
+    try:
+        job()
+    except AssertionError:
+        pass
+
 def check():
     assert False
 """
@@ -65,6 +72,7 @@ PROGRAMS = {
     "try: job()\nexcept Exception: pass": 2,
     "with contextlib.suppress(Exception): job()": 2,
     "library.call(library.check)": None,
+    "library.validate(job)": None,
     "AssertionError('never raised')": None,
     "try: job()\nexcept (KeyError, AssertionError): pass\nexcept Exception: pass": None,
     "with pytest.raises(Exception): job()": None,
@@ -113,6 +121,34 @@ def test_every_strategy_finds_it_in_a_daemon(by, module_with) -> None:
     main = module_with("library.in_thread(job)\nawait asyncio.Event().wait()").main
     ends = no_deadlock(lambda: World.of(program("worker", main, daemon=True)))
     assert lines_in(check(ends, by=by)) == [2]
+
+
+def test_the_printed_word_accepts_it(module_with) -> None:
+    main = module_with("library.call(job)").main
+
+    def verdict(*allows):
+        return check(no_deadlock(lambda: World.of(program("worker", main, allows=allows))))
+
+    assert verdict(*re.findall(r'allows=\["(.*?)"\]', verdict().reason)).holds
+
+
+def test_a_validator_may_reject_its_input_by_an_assertion() -> None:
+    pydantic = pytest.importorskip("pydantic")
+
+    class Order(pydantic.BaseModel):
+        count: int
+
+        @pydantic.field_validator("count")
+        @classmethod
+        def is_positive(cls, count):
+            assert count > 0
+            return count
+
+    async def main():
+        with suppress(ValueError):
+            Order(count=0)
+
+    assert check(no_deadlock(lambda: World.of(program("shop", main)))).holds
 
 
 def test_a_single_run_raises_it(module_with) -> None:

@@ -10,6 +10,7 @@ from typing import Any
 
 from happysim.errors import ProtocolError
 from happysim.model.uncaught import Fate
+from happysim.programs.caught_assertions import expect
 from happysim.programs.errors import ProgramError, is_assertion
 from happysim.programs.internal_errors import own_error
 from happysim.programs.net import calls
@@ -57,6 +58,7 @@ def _record(loop: Any, error: Exception | None) -> None:
     config = loop.config
     if error is None or config.submission.expects(error):
         loop.has_answered = True
+        expect(loop, error)
     elif type(error) not in (*_BUGS, *_BUGS_IF_READY):
         loop.has_answered = True
         record_uncaught(config, error, Fate.REFUSED)

@@ -280,7 +280,7 @@ def test_a_pause_is_also_as_short_as_one_step_of_a_coarse_clock():
     found = results_of(lambda took: took, times_a_request, faults=Faults(pauses=1))
     assert found >= {0, 0.001, 1, 3600}
     verdict = verdict_on(lambda world: True, times_a_request, faults=Faults(pauses=1))
-    assert "after a pause or a crash, clocks were read at only" in str(verdict)
+    assert "after a pause or a crash, clocks were read at only" in " ".join(verdict.notes)
 
 
 @pytest.mark.slow

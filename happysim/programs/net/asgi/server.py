@@ -10,6 +10,7 @@ from functools import partial
 from typing import Any
 
 from happysim.model.note import assumption
+from happysim.programs.caught_assertions import expect
 from happysim.programs.loop import settle
 from happysim.programs.net.asgi.http import Connection, parser
 from happysim.programs.net.asgi.websocket import ASGI, Message
@@ -94,7 +95,9 @@ class _Lifespan:
     def _ended(self, task: asyncio.Task[None]) -> None:
         # By the specification, an app that raises instead of answering has no lifespan.
         if not task.cancelled():
-            task.exception()
+            error = task.exception()
+            if not self.asked.empty():  # As by `assert scope["type"] == "http"`.
+                expect(task.get_loop(), error)
         self.answered.set()
 
     async def ask(self, what: str) -> None:
