@@ -22,7 +22,7 @@ Numbers = tuple[int, ...]
 
 # Increment this with each change to this interface, or to anything else that Python uses from the
 # native library. A library that was built for another version is rejected.
-VERSION = 26
+VERSION = 27
 
 
 class Move(Protocol):

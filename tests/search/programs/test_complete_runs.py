@@ -30,7 +30,6 @@ from happysim import (
 )
 from happysim.content.prng import Random
 from happysim.errors import ScenarioError
-from happysim.model.note import NoteKind
 from happysim.programs.states import live_steps
 from happysim.programs.states.error_location import with_location
 from happysim.programs.states.fingerprinter import Fingerprinter
@@ -335,15 +334,14 @@ def test_the_search_repeats_live_runs_even_if_only_it_makes_a_reply_a_step(fault
     assert_repeats(scenario, "ab", lambda: log, count)
 
 
-def test_a_failure_that_does_not_repeat_is_a_warning_and_not_a_violation(monkeypatch):
+def test_a_failure_that_does_not_repeat_is_a_doubt_and_not_a_violation(monkeypatch):
     def fails_if_live(running, happened, scheduler):
         return real(running, happened, scheduler) or with_location(running.loop, ValueError())
 
     real = live_steps.happen
     monkeypatch.setattr(live_steps, "happen", fails_if_live)
-    verdict, report = until_raised(lambda: World.of(program("p", sleeps, 20)))
-    assert verdict.holds
-    assert [each.kind for each in report.warnings] == [NoteKind.WARNING]
+    verdict, _ = until_raised(lambda: World.of(program("p", sleeps, 20)))
+    assert [doubt.waiver for doubt in verdict.doubts] == ["unrepeated-exception"]
 
 
 def test_a_property_of_steps_sees_the_state_before_and_the_one_after():

@@ -65,7 +65,7 @@ def test_a_violation_is_sought_again_with_more_work(runs, steps, wanted):
     [
         (3, {"runs": 60}, "60 runs", NoteKind.HINT),
         (1, {"runs": 1}, "1 run", NoteKind.HINT),
-        (1, {"runs": 2, "stopped": "memory"}, "2 runs", NoteKind.WARNING),
+        (1, {"runs": 2, "stopped": "memory"}, "2 runs", NoteKind.HINT),
     ],
 )
 def test_enough_exact_runs_turn_a_violation_into_a_note(runs, exact, count, kind):

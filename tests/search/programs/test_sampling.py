@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from types import SimpleNamespace
 
 import pytest
 
@@ -94,15 +93,6 @@ def test_samples_are_decided_by_an_exception_or_by_all_other_properties():
         assert samples.is_decided == is_decided
     assert samples.undecided() == [FINE, GOAL]
     assert not Samples(FINE.scenario, [no_raise], Bounds()).is_decided
-
-
-@pytest.mark.parametrize("gap", ["", "a draw has too many values"])
-def test_only_a_run_stands_if_a_liveness_search_left_values_out(gap):
-    scenario = SimpleNamespace(worlds={}, tables=SimpleNamespace(gap=gap))
-    verdicts = {FINE: Holds(FINE), GOAL: Holds(GOAL, schedule=())}
-    report = sampling._without_holds(Report(scenario, verdicts, 1, 0, 1, 0, True))
-    assert report.verdicts[FINE] == (Unknown(FINE, reason=gap) if gap else verdicts[FINE])
-    assert report.verdicts[GOAL] is verdicts[GOAL]
 
 
 def test_the_horizon_of_daemons_bounds_each_verdict_without_a_run():

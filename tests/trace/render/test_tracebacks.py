@@ -107,7 +107,7 @@ def test_an_exception_shows_its_traceback_and_cause_but_the_trace_has_neither() 
 
 async def loses_a_callback():
     loop, prices = asyncio.get_running_loop(), {"pear": 3}
-    loop.call_later(1, lambda: prices["pear"])
+    loop.call_later(1, prices.pop, "pear")
     loop.call_later(1, prices.clear)
     await asyncio.sleep(2)
 
