@@ -34,7 +34,7 @@ def main():
             verdict = check(prop, by=portfolio(workers=1))
             seconds = time.process_time() - started
             kind = "Broken" if verdict.broken else "Holds" if verdict.holds else "Unknown"
-            warning = "warning" if any(note.kind.fails_strict for note in verdict.notes) else "-"
+            warning = "warning" if any(note.is_caveat for note in verdict.notes) else "-"
             print(f"{stem:24} {prop.name:44} {kind:8} {warning:8} {seconds:5.1f} s", flush=True)
             accused += verdict.broken
             total += 1

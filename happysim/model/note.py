@@ -16,9 +16,9 @@ class NoteKind(enum.Enum):
     HINT = "hint"
     """Advice on making the search smaller. It says nothing against the verdict."""
     IGNORED = "ignored"
-    """An option had no effect on this verdict. `detail` is its name. Strict mode accepts it."""
+    """An option had no effect on this verdict. `detail` is its name."""
     ASSUMPTION = "assumption"
-    """Something was held fixed, as the scenario asks. Strict mode accepts it."""
+    """Something was held fixed, as the scenario asks."""
     ACCEPTED = "accepted"
     """A doubt that the scenario has accepted with a word of `allows=`. Only `-v` prints it."""
     APPROXIMATION = "approximation"
@@ -32,7 +32,7 @@ class NoteKind(enum.Enum):
     VACUOUS = "vacuous"
     """A check has not exercised something, such as a declared fault. Some of these are doubts."""
     WARNING = "warning"
-    """Any other reason to distrust a pass."""
+    """Anything else that needs attention, such as a hang or the possible cause of a failure."""
     STOPPED = "stopped"
     """The search ended early."""
     NEVER_ENDS = "never_ends"
@@ -44,11 +44,6 @@ class NoteKind(enum.Enum):
     def is_gap(self) -> bool:
         """True if the code can do something that the search did not check."""
         return self in (NoteKind.APPROXIMATION, NoteKind.UNEXPLORED, NoteKind.UNHANDLED)
-
-    @property
-    def fails_strict(self) -> bool:
-        """True if such a note is a warning."""
-        return self.is_gap or self is NoteKind.WARNING
 
 
 class SampledBeyondBound:
@@ -131,9 +126,9 @@ class Note(str):
         return str.__str__(self)
 
     @property
-    def fails_strict(self) -> bool:
-        """True if strict mode does not accept a pass with this note."""
-        return self.is_doubt or self.kind.fails_strict
+    def is_caveat(self) -> bool:
+        """For the engine: whether less was checked than the verdict suggests. Summaries show it."""
+        return self.is_doubt or self.kind.is_gap or self.kind is NoteKind.WARNING
 
     @property
     def may_accuse(self) -> bool:

@@ -90,7 +90,7 @@ def _shows_as_much(trial: Report, report: Report, properties: list[Property]) ->
     if any(has_run and not trial.handlers.get(name) for name, has_run in report.handlers.items()):
         return False
     new = [note for note in trial.notes if note not in report.notes]
-    return not any(note.fails_strict or note.kind is NoteKind.VACUOUS for note in new)
+    return not any(note.is_caveat or note.kind is NoteKind.VACUOUS for note in new)
 
 
 def _with_proof(verdict: Verdict, bound: BoundedProof) -> Verdict:

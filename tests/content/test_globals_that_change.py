@@ -19,7 +19,7 @@ from tests.content.test_held_globals import world_of
 def assert_is_proved(scenario):
     verdict = check(always(scenario)(lambda world: True), by=bfs(), max_worlds=200)
     assert verdict.exhaustive
-    assert not [note for note in verdict.notes if note.fails_strict]
+    assert not [note for note in verdict.notes if note.is_caveat]
 
 
 class Storage:

@@ -318,7 +318,7 @@ def test_a_node_that_is_down_is_given_up_only_if_it_cannot_restart(restarts):
 def test_without_updates_an_invariant_that_cannot_fail_says_so(strategy):
     verdict = check(agree(None, breaks_ties=False), **STRATEGIES[strategy])
     [note] = vacuity(verdict)
-    assert note.fails_strict
+    assert note.is_caveat
 
 
 @pytest.mark.slow

@@ -154,7 +154,7 @@ def test_a_pass_with_stale_disks_alone_names_its_limit() -> None:
     (note,) = verdict.notes
     assert verdict.holds
     assert "only one sync (Faults(restores=1)" in note
-    assert not note.fails_strict
+    assert not note.is_caveat
 
 
 def test_a_program_cannot_be_restored() -> None:

@@ -164,7 +164,7 @@ def test_a_pass_without_a_traitor_names_that_option_and_does_not_warn(by):
     verdict = check(one_winner.over(election, lies=(("replays", 1),)), by=by)
     assert not verdict.broken
     (limit,) = (note for note in verdict.notes if "traitor=True" in note.brief)
-    assert not limit.fails_strict
+    assert not limit.is_caveat
 
 
 def test_a_traitor_need_not_lie():

@@ -145,7 +145,7 @@ def test_a_witness_that_z3_does_not_decide_gets_no_warning(monkeypatch: pytest.M
     monkeypatch.setattr(vacuity, "_EFFORT", 1)
     report = explore(election, one_leader, by=smt(search=False))
     assert "it was not determined whether single_leader_per_term is vacuous" in report.notes
-    assert result_of(one_leader, report, strict=True).status is ResultStatus.PASSED
+    assert result_of(one_leader, report).status is ResultStatus.PASSED
 
 
 @pytest.mark.parametrize(("needs", "count"), [(1, 0), (2, 1)])

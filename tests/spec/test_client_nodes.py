@@ -309,7 +309,7 @@ def test_under_a_timing_a_pass_names_a_node_that_calls_at_once():
         return World.of(Replica("backup"), Silent("r"), timing=Timing(latency=(0, 1)))
 
     (note,) = [note for note in check(no_deadlock(timed)).notes if "r begin at once" in note]
-    assert not note.fails_strict
+    assert not note.is_caveat
 
 
 # -- quiescence ------------------------------------------------------------------------------------

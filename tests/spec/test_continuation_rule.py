@@ -41,7 +41,7 @@ STRATEGIES = {
 
 
 def warnings_of(verdict):
-    return " ".join(note for note in verdict.notes if note.fails_strict)
+    return " ".join(note for note in verdict.notes if note.is_caveat)
 
 
 # -- writes ----------------------------------------------------------------------------------------

@@ -22,7 +22,7 @@ def covers(names):
 
 
 def warnings_of(verdict):
-    return [note for note in verdict.notes if note.fails_strict]
+    return [note for note in verdict.notes if note.is_caveat]
 
 
 @dataclass(frozen=True)

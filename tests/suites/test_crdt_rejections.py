@@ -58,7 +58,7 @@ def test_an_exception_that_first_appears_in_the_sample_is_a_doubt_with_its_run()
 @pytest.mark.parametrize("most", [1, 5])
 def test_a_declared_exception_is_only_a_note(most):
     (note,) = notes_of(counter(most, rejects=Full))
-    assert not note.kind.fails_strict
+    assert not note.is_caveat
     assert "Full: no room" in note
 
 
@@ -66,8 +66,8 @@ def test_each_line_that_raises_the_class_of_a_precondition_is_shown():
     empty, large = notes_of(counter(most=None))
     assert "nothing to double" in empty
     assert "too large" in large
-    assert not empty.kind.fails_strict
-    assert not large.kind.fails_strict
+    assert not empty.is_caveat
+    assert not large.is_caveat
 
 
 def test_rejects_takes_classes():

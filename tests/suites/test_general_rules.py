@@ -38,8 +38,8 @@ def texts(verdict, *kinds):
     return " ".join(note for note in verdict.notes if note.kind in kinds)
 
 
-def fails_strict(verdict):
-    return [note for note in verdict.notes if note.fails_strict]
+def caveats(verdict):
+    return [note for note in verdict.notes if note.is_caveat]
 
 
 def with_runs(member, runs):
@@ -81,7 +81,7 @@ class RepeatsOne(servers.Log):
 def test_a_log_that_repeats_only_some_commands_gets_a_hint():
     verdict = check(suite(LOG, RepeatsOne, "nodes").no_duplicates)
     assert not verdict.broken
-    assert not fails_strict(verdict)
+    assert not caveats(verdict)
     assert "exactly_once=True" in texts(verdict, NoteKind.HINT)
     assert "no_duplicates" not in suite(LOG, RepeatsOne, "nodes", exactly_once=False).invariants
 
@@ -111,7 +111,7 @@ def test_a_suite_is_inconclusive_if_only_its_founder_ever_leads(kind):
 def test_a_hint_names_the_keyword_if_leaders_keep_changing(kind, style):
     verdict = check(suite(ELECTION, kind, style)["never_stuck[steady_state]"])
     assert not verdict.broken
-    assert not fails_strict(verdict)
+    assert not caveats(verdict)
     assert ("stable=True" in texts(verdict, NoteKind.HINT)) == (kind is servers.Resigns)
 
 
@@ -201,7 +201,7 @@ def test_a_bug_in_submit_is_a_violation_once_its_server_has_answered():
 )
 def test_an_exception_that_may_be_a_refusal_is_a_hint(error, options):
     verdict = store_verdict(error, **options)
-    assert not fails_strict(verdict)
+    assert not caveats(verdict)
     assert f"submit= raised {error.__name__}" in texts(verdict, NoteKind.HINT)
 
 
@@ -290,8 +290,8 @@ def test_a_server_that_ends_only_after_oversleeping_passes_the_first_run():
 
 
 @pytest.mark.slow
-def test_strict_mode_accepts_a_suite_without_a_place_for_its_faults():
-    assert not fails_strict(store_verdict(Busy, nodes=1))
+def test_a_suite_without_a_place_for_its_faults_has_no_caveat():
+    assert not caveats(store_verdict(Busy, nodes=1))
 
 
 class Decider:
@@ -306,18 +306,18 @@ class Decider:
         self.decided = self.decided or value
 
 
-def test_strict_mode_accepts_that_a_suite_crashes_no_constructor():
+def test_it_is_no_caveat_that_a_suite_crashes_no_constructor():
     server = connect(Decider, receive="receive", durable=["decided"])
     made = suites.consensus(server, submit="submit", decided="impl.decided", nodes=1)
     verdict = check(made["never_stuck[transient_faults]"], max_worlds=50)
-    assert not fails_strict(verdict)
+    assert not caveats(verdict)
     assert "first on_start" in texts(verdict, NoteKind.ASSUMPTION)
 
 
 @pytest.mark.slow
-def test_strict_mode_accepts_a_founder_that_leads_from_the_start():
+def test_a_founder_that_leads_from_the_start_is_no_caveat():
     member = suite(ELECTION, servers.Founded, "nodes")["never_stuck[transient_faults]"]
-    assert not fails_strict(check(member, max_worlds=200))
+    assert not caveats(check(member, max_worlds=200))
 
 
 class Lone(Node):
@@ -332,10 +332,10 @@ class Lone(Node):
 
 
 @pytest.mark.slow
-def test_strict_mode_accepts_that_one_server_has_no_links_for_the_suite_to_cut():
+def test_it_is_no_caveat_that_one_server_has_no_links_for_the_suite_to_cut():
     made = suites.leader_election(Lone, leads="leads", nodes=1)
     verdict = check(made["never_stuck[transient_faults]"])
-    assert not fails_strict(verdict)
+    assert not caveats(verdict)
     assert "Faults(cuts=2) was never injected" in texts(verdict, NoteKind.INFO)
 
 

@@ -62,7 +62,7 @@ class Raises(Exits):
 def test_a_leader_may_step_down_by_ending(worker):
     verdict = check(members_in("cut_off_holder", suite(Sessions(), WORKERS, worker=worker)))
     assert verdict.unknown
-    assert not [note for note in verdict.notes if note.fails_strict]
+    assert not [note for note in verdict.notes if note.is_caveat]
     assert [note for note in verdict.notes if "ended a worker" in note]
 
 

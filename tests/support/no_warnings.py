@@ -20,5 +20,5 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
     of_verify = [call["happysim_row"] for call in RUNNING[-1].rows if call["outcome"] == "passed"]
     texts = [item.stash.get(ROW, ""), *of_verify]
     for row in map(Row.loads, filter(None, texts)):
-        if row.has_warning or any(note.kind is NoteKind.VACUOUS for note in row.own + row.shared):
+        if row.has_caveat or any(note.kind is NoteKind.VACUOUS for note in row.own + row.shared):
             pytest.fail(f"{row.name} has a warning; see the summary", pytrace=False)

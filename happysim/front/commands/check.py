@@ -69,8 +69,7 @@ def add_arguments(check: argparse.ArgumentParser) -> None:
     add(
         "--strict",
         action="store_true",
-        help="ask for a proof instead of a sample, and treat a pass as inconclusive if it has a "
-        "warning: it is vacuous, some behavior was not explored, or its emulation is approximate",
+        help="ask for a proof: go on beyond the default budget, whose sample is then inconclusive",
     )
     add(
         "--save",

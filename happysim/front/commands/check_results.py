@@ -384,14 +384,14 @@ class CheckResults(Observer):
 
         An `xfail` mark of `prop` is applied, unless Ctrl-C stopped the search.
         """
-        result = result_of(prop, report, strict=self.options.strict)
+        result = result_of(prop, report)
         if prop not in self.expected or report.stopped == "interrupt":
             return result
         return replace(self.expected[prop].applied(result), is_marked=True)
 
     def row(self, prop: Property, report: Report) -> Row:
         """Return the line of the summary for `prop` in `report`, applying its `xfail` mark."""
-        home, unmarked = self.homes[prop], result_of(prop, report, strict=self.options.strict)
+        home, unmarked = self.homes[prop], result_of(prop, report)
         place = "" if unmarked.status is ResultStatus.PASSED else place_of(prop, home)
         row = row_of(str(home), unmarked, report, place)
         if prop not in self.expected:

@@ -20,7 +20,7 @@ from happysim.front.reporting.errors_as_text import error_as_text
 from happysim.front.reporting.json_output import run_of_verdict, verdict_record
 from happysim.front.reporting.long_summary import LongSummary, Unchecked, Why
 from happysim.front.reporting.long_summary_output import json_fields, terminal_blocks
-from happysim.front.reporting.reporter import not_checked, warned
+from happysim.front.reporting.reporter import not_checked, with_caveats
 from happysim.front.reporting.results import (
     PropertyResult,
     ResultStatus,
@@ -200,7 +200,7 @@ class CheckSummary:
         if not reports and not errors and not interrupted:
             log("\nhappysim: nothing was checked: every property is skipped")
         more = [
-            warned(rows),
+            with_caveats(rows),
             f"{count_of(failing_traces, 'saved trace')} still failing" if failing_traces else "",
             not_checked(len(errors) + len(self.results.after_error)),
             "interrupted, the rest was not checked" if interrupted else "",

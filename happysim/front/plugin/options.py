@@ -42,9 +42,9 @@ def add_options(parser: pytest.Parser) -> None:
     group.addoption(
         "--happysim-strict",
         action="store_true",
-        help="fail a pass with a warning: it is vacuous, some behavior was not explored, or its "
-        "emulation is approximate; fail an every_order test if it was only sampled or is "
-        "unsupported, and --every-order if it has checked no test",
+        help="ask for a proof: go on beyond the default budget, whose sample then fails; fail an "
+        "every_order test if it was only sampled or is unsupported, and --every-order if it has "
+        "checked no test",
     )
     group.addoption(
         "--every-order",

@@ -63,7 +63,7 @@ def check_test(item: CheckedTest, searches: SharedSearches) -> Report:
     # Different properties inside tests often have one name, such as that of a lambda.
     call = origin_of(item).test if calling_test(item.name) else ""
     report = searches.saved_runs.compared(_report_on(item, searches), call)
-    result = result_of(item.prop, report, strict=searches.strict)
+    result = result_of(item.prop, report)
     item.user_properties += [
         ("verdict", result.text),
         ("worlds", report.worlds),

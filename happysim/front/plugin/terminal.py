@@ -12,8 +12,8 @@ from happysim.front.plugin.session_progress import SessionProgress
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal_output import TerminalOutput
 from happysim.front.reporting.evidence_text import merged
-from happysim.front.reporting.reporter import Reporter, not_checked, warned
-from happysim.front.reporting.rows import Row, is_warning
+from happysim.front.reporting.reporter import Reporter, not_checked, with_caveats
+from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen, is_unicode
 from happysim.front.reporting.totals import Outcome, totals
 from happysim.front.reporting.verdict_lines import (
@@ -67,16 +67,16 @@ def exit_if_interrupted(config: pytest.Config, text: str) -> None:
 
 
 def summarize(terminal: Any, reports: Sequence[Any]) -> None:
-    """Print the verdicts of `reports`: all with -v, and else only the passes with a warning."""
+    """Print the verdicts of `reports`: all with -v, and else only the passes with a caveat."""
     reporter = reporter_of(terminal.config)
     screen = replace(reporter.screen, has_color=terminal.hasmarkup)
     rows = rows_of(reports)
     rest = [report for report in reports if not report.happysim_row]
     outcomes = [row.outcome for row in rows] + [Outcome.SKIPPED for each in rest if each.skipped]
-    more = _cached(rows), warned(rows), not_checked(sum(each.failed for each in rest))
+    more = _cached(rows), with_caveats(rows), not_checked(sum(each.failed for each in rest))
     rows.sort(key=lambda row: row.home)
-    doubtful = [row for row in rows if row.has_warning and not row.search_without_time]
-    listed = rows if reporter.is_verbose else [_warnings_of(row) for row in doubtful]
+    doubtful = [row for row in rows if row.has_caveat and not row.search_without_time]
+    listed = rows if reporter.is_verbose else [_caveats_of(row) for row in doubtful]
     samples = [row.sample for row in rows]
     lines = [*verdict_lines(listed, screen, reporter.is_verbose, _PREFIX)]
     if reporter.is_verbose:
@@ -84,7 +84,7 @@ def summarize(terminal: Any, reports: Sequence[Any]) -> None:
             if str(found):
                 lines += screen.wrapped(f"evidence in {group}[{name}]: {found}")
     if lines:
-        terminal.section("verdicts" if reporter.is_verbose else "happysim warnings")
+        terminal.section("verdicts" if reporter.is_verbose else "happysim notes")
         for line in lines:
             terminal.line(line)
     if any(row.short_reason for row in rows):  # The budget has ended a search.
@@ -115,6 +115,7 @@ def _with_marks(row: Row, report: Any) -> Row:
     return replace(row, outcome=Outcome.XPASSED) if is_strict_xpass else row
 
 
-def _warnings_of(row: Row) -> Row:
-    own, shared = (tuple(filter(is_warning, notes)) for notes in (row.own, row.shared))
+def _caveats_of(row: Row) -> Row:
+    own = tuple(note for note in row.own if note.is_caveat)
+    shared = tuple(note for note in row.shared if note.is_caveat)
     return replace(row, own=own, shared=shared, missing_proof=None)

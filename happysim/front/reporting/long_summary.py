@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from happysim.front.reporting.rows import Row, is_warning
+from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import NoteKind
 
@@ -25,7 +25,7 @@ class Why(enum.StrEnum):
     INCONCLUSIVE = "inconclusive"
     NO_TIME = "no time"
     VACUOUS = "vacuous"
-    WARNING = "warning"
+    NOTE = "note"
     NO_JOBS = "no jobs"
     SKIPPED = "skipped"
 
@@ -171,10 +171,10 @@ def _unchecked_in(row: Row) -> Iterator[Unchecked]:
     if row.outcome is Outcome.SKIPPED:
         yield Unchecked(Why.SKIPPED, row.home, row.name, row.headline)
     notes = (*row.own, *row.shared)
-    warnings = [note for note in notes if is_warning(note) or note.kind is NoteKind.VACUOUS]
-    if row.outcome is Outcome.INCONCLUSIVE or (row.outcome is Outcome.ALLOWED and not warnings):
+    caveats = [note for note in notes if note.is_caveat or note.kind is NoteKind.VACUOUS]
+    if row.outcome is Outcome.INCONCLUSIVE or (row.outcome is Outcome.ALLOWED and not caveats):
         text = "; ".join((row.headline, *row.details[:1]))
         yield Unchecked(Why.INCONCLUSIVE, row.home, row.name, text)
-    for note in warnings:
-        why = Why.VACUOUS if note.kind is NoteKind.VACUOUS else Why.WARNING
+    for note in caveats:
+        why = Why.VACUOUS if note.kind is NoteKind.VACUOUS else Why.NOTE
         yield Unchecked(why, row.home, row.name, str(note))

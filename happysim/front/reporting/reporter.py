@@ -368,15 +368,12 @@ def _key_of(verdict: Broken | Holds) -> Hashable:
     return verdict.of.name, verdict.of.scenario.function, kind
 
 
-def warned(rows: Iterable[Row]) -> str:
-    """Return "N with a warning" for the passes among `rows` that have one, or "" if none has."""
+def with_caveats(rows: Iterable[Row]) -> str:
+    """Return "N with a note" for the passes among `rows` that have a caveat, or "" if none has."""
     passes = Outcome.PASSED, Outcome.SAMPLED, Outcome.ALLOWED
     passed = [row for row in rows if row.outcome in passes]
-    count = sum(bool(e.has_warning or (e.sample and e.sample.fields["exceptions"])) for e in passed)
-    notes = (note for row in passed for note in (*row.own, *row.shared))
-    if count and any(note.kind is NoteKind.APPROXIMATION for note in notes):
-        return f"{count} with a warning or an approximation"
-    return f"{count} with a warning" if count else ""
+    count = sum(bool(e.has_caveat or (e.sample and e.sample.fields["exceptions"])) for e in passed)
+    return f"{count} with a note" if count else ""
 
 
 def not_checked(errors: int) -> str:

@@ -35,15 +35,13 @@ class ResultStatus(enum.Enum):
 class PropertyResult:
     """A property, its verdict, and the resulting status.
 
-    `is_rejected` is true if only strict mode keeps it from passing, and `is_marked` if it has an
-    `xfail` mark.
+    `is_marked` is true if it has an `xfail` mark.
     """
 
     prop: Property
     verdict: Verdict
     status: ResultStatus
     text: str
-    is_rejected: bool = False
     is_marked: bool = False
 
     @property
@@ -115,11 +113,10 @@ def possible_causes(verdict: Verdict, notes: Iterable[Note]) -> list[Note]:
     return [note for note in dict.fromkeys(notes) if note.may_accuse or note in CLOCKS_ASSUMED]
 
 
-def result_of(prop: Property, report: Report, *, strict: bool = False) -> PropertyResult:
+def result_of(prop: Property, report: Report) -> PropertyResult:
     """Return the result of `prop` according to `report`.
 
-    A handler that raised fails every property of its scenario. `strict` makes a pass undecided if
-    it has a warning, such as a gap in what was checked.
+    A handler that raised fails every property of its scenario.
     """
     verdict = gate.verdict_in(report, prop)
     raised = raised_in(report)
@@ -143,7 +140,4 @@ def result_of(prop: Property, report: Report, *, strict: bool = False) -> Proper
         return PropertyResult(prop, verdict, ResultStatus.UNDECIDED, text)
     notes = (*verdict.notes, *report.notes_on(prop))
     shown = (note for note in notes if note.kind not in (NoteKind.INFO, NoteKind.ACCEPTED))
-    said = [f"warning: {note}" if note.kind is NoteKind.WARNING else note for note in shown]
-    is_rejected = strict and any(note.fails_strict for note in notes)
-    status = ResultStatus.UNDECIDED if is_rejected else ResultStatus.PASSED
-    return PropertyResult(prop, verdict, status, "; ".join([str(verdict), *said]), is_rejected)
+    return PropertyResult(prop, verdict, ResultStatus.PASSED, "; ".join([str(verdict), *shown]))

@@ -22,7 +22,7 @@ from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
 from happysim.spec.missing_proof import MissingProof, Remedy
-from happysim.spec.partial_samples import has_got_no_time, partial_sample_of
+from happysim.spec.partial_samples import has_got_no_time
 from happysim.spec.property import Sort
 from happysim.spec.report import Report
 from happysim.spec.stop_reason import stop_in
@@ -74,9 +74,9 @@ class Row:
     search_without_time: str = ""
 
     @property
-    def has_warning(self) -> bool:
-        """True if one of its notes warns that less was checked than the verdict suggests."""
-        return any(is_warning(note) for note in (*self.own, *self.shared))
+    def has_caveat(self) -> bool:
+        """True if one of its notes says that less was checked than the verdict suggests."""
+        return any(note.is_caveat for note in (*self.own, *self.shared))
 
     def dumps(self) -> str:
         """Return the row as JSON."""
@@ -107,11 +107,6 @@ def _as_json(note: Note) -> tuple[str | None, ...]:
     """Return the arguments that make `note` again, with its detail only if that is a string."""
     detail = note.detail if isinstance(note.detail, str) else None
     return note.kind.value, note, note.brief, note.subject, detail, note.answer, note.waiver
-
-
-def is_warning(note: Note) -> bool:
-    """Return whether `note` is a warning, which a summary shows even for a property that passed."""
-    return note.is_doubt or note.kind.fails_strict
 
 
 def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -> Row:
@@ -213,7 +208,7 @@ def _how_to_pass(result: PropertyResult, report: Report) -> str:
     is_sought = prop.must_break or prop.sort is Sort.REACHABLE
     is_allowed = prop.is_in_suite or prop.scenario.bounds.unknown_passes
     is_sample = verdict.unknown and report.stopped in ("worlds", "seconds", "runs", "budget")
-    if result.is_rejected or is_sought or is_allowed or not is_sample or report.has_hung:
+    if is_sought or is_allowed or not is_sample or report.has_hung:
         return ""
     return "to accept this sample, add unknown_passes=True to the scenario's @bounded"
 
@@ -248,8 +243,7 @@ def _headline(result: PropertyResult, report: Report) -> str:
     verdict, passes = result.verdict, result.status is ResultStatus.PASSED
     said = headline_of(verdict)
     is_sample = report.stopped == "runs" and verdict.of.sort is not Sort.REACHABLE
-    is_whole = verdict.unknown and report.runs and partial_sample_of(verdict) is None
-    if is_clean_sample(result, report) or (result.is_rejected and is_whole):
+    if is_clean_sample(result, report):
         said = Outcome.SAMPLED.value
     elif verdict.unknown and is_sample and (report.runs or report.steps):
         said = f"Unknown ({Outcome.SAMPLED.value})"
@@ -259,7 +253,7 @@ def _headline(result: PropertyResult, report: Report) -> str:
         return HANDLER_RAISED
     if result.prop.must_break:
         return f"caught: {said}" if passes else f"should be broken, but: {said}"
-    return f"rejected by strict mode: {said}" if result.is_rejected else said
+    return said
 
 
 def _qualifications(verdict: Verdict) -> list[Note]:

@@ -136,7 +136,7 @@ class SuiteSummary:
         details = (note.detail for note in result.verdict.notes)
         has_runs = result.verdict.unknown or any(isinstance(e, SampledBeyondBound) for e in details)
         suite.samples.append(row.sample if has_runs else None)
-        if result.status is ResultStatus.PASSED and not row.has_warning:
+        if result.status is ResultStatus.PASSED and not row.has_caveat:
             notes = report.notes_on(result.prop)
             suite.hints += [note for note in notes if note.kind is NoteKind.HINT]
             suite.fault_limits += [note for note in notes if note.detail == FAULT_LIMIT]

@@ -54,7 +54,7 @@ class Summary:
             else:
                 self.files[row.home].append(row)
                 self.bounded[row.home] += isinstance(verdict, Holds) and not verdict.exhaustive
-            is_plain = row.outcome in (Outcome.PASSED, Outcome.SAMPLED) and not row.has_warning
+            is_plain = row.outcome in (Outcome.PASSED, Outcome.SAMPLED) and not row.has_caveat
             if result.prop.is_in_suite and row.outcome is Outcome.FAILED and not self.is_verbose:
                 is_plain = verdict.broken and verdict.schedule is not None
             if row.search_without_time and not self.is_verbose:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from happysim.content.plain_text import plain, unescaped
-from happysim.front.reporting.rows import Row, is_warning
+from happysim.front.reporting.rows import Row
 from happysim.front.reporting.screen import Screen
 from happysim.front.reporting.totals import Outcome
 from happysim.model.note import (
@@ -85,7 +85,7 @@ def omission_lines(rows: Sequence[Row], screen: Screen) -> Iterator[str]:
 def _is_omission(note: Note) -> bool:
     if note.kind in (NoteKind.IGNORED, NoteKind.VACUOUS):
         return not note.is_doubt
-    return note.detail in (SET_ASIDE, LIKELY_BUG, EXCLUDED_HANDLERS) and not is_warning(note)
+    return note.detail in (SET_ASIDE, LIKELY_BUG, EXCLUDED_HANDLERS) and not note.is_caveat
 
 
 def sample_lines(rows: Sequence[Row], screen: Screen, prefix: str = "--") -> Iterator[str]:
@@ -151,35 +151,30 @@ def note_lines(
 ) -> Iterator[str]:
     """Yield the lines for a verdict's `notes`.
 
-    Assumptions share a line, as do approximations; each warning or hint has its own. With
+    Assumptions share a line, and each caveat or hint has its own. With
     `is_verbose`, every note is given in full. `whose` is appended to each label, such as "assumes".
     """
     notes = [*dict.fromkeys(notes)]
     if is_verbose:
         for note in notes:
-            style = "yellow" if is_warning(note) else ""
+            style = "yellow" if note.is_caveat else ""
             text = note.brief if note.detail == "assuming" else note
             yield from screen.wrapped(f"{_label(note)}{whose}: {text}", indent, style)
         return
     if assumed := _briefs(notes, NoteKind.ASSUMPTION):
         yield from _assumptions(f"assumes{whose}: ", assumed, screen, indent)
-    if approximated := _briefs(notes, NoteKind.APPROXIMATION):
-        line = f"approximates{whose}: {'; '.join(approximated)}"
-        yield from screen.wrapped(line, indent, "yellow")
     for note in notes:
-        if is_warning(note) and note.kind is not NoteKind.APPROXIMATION:
+        if note.is_caveat:
             yield from screen.wrapped(f"{_label(note)}{whose}: {note}", indent, "yellow")
         elif note.kind is NoteKind.HINT and not _is_omission(note):
             yield from screen.wrapped(f"hint{whose}: {note}", indent)
 
 
 def _label(note: Note) -> str:
-    labels = {
-        NoteKind.ASSUMPTION: "assumes",
-        NoteKind.ACCEPTED: "accepts",
-        NoteKind.APPROXIMATION: "approximates",
-    }
-    return labels.get(note.kind, "warning" if is_warning(note) else "note")
+    if note.is_doubt:
+        return "doubt"
+    labels = {NoteKind.ASSUMPTION: "assumes", NoteKind.ACCEPTED: "accepts"}
+    return labels.get(note.kind, "note")
 
 
 def _briefs(notes: Sequence[Note], kind: NoteKind) -> list[str]:

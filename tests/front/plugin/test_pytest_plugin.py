@@ -165,19 +165,14 @@ def test_unknown_fails_unless_the_scenario_says_that_it_passes(
 
 
 @pytest.mark.slow
-def test_a_fault_that_never_happened_fails_in_strict_mode(project: Project, run: Runner) -> None:
+def test_a_proof_names_a_fault_that_never_happened(project: Project, run: Runner) -> None:
     world = "World.of(Counter('a'), faults=Faults(drops=1))"
     project.count(
         "properties/p.py", f"from happysim import Faults\np = always(lambda: {world})(bool)\n"
     )
-    result = run("-q")
-    result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(
-        ["  p  Holds (exhaustive)*", "    warning: *drops*", "*1 with a warning"]
-    )
     result = run("--happysim-strict")
-    result.assert_outcomes(failed=1)
-    result.stdout.fnmatch_lines(["p: rejected by strict mode: Holds*", "  warning: *drops*"])
+    result.assert_outcomes(passed=1)
+    result.stdout.fnmatch_lines(["note: *drops*"])
 
 
 @pytest.mark.slow

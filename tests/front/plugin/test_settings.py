@@ -110,7 +110,7 @@ def test_an_expected_violation_does_not_cut_the_runs_of_other_properties_short(p
 
 
 @pytest.mark.slow
-def test_unexplored_crashes_are_printed_and_fail_a_strict_run(project, run):
+def test_unexplored_crashes_are_printed(project, run):
     text = """
 from happysim import Faults, durable
 
@@ -129,8 +129,7 @@ fine = always(World.of(Starter("a"), faults=Faults(crashes=1)))(lambda world: Tr
     project.count("properties/p.py", text)
     result = run()
     result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["    warning: *first on_start of a were not explored*"])
-    run("--happysim-strict").assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["    note: *first on_start of a were not explored*"])
 
 
 _NATIVE = pytest.mark.skipif(pytest.version_tuple < (9,), reason="pytest 9 added native TOML")

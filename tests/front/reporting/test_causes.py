@@ -180,7 +180,7 @@ class Stamper(Book):
 
 
 @pytest.mark.slow
-def test_the_clock_of_a_connected_object_is_an_assumption_that_strict_mode_accepts(
+def test_the_clock_of_a_connected_object_is_an_assumption(
     monkeypatch,
 ) -> None:
     for name in ("_WORK_OF_BFS", "_WORK_OF_RUNS"):
@@ -190,7 +190,7 @@ def test_the_clock_of_a_connected_object_is_an_assumption_that_strict_mode_accep
     report = explore(prop.scenario, prop, max_depth=3)
     assert [each.kind.name for each in report.notes if "own clock" in each] == ["ASSUMPTION"]
     assert not report.warnings
-    assert result_of(prop, report, strict=True).status is ResultStatus.PASSED
+    assert result_of(prop, report).status is ResultStatus.PASSED
 
 
 def test_an_error_of_several_scenarios_is_printed_once(project) -> None:

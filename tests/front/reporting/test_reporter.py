@@ -8,10 +8,10 @@ import pytest
 
 from happysim import Node, World, action, always, check, explore, shrink
 from happysim.front.reporting import progress, search_listener
-from happysim.front.reporting.reporter import warned
+from happysim.front.reporting.reporter import with_caveats
 from happysim.front.reporting.rows import Row
 from happysim.front.reporting.totals import Outcome
-from happysim.model.note import approximation, unexplored, vacuous
+from happysim.model.note import unexplored, vacuous
 from happysim.sandbox.watchdog import Watchdog, suspended_watchdog
 from happysim.search.shrinking import delta_debugger, shortest
 from happysim.search.shrinking.deadline import Deadline
@@ -184,20 +184,7 @@ def listed(world):
     assert "these are wrong: a" in next(project.root.rglob("*.trace")).read_text()
 
 
-def test_the_totals_say_that_they_count_approximations():
-    row = Row("p.py", "p", Outcome.PASSED, "Holds", own=(unexplored("no drops"),))
-    inexact = replace(row, own=(approximation("no TCP keepalive"),))
-    assert warned([row]) == "1 with a warning"
-    assert warned([row, inexact]) == "2 with a warning or an approximation"
-
-
-def test_only_verbose_output_says_which_search_has_found_a_run(project):
-    project.count("p.py", BREAKS)
-    check = "check", "p.py", "--by", "guided"
-    assert "found in guided run" not in project.run(*check, "--save", "elsewhere").out
-    assert "found in guided run" in project.run(*check, "-v").out
-
-
-def test_the_description_of_a_run_is_not_claimed_for_its_shrunk_form(project):
-    project.count("p.py", BREAKS)
-    assert "note: found in run " in project.run("check", "p.py", "--by", "swarm").out
+def test_the_totals_count_the_passes_with_a_caveat():
+    plain = Row("p.py", "p", Outcome.PASSED, "Holds")
+    noted = replace(plain, own=(unexplored("no drops"),))
+    assert with_caveats([plain, noted]) == "1 with a note"

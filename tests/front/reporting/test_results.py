@@ -77,8 +77,8 @@ def ends_at_three(world: World) -> bool:
     return world["a"].n == 3
 
 
-def result(prop: Property, strict: bool = False, **bounds: Any) -> PropertyResult:
-    return result_of(prop, explore(prop.scenario, prop, **bounds), strict=strict)
+def result(prop: Property, **bounds: Any) -> PropertyResult:
+    return result_of(prop, explore(prop.scenario, prop, **bounds))
 
 
 def interrupt(_: object) -> None:

@@ -38,15 +38,15 @@ def test_many_assumptions_and_an_approximation_take_three_lines():
     assert lines(holds(shared=notes))[1:] == [
         "    assumes: assumption number 0; assumption number 1; assumption number 2;",
         "      assumption number 3; assumption number 4; 7 more, which -v lists",
-        "    approximates: Redis expiry",
+        "    note: keys expired exactly on time",
     ]
     in_full = lines(holds(shared=notes), is_verbose=True)
     assert [line.partition(": ")[2] for line in in_full[2:]] == [*notes]
 
 
-def test_warnings_are_never_folded_away():
+def test_caveats_are_never_folded_away():
     notes = tuple(unexplored(f"lack {n}") for n in range(9))
-    assert lines(holds(own=notes))[1:] == [f"    warning: {note}" for note in notes]
+    assert lines(holds(own=notes))[1:] == [f"    note: {note}" for note in notes]
 
 
 def test_the_notes_of_a_scenario_stand_once_and_those_of_a_property_below_it():
@@ -54,9 +54,9 @@ def test_the_notes_of_a_scenario_stand_once_and_those_of_a_property_below_it():
     rows = holds("a", own=(unexplored("no leader"),), shared=shared), holds("b", shared=shared)
     assert [line.partition("  Holds")[0] for line in lines(*rows, holds("c"))] == [
         "  a",
-        "    warning: no leader",
+        "    note: no leader",
         "  b",
-        "    warning (both above): no drop",
+        "    note (both above): no drop",
         "  c",
     ]
 

@@ -206,7 +206,7 @@ def finding(verdict: Verdict) -> str:
     """Return "proved", "found" or "open", like `trial.finding`. A warning makes a pass open."""
     if verdict.broken:
         return "found"
-    has_warning = any(note.fails_strict for note in verdict.notes)
+    has_warning = any(note.is_caveat for note in verdict.notes)
     return "proved" if verdict.holds and not has_warning else "open"
 
 

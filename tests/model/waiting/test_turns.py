@@ -310,7 +310,7 @@ def test_the_caller_of_a_gather_may_expect_a_failed_assertion_of_its_part():
     prop = quiescent(lambda: World.of(Expecting("a")))(lambda world: world["a"].has_failed)
     found = check(prop, by=bfs(), workers=1)
     assert found.holds
-    assert not any(note.fails_strict for note in found.notes)
+    assert not any(note.is_caveat for note in found.notes)
 
 
 @pytest.mark.parametrize(

@@ -189,7 +189,7 @@ def test_a_pass_with_a_shared_value_claims_no_unique_uuids(imported):
     main = imported("", "ID = uuid.uuid4()", "ID, uuid.uuid4()").main
     notes = explore(lambda: two_of(main), by=bfs()).notes
     assert any("`ID`" in each.brief for each in notes)
-    assert not any("unique" in each + each.brief or each.kind.fails_strict for each in notes)
+    assert not any("unique" in each + each.brief or each.is_caveat for each in notes)
 
 
 def test_an_id_of_a_library_differs_after_a_restart(imported):

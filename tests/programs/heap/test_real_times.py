@@ -80,7 +80,7 @@ def test_a_default_in_compiled_code_is_an_approximation(imported, base) -> None:
     statements = f"import pydantic\nclass Job({base}):\n    at: datetime = datetime.now()"
     module = imported(statements, "Job().at < datetime.now()")
     notes = verdict_on(program("main", module.main)).notes
-    assert any(each.kind.fails_strict and "`Job`" in each for each in notes) == bool(base)
+    assert any(each.is_caveat and "`Job`" in each for each in notes) == bool(base)
 
 
 def test_a_reading_in_a_late_import(imported) -> None:

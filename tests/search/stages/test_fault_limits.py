@@ -34,7 +34,7 @@ def passes_with(text, prop):
     """Assert that `prop` holds, and return whether a note that is not a warning has `text`."""
     verdict = check(prop, by=bfs())
     assert verdict.holds
-    return any(text in note and not note.fails_strict for note in verdict.notes)
+    return any(text in note and not note.is_caveat for note in verdict.notes)
 
 
 @message

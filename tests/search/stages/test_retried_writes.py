@@ -101,7 +101,7 @@ def test_a_loop_hides_what_both_remedies_find():
     (note,) = retries_in(verdict_on(Retrying("c")))
     assert note.startswith("c retries `cas` as a new operation")
     assert "resend=" in note.brief
-    assert not note.fails_strict
+    assert not note.is_caveat
     assert verdict_on(Resending("c")).broken
     assert verdict_on(Bracketing("c")).broken
 

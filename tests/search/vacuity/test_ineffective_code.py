@@ -40,7 +40,7 @@ def pair():
 def warnings(prop):
     verdict = check(prop, by=bfs())
     assert verdict.holds
-    return " ".join(note for note in verdict.notes if note.kind.fails_strict)
+    return " ".join(note for note in verdict.notes if note.is_caveat)
 
 
 def message_inside(world):

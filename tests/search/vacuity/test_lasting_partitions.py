@@ -45,7 +45,7 @@ def all_have_heard(world):
 
 
 def warns(verdict):
-    return any(note.fails_strict and "never heals" in note for note in verdict.notes)
+    return any(note.is_caveat and "never heals" in note for note in verdict.notes)
 
 
 @pytest.mark.parametrize(

@@ -43,7 +43,7 @@ def verdict_of(scenario, updates=None, by=None, **arguments):
 
 
 def warnings_of(verdict):
-    return " ".join(note for note in verdict.notes if note.fails_strict)
+    return " ".join(note for note in verdict.notes if note.is_caveat)
 
 
 def advice_of(verdict):
@@ -574,7 +574,7 @@ def pair_of(kind):
 
 def repairs_of(verdict):
     [note] = [note for note in verdict.notes if note.detail == REPAIRS]
-    assert not note.fails_strict
+    assert not note.is_caveat
     assert "updates=" in note
     assert re.findall("`.*?`", note) == re.findall("`.*?`", note.brief)
     return re.findall(r"the (\w+ `.*?`)", note)
