@@ -30,8 +30,8 @@ def questioned_pass(
 ) -> Replayed:
     """Return `passed` with its doubts, or the violation that a larger search finds.
 
-    `passed` is `followed` after `search`. Raises `TraceError` if no violation is found and the
-    trace names something that no longer exists.
+    `passed` is `followed` after `search`. Raises `TraceError` if the trace of a reached goal names
+    something that no longer exists.
     """
     result = passed
     # If the scenario has changed, no search of the same size would settle it.
@@ -40,13 +40,10 @@ def questioned_pass(
         result = followed.with_search(search.enlarged(passed.searched, own_size))
         if result.broken:
             return result
-    if result.stale:
-        raise TraceError(
-            f"{result.stale}; no violation was found near the schedule either. If it was "
-            "renamed, rename it in the trace; if it was removed, delete the trace or its lines"
-        )
-    if not _is_accepted(result) and (undecided := _why_end_is_undecided(result)):
-        result = replace(result, untested=undecided)
+    if result.stale and result.prop.sort is Sort.REACHABLE:
+        raise TraceError(f"{result.stale}; rename it in the trace, or delete the trace")
+    if not _is_accepted(result) and (untested := _why_untested(result)):
+        result = replace(result, untested=untested)
     elif effort is Effort.FULL:
         result = _with_evidence_checked(result)
     # A daemon's run is cut after so many timers. If the property was still false then, say so.
@@ -89,6 +86,13 @@ def _with_evidence_checked(replayed: Replayed) -> Replayed:
 def _is_accepted(replayed: Replayed) -> bool:
     accepted = replayed.trace.accepted
     return accepted is not None and replayed.followed >= min(accepted, len(replayed.trace.steps))
+
+
+def _why_untested(replayed: Replayed) -> str:
+    """Return why the saved steps of `replayed` show nothing about the current code, or ""."""
+    if replayed.stale:
+        return "the trace names something that no longer exists"
+    return _why_end_is_undecided(replayed)
 
 
 def _why_end_is_undecided(replayed: Replayed) -> str:

@@ -413,7 +413,8 @@ def test_a_bound_is_named() -> None:
     assert str(found) == "drift: safe below 1/19"
     found = margin(TRUST, "drift", within=lambda world: world["lock"].token <= 1)
     assert str(found) == "drift: safe for every value within the bound `within`"
-    assert margin(TRUST, "drift", within=lambda world: world["lock"].token < 0) == found
+    without_start = margin(TRUST, "drift", within=lambda world: world["lock"].token < 0)
+    assert isinstance(without_start, NoMargin)
 
 
 def test_without_a_solver_there_is_no_margin(monkeypatch: pytest.MonkeyPatch) -> None:

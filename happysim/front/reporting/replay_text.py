@@ -101,6 +101,8 @@ def doubts_of(replayed: Replayed) -> list[Note]:
         f"if it is fixed, add `accept: {accept_text(replayed.followed)}` to the trace's header, "
         "or run `happysim shrink --update` on the trace"
     )
+    if replayed.stale:
+        answer = f"if that was renamed, rename it in the trace too; otherwise, {answer}"
     return [*replayed.doubts, doubt(vacuous(text), answer)]
 
 

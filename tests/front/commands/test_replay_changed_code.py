@@ -126,14 +126,24 @@ PAID, GONE = ["paid twice", "paid twice, timed"], ["Request", "wake", "server"]
     ("name", "old"), sized([("paid twice", "Request")], [*product(PAID, GONE)])
 )
 @pytest.mark.usefixtures("short_replays")
-def test_a_name_that_is_gone_is_an_error_if_no_violation_is_found(
+def test_a_name_that_is_gone_is_a_doubt_if_no_violation_is_found(
     project: Project, name: str, old: str
 ) -> None:
     path = saved(project, FAILURES[name].source)
     project.edit("system.py", (old, "other"), ("FIXED = False", "FIXED = True"))
     said = project.run("replay", path)
-    assert said.code == 2
-    assert re.search(rf"line \d+: .*{old}.*; no violation was found near the schedule", said.err)
+    assert said.code == 3
+    assert re.search(rf"line \d+: .*{old}.*if that was renamed", said.flat)
+
+
+@pytest.mark.usefixtures("short_replays")
+def test_an_update_keeps_a_trace_whose_fix_has_replaced_a_request(project: Project) -> None:
+    path = saved(project, FAILURES["paid twice"].source)
+    project.edit("system.py", ("Request", "Order"), ("FIXED = False", "FIXED = True"))
+    assert project.run("shrink", "--update", path).code == 0
+    assert project.run("replay", "traces").code == 0
+    project.edit("system.py", ("FIXED = True", "FIXED = False"))
+    assert project.run("replay", "traces").code == 1
 
 
 # -- a bug that has moved --------------------------------------------------------------------------
