@@ -120,12 +120,11 @@ PROBLEMS = {
     "doubt": Problem(r"planted doubt(.|\n)*vacuous:planted"),
     "accepted doubt": Problem(""),
 }
-# The suite writes the properties, the bound and the world. `prove` promises nothing on exceptions.
+# The suite writes the properties, the bound and the world.
 NOT_PLANTED = {
     ("crdt", "stateful property"),
     ("crdt", "no start"),
     ("crdt", "accepted doubt"),
-    ("prove", "exception"),
 }
 
 

@@ -133,7 +133,8 @@ class HiddenState:
     """A snapshot of the globals and other non-field state that the node classes `kinds` use.
 
     Only the user's code is watched, as `ownership` defines it: libraries keep caches of their own.
-    The places that `allows` names may change.
+    The places that `allows` names may change. So may the objects whose addresses are `of_threads`,
+    because a running thread holds them.
 
     Attributes:
         guards_steps: Whether each new step is made by `guarded`, which is slow.
@@ -142,12 +143,17 @@ class HiddenState:
     """
 
     def __init__(
-        self, kinds: Collection[type], ownership: Ownership, allows: Collection[str]
+        self,
+        kinds: Collection[type],
+        ownership: Ownership,
+        allows: Collection[str],
+        of_threads: Container[int] = (),
     ) -> None:
         self.kinds = tuple(kinds)
         self.guards_steps = False
         self.unwatched: set[str] = set()
         self._ownership = ownership
+        self._of_threads = of_threads
         self._allowed = [
             word.removeprefix(ONE_PLACE) for word in allows if word.startswith(ONE_PLACE)
         ]
@@ -225,8 +231,13 @@ class HiddenState:
                 key = place, id(_holder_of(look))
                 if key not in self._watched:
                     new.setdefault(key, _Watched(kind, place, look))
-        guarded = [each for each in new.values() if not self._is_allowed(each.place)]
-        self._before += [(each, self._summary_of(each.look)) for each in guarded]
+        for variable in new.values():
+            if self._is_allowed(variable.place):
+                continue
+            if self._of_threads and id(variable.look()) in self._of_threads:
+                self.unwatched.add(variable.place.text)
+            else:
+                self._before.append((variable, self._summary_of(variable.look)))
         if self._undo is not None:
             self._undo += self._saved(new.values())
         self._watched |= new

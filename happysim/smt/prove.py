@@ -7,25 +7,16 @@ The algorithm is in `runs/smt_prover.py`. Anything that prevents a decision give
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any
 
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
-from happysim.model.external_control import children_stopped
-from happysim.model.note import NoteKind, answered, as_notes
-from happysim.sandbox.intercept import patched
-from happysim.sandbox.signals import ctrl_c_passed_on
 from happysim.search.check import check
-from happysim.search.stages.external_nodes import audited, external_nodes_used
-from happysim.search.stages.option_notes import assumed_in
 from happysim.smt.runs.encoding import CLOCKS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.vacuity import with_vacuity_checked
-from happysim.smt.verdicts import report_of, verdict_of
-from happysim.spec import gate
-from happysim.spec.assumptions import assumption, ignored_of_links
-from happysim.spec.determinism.hidden_state import record_hidden_state
+from happysim.smt.verdicts import report_of
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property, no_handler_raises
 from happysim.spec.report import Report
@@ -125,47 +116,14 @@ def smt(
     return Smt(seconds, layers_max, steps_max, clock, least, effort, search)
 
 
-@ctrl_c_passed_on()
-@patched()
-@children_stopped()
 def prove(prop: Property, **options: float | int | str | bool) -> Verdict:
-    """Check one property with the SMT solver, and return the verdict.
-
-    Unlike `check(prop, by=smt())`, this does not check whether a handler raises or a proof is
-    vacuous, and it ignores all of the scenario's bounds except `within` and `assuming`. But if the
-    world has a `timing` and the solver finds a run, the result is that of `check`, which accepts
-    the run only if it can be given times.
+    """Check one property with the SMT solver. This is short for `check(prop, by=smt(...))`.
 
     Args:
         prop: The property.
         options: The keyword arguments of `smt`.
     """
-    policy = smt(**options)  # type: ignore[arg-type]
-    declared = prop.scenario.bounds
-    scenario = prop.scenario.afresh()
-    prover = SmtProver(policy, scenario, Bounds(within=declared.constraint))
-    tables = scenario.tables
-    record_hidden_state(scenario, tables, [prop])
-
-    with external_nodes_used() as used:
-        verdicts = {prop: verdict_of("smt()", prop, prover)}
-    report = audited(Report(scenario, verdicts, 0, 0, 0, 0, complete=True), used)
-    verdict = report[prop]
-    if tables.declared.timing is not None and getattr(verdict, "schedule", None):
-        return check(prop, by=policy)  # The solver's run may be impossible in time.
-    gate.audit(scenario, tables)
-    assumed = assumption(
-        tables.allows, ignored_of_links(tables, [prop]), is_drawn=scenario.is_drawn
-    )
-    notes = (
-        *verdict.notes,
-        *report.held_fixed,
-        *gate.notes_on_steps(tables),
-        *filter(None, [assumed]),
-    )
-    noted = [answered(note, tables.allows) for note in as_notes(notes, NoteKind.ASSUMPTION)]
-    verdict = gate.with_doubts(replace(verdict, notes=tuple(noted)), noted)
-    return verdict if declared.assuming is None else assumed_in(verdict, declared.assuming)
+    return check(prop, by=smt(**options))  # type: ignore[arg-type]
 
 
 __all__ = ["Smt", "prove", "smt"]

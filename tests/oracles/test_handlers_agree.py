@@ -14,12 +14,15 @@ import sys
 import warnings
 from collections import deque
 from contextlib import closing, suppress
+from contextvars import copy_context
 from dataclasses import dataclass
 
 import pytest
 
 from happysim import Node, World, action, remote
 from happysim.content.overriding import overriding
+from happysim.model.raised import Tolerated
+from happysim.model.site import TOLERATED
 from happysim.model.timer import is_wake
 from happysim.model.waiting.compiler import (
     aliases,
@@ -219,7 +222,10 @@ def first_difference(seed):
     """
     compiled, real = subjects_of(seed)
     rng = random.Random(seed)
-    worlds = [World.of(compiled("n"), Mirror("m"))]
+    # The programs catch their own assertions, after which a real coroutine goes on.
+    tolerant = copy_context()
+    tolerant.run(TOLERATED.set, Tolerated.CAUGHT_ASSERTIONS)
+    worlds = [tolerant.run(World.of, compiled("n"), Mirror("m"))]
     node = real()
     # asyncio drops each later exception of a `gather`, and the programs raise many.
     drops_all = overriding(Gatherer, "_is_expected", lambda *_: True)

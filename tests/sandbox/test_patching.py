@@ -114,7 +114,8 @@ class Interrupted(Node):
 
 
 def holds(*processes: Any, **options: Any) -> bool:
-    return check(always(lambda: World.of(*processes))(lambda world: True), **options).holds
+    prop = always(lambda: World.of(*processes, allows=["frozen-time"]))(lambda world: True)
+    return check(prop, **options).holds
 
 
 def rejects(how: str) -> None:

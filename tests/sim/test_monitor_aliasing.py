@@ -1,4 +1,4 @@
-"""A simulation warns of a monitor that keeps live state, where a search would give it a copy."""
+"""A simulation doubts a monitor that keeps live state, where a search would give it a copy."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class Log(Node):
 
 @pytest.mark.parametrize("part", [lambda node: node, lambda node: node.entries])
 @pytest.mark.parametrize("copies", [False, True])
-def test_a_monitor_finds_the_violation_or_is_warned(part, copies):
+def test_a_monitor_finds_the_violation_or_has_a_doubt(part, copies):
     @monitor(World.of(Log("a")))
     class OnlyGrows:
         def __init__(self):
@@ -36,4 +36,4 @@ def test_a_monitor_finds_the_violation_or_is_warned(part, copies):
 
     verdict = check(OnlyGrows, by=simulated(until=5))
     assert verdict.broken == copies
-    assert any("keep copy.deepcopy" in note for note in verdict.notes) != copies
+    assert any("keep copy.deepcopy" in note.answer for note in verdict.notes) != copies

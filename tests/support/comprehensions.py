@@ -44,3 +44,6 @@ def shop(kind):
 @always(shop, kind="threads")
 def all_are_counted(world):
     return world["shop"].app.sold >= world["shop"].app.finished
+
+
+with_tasks = all_are_counted.over(shop, kind="tasks")

@@ -14,7 +14,7 @@ FINE = always(chain)(lambda world: True)
 
 
 def replayed(missing=0, exact=False, broken=False):
-    run = SimpleNamespace(worlds=[FINE.scenario.worlds[""]])
+    run = SimpleNamespace(worlds=[FINE.scenario.worlds[""]], wrong="a violation")
     return SimpleNamespace(missing=("step",) * missing, exact=exact, broken=broken, run=run)
 
 

@@ -85,7 +85,7 @@ def test_the_keyword_takes_a_bool():
             pass
 
 
-def test_an_attribute_in_place_of_the_keyword_gets_a_warning():
+def test_an_attribute_in_place_of_the_keyword_is_a_doubt():
     class ByAttribute(Node):
         client = True
 
@@ -103,11 +103,12 @@ def test_an_attribute_in_place_of_the_keyword_gets_a_warning():
     class Declaring(ByAttribute, client=True):
         pass
 
-    def warnings(kind):
-        return " ".join(check(always(lambda: World.of(kind("a")))(lambda world: True)).notes)
+    def answers(kind):
+        notes = check(always(lambda: World.of(kind("a")))(lambda world: True)).notes
+        return " ".join(note.answer for note in notes)
 
-    assert "class ByAttribute(Node, client=True)" in warnings(ByAttribute)
-    assert "class ByField(Node, client=True)" in warnings(ByField)
-    assert "client=True" not in warnings(Reading)
-    assert "client=True" not in warnings(Guarded)
-    assert "client=True" not in warnings(Declaring)
+    assert "class ByAttribute(Node, client=True)" in answers(ByAttribute)
+    assert "class ByField(Node, client=True)" in answers(ByField)
+    assert "client=True" not in answers(Reading)
+    assert "client=True" not in answers(Guarded)
+    assert "client=True" not in answers(Declaring)

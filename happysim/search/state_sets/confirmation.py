@@ -14,7 +14,7 @@ from itertools import count, islice
 from happysim.content.plain_text import count_of
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
-from happysim.model.note import Note, hint
+from happysim.model.note import Note, NoteKind
 from happysim.model.waivers import UNCONFIRMED_PROOFS
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.property_checker import bound
@@ -100,7 +100,7 @@ def _note(missing: str, schedule: Sequence[Choice]) -> Note:
         f"run reaches {where}. This is a bug of happysim and not of your design; please report it. "
         f'To accept the proof anyway, pass allows=["{UNCONFIRMED_PROOFS}"] to World.of'
     )
-    return hint(text, detail=UNCONFIRMED_PROOFS)
+    return Note(NoteKind.WARNING, text, detail=UNCONFIRMED_PROOFS)
 
 
 class _Runs:

@@ -17,7 +17,12 @@ from happysim.errors import DeterminismError
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
 from happysim.sandbox.hidden_state import Change, HiddenState, hidden_state_error
-from happysim.sandbox.older_threads import describe_sharing, footprint_of, older_threads
+from happysim.sandbox.older_threads import (
+    OlderThread,
+    describe_sharing,
+    footprint_of,
+    older_threads,
+)
 from happysim.sandbox.open_files import guard_in_memory_databases, reject_unguarded
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
@@ -58,11 +63,12 @@ def record_hidden_state(
         kinds = _node_classes(tables) + classes_in(fields)
         if earlier is None or earlier.kinds != kinds:
             ownership = ownership_of(scenario, tables, properties)
-            earlier = HiddenState(kinds, ownership, tables.allows)
+            threads = [] if "threads" in tables.allows else older_threads(ownership)
+            _reject_sharing(kinds, threads, ownership)
+            held = {address for thread in threads for address in thread.footprint.held}
+            earlier = HiddenState(kinds, ownership, tables.allows, held)
             for node in tables.nodes:
                 earlier.watch(node.kind, _constants_in(node.made_with))
-            if "threads" not in tables.allows:
-                _reject_older_threads(kinds, ownership)
             guard_in_memory_databases(earlier, earlier.values())
             if "files" not in tables.allows:
                 reject_unguarded(earlier.values(), "a handler", DeterminismError)
@@ -88,9 +94,10 @@ def _constants_in(frozen: Frozen) -> Iterator[object]:
         yield frozen
 
 
-def _reject_older_threads(kinds: tuple[type, ...], ownership: Ownership) -> None:
-    """Raise `DeterminismError` if the methods of `kinds` share data with a running thread."""
-    threads = older_threads(ownership)
+def _reject_sharing(
+    kinds: tuple[type, ...], threads: list[OlderThread], ownership: Ownership
+) -> None:
+    """Raise `DeterminismError` if the methods of `kinds` share data with one of `threads`."""
     if not threads:
         return
     members = (member for kind in kinds for base in kind.__mro__ for member in vars(base).values())

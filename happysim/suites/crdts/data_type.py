@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections import UserDict
-from collections.abc import Callable, Iterable, Iterator, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from functools import cache, lru_cache, partial
+from functools import cache, cached_property, lru_cache, partial
 from string import ascii_lowercase
 from typing import Any, NamedTuple, TypeVar
 
@@ -101,14 +100,11 @@ class Conventions:
 class DataType:
     """A user's CRDT, wrapped so that each operation takes and returns immutable replicas.
 
-    In each call, `seconds` is the time on the replica's clock. `rejections` has the exceptions
-    with which `update` has skipped a call.
+    In each call, `seconds` is the time on the replica's clock.
     """
 
     def __init__(self, definition: Definition, conventions: Conventions) -> None:
         self.definition, self.conventions = definition, conventions
-        # Handlers add to it. Unlike a dict, it is opaque to the check for hidden state.
-        self.rejections: MutableMapping[Origin, Rejection] = UserDict()
         # For properties. Handlers call the functions themselves, so that the search can repeat a
         # call to test that it is deterministic.
         self.merged = snapshot_cache(self._merged)
@@ -116,6 +112,12 @@ class DataType:
         self.difference = cache(self._difference)
         self.can_change = cache(self._can_change)
         self._observed = cache(self._observe)
+
+    # Handlers add to it, and the check for hidden state skips a cached property.
+    @cached_property
+    def rejections(self) -> dict[Origin, Rejection]:
+        """The exceptions with which `update` has skipped a call."""
+        return {}
 
     def new(self, replica_id: Any) -> Saved:
         """Return a new replica."""

@@ -31,7 +31,10 @@ def below(limit):
 """
 FIXTURE = "\n@pytest.fixture({})\ndef name(request):\n    {}\n"
 TWO = "test_one, test_two = below(4), below(5)\n"
-BROKEN = "@always(named)\ndef test_small(world):\n    return 'a' not in world or world['a'].n < 2\n"
+BROKEN = """@always(named)
+def test_small(world):
+    return all(it.n < 2 or len(it.name) > 1 for it in world.nodes(Counter))
+"""
 CLOSING = "door = Door('a'); yield door; del door.name"
 
 
@@ -138,7 +141,7 @@ def test_a_handler_that_never_runs_is_still_reported(project: Project, run: Runn
         "test_it.py",
         (
             "n: int = 0",
-            "n: int = 0\n    @action(when=lambda self: False)\n    def idle(self, host): ...",
+            "n: int = 0\n    @action(when=lambda self: self.n < 0)\n    def idle(self, host): ...",
         ),
     )
     run().stdout.fnmatch_lines(["*idle*"])

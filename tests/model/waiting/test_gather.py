@@ -121,7 +121,7 @@ class Late(Node):
     "way", ["timeout", "built-in", "built-in, later", "own, later", "same", "named"]
 )
 def test_a_later_exception_that_the_caller_expects_is_dropped(way):
-    assert never_raises(Late("n", way), Picky("p"))
+    assert never_raises(Late("n", way), Picky("p"), allows=["unused:Picky"])
 
 
 @pytest.mark.parametrize(("way", "name"), [("bug", "KeyError"), ("new", "Unheard")])

@@ -116,7 +116,7 @@ def test_code_runs_once_for_each_value_of_the_element_that_it_reads(
     for kind, name in (Action, "enabled_rows"), (FieldChecks, "_passes"):
         real = getattr(kind, name)
         monkeypatch.setattr(kind, name, lambda *a, f=real, n=name: runs.update([n]) or f(*a))
-    prop = always(lambda: World.of(bits("n")))(invariant)
+    prop = always(lambda: World.of(bits("n"), allows=["state:runs"]))(invariant)
     report = explore(prop.scenario, prop, by=bfs())
     assert (report.worlds, report.steps) == (2**9, 9 * 2**8)
     # Two values of nine elements, and two more runs for every 61st state, to check determinism.

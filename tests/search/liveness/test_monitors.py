@@ -87,7 +87,8 @@ class Moves:
 
 
 def test_a_monitor_is_not_called_for_network_faults() -> None:
-    world = World.of(Pinger("a"), Hearer("b"), faults=Faults(drops=1, partitions=1))
+    faults = Faults(drops=1, partitions=1)
+    world = World.of(Pinger("a"), Hearer("b"), faults=faults, allows=["unused:Hearer.wake"])
     assert str(check(monitor(world)(Moves))) == "Holds (exhaustive)"
 
 

@@ -111,9 +111,9 @@ def test_a_sample_names_the_depth_that_was_checked_in_full(stopped, depth, is_de
 
 
 @pytest.mark.parametrize("is_decided", [False, True])
-def test_a_suspected_stall_is_a_warning_only_while_its_property_is_undecided(is_decided):
+def test_a_suspected_stall_is_a_doubt_only_while_its_property_is_undecided(is_decided):
     check = check_of(chosen=uniform(runs=1, workers=1))
     suspicion = check._suspicions[FINE] = Suspicion("its counter still grows", "", steps=9)
     if is_decided:
         check.verdicts[FINE] = Holds(FINE)
-    assert (suspicion.warning(FINE.name) in check.report().warnings) == (not is_decided)
+    assert (suspicion.note_on(FINE) in check.report().warnings) == (not is_decided)

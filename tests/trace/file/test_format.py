@@ -287,7 +287,7 @@ MALFORMED = {
     "argument that computes": (4, "False", "2 ** 9", "name = literal`"),
     "argument of a formatted text": (4, "False", "f'{1}'", "name = literal`"),
     "unhashable argument": (4, "False", "{[]: 1}", "name = literal`"),
-    "deep list": (4, "False", "[" * DEEP + "]" * DEEP, "name = literal`"),
+    "deep list": (4, "False", "[" * DEEP + "]" * DEEP, "nested more than"),
     "deep sum": (4, "False", "1" + "+1" * DEEP, "name = literal`"),
     "deep sign": (4, "False", "-" * DEEP + "1", "name = literal`"),
     "huge number": (4, "False", "9" * DEEP, "name = literal`"),
