@@ -138,19 +138,20 @@ def is_trace(path: Path) -> bool:
 def save(trace: Trace, folder: Path) -> Path:
     """Write `trace` below `folder`, and return its path. No other file is touched.
 
-    The name includes a digest of the text. Raises `TraceError` if a file of that name has other
-    text (it was edited by hand), or if the folder is not writable.
+    The name includes a digest of the text. Raises `TraceError` if a file of that name was edited
+    in more than its comments, or if the folder is not writable.
 
     A file that has the same run stays as it is, unless it has no `setup` or another.
     """
     path = folder / trace.name
     saved = _with_same_run(path, trace)
-    if saved is not None:
-        # An earlier release has saved fewer parts.
-        has_setup = bool(saved.setup) and saved.setup.items() <= trace.setup.items()
-        if has_setup or not trace.setup:
-            return path
-    return _write(path, dumps(trace), may_replace=saved is not None)
+    if saved is None:
+        return _write(path, dumps(trace), may_replace=False)
+    # An earlier release has saved fewer parts.
+    has_setup = bool(saved.setup) and saved.setup.items() <= trace.setup.items()
+    if has_setup or not trace.setup:
+        return path
+    return _write(path, _comments_in(path) + dumps(trace), may_replace=True)
 
 
 def _with_same_run(path: Path, trace: Trace) -> Trace | None:
@@ -158,9 +159,18 @@ def _with_same_run(path: Path, trace: Trace) -> Trace | None:
     with suppress(TraceError, OSError):
         saved = read(path)
         expected = replace(trace, search_size=saved.search_size, setup=saved.setup)
-        if _text_of(path) == dumps(replace(expected, accepted=saved.accepted)):
+        text = dumps(replace(expected, accepted=saved.accepted))
+        if _without_comments(_text_of(path)) == _without_comments(text):
             return saved
     return None
+
+
+def _without_comments(text: str) -> list[str]:
+    return [line for line in lines_of(text) if line]
+
+
+def _comments_in(path: Path) -> str:
+    return "".join(f"{comment}\n" for comment in comments_of(_text_of(path)))
 
 
 def overwrite(path: Path, old: Trace, new: Trace) -> Path:
@@ -169,10 +179,12 @@ def overwrite(path: Path, old: Trace, new: Trace) -> Path:
     A file that is named by its digest gets a new name, and any other keeps its name. All
     comments are kept, above the first line. Raises `TraceError` as `save` does.
     """
-    comments = "".join(f"{comment}\n" for comment in comments_of(_text_of(path)))
+    comments = _comments_in(path)
     target = path.with_name(Path(new.name).name) if old.is_as_saved else path
-    may_replace = target == path or _with_same_run(target, new) is not None
-    _write(target, comments + dumps(new), may_replace)
+    is_merged = target != path and _with_same_run(target, new) is not None
+    if is_merged and _comments_in(target) != comments:
+        comments = _comments_in(target) + comments
+    _write(target, comments + dumps(new), may_replace=target == path or is_merged)
     if target != path:
         path.unlink()
     return target

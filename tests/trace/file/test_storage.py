@@ -128,3 +128,22 @@ def test_an_overwritten_trace_keeps_each_comment(tmp_path: Path) -> None:
     saved = overwrite(path, old, replace(old, reason="other"))
     assert saved.read_text().startswith("# above\n# inside\n# below\nhappysim trace")
     assert read(saved).reason == "other"
+
+
+def test_a_comment_does_not_keep_a_run_from_being_saved_again(tmp_path: Path) -> None:
+    trace = loads(TEXT)
+    path = save(trace, tmp_path)
+    path.write_text(f"# ticket 12\n{path.read_text()}")
+    assert save(trace, tmp_path) == path
+    assert save(replace(trace, setup={"nodes": "cea3"}), tmp_path) == path
+    assert path.read_text().startswith("# ticket 12\nhappysim trace")
+
+
+def test_traces_that_an_update_makes_equal_keep_the_comments_of_both(tmp_path: Path) -> None:
+    new = loads(TEXT)
+    for reason in ("first", "second"):
+        path = save(replace(new, reason=reason), tmp_path)
+        path.write_text(f"# {reason}\n{path.read_text()}")
+        merged = overwrite(path, read(path), new)
+    assert list(merged.parent.iterdir()) == [merged]
+    assert merged.read_text().startswith("# first\n# second\nhappysim trace")
