@@ -88,7 +88,13 @@ def update_passing(path: Path, replayed: Replayed) -> Updated:
     if not replayed.may_hide_bug:
         return Updated("it stays as it is")
     accept(path, trace, replayed.followed)
-    if is_followed:
-        return Updated("accepted that it passes", path)
-    followed = f"{replayed.followed} of {count_of(steps, 'step')}"
-    return Updated(f"accepted that it follows {followed}", path)
+    text = "accepted that it passes"
+    if not is_followed:
+        text = f"accepted that it follows {replayed.followed} of {count_of(steps, 'step')}"
+    # The update of a folder accepts this also for a user who has not seen the doubt.
+    if replayed.stale:
+        text += (
+            f"; before this update, {replayed.stale}; if that was renamed, rename it in the trace "
+            "too, and delete the line `accept`"
+        )
+    return Updated(text, path)

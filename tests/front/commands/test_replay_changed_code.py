@@ -140,7 +140,9 @@ def test_a_name_that_is_gone_is_a_doubt_if_no_violation_is_found(
 def test_an_update_keeps_a_trace_whose_fix_has_replaced_a_request(project: Project) -> None:
     path = saved(project, FAILURES["paid twice"].source)
     project.edit("system.py", ("Request", "Order"), ("FIXED = False", "FIXED = True"))
-    assert project.run("shrink", "--update", path).code == 0
+    said = project.run("shrink", "--update", path)
+    assert said.code == 0
+    assert re.search(r"line \d+: .*Request.*if that was renamed", said.flat)
     assert project.run("replay", "traces").code == 0
     project.edit("system.py", ("FIXED = True", "FIXED = False"))
     assert project.run("replay", "traces").code == 1
