@@ -27,6 +27,7 @@ def read_log(text: str, limits: Limits) -> Table | None:
         return None
     table = Table("Jepsen log", [*_HEADINGS], {name: [] for name in _HEADINGS}, in_order=True)
     edn, damaged, shared = Edn(limits), 0, dict[str, str]()
+    unended = text.count("\n") + 1
     for number, line in enumerate(limits.each(lines_of(text)), 1):
         match = _LINE.search(line)
         if match is None:
@@ -37,6 +38,10 @@ def read_log(text: str, limits: Limits) -> Table | None:
             table.columns[name].append(shared.setdefault(word, word))
         # The value of a failed or indeterminate operation is that of its invocation.
         is_needed = words[1] in (INVOKE, OK) and words[0].isdecimal()
+        if is_needed and not rest and number == unended:
+            raise FileError.at(
+                number, "no value, and the line has no end; the file may have been cut off"
+            )
         table.columns["value"].append(_value(edn, rest, number) if is_needed else None)
         table.lines.append(number)
     if table.lines and damaged:

@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from happysim import Append, Cas, Get, History, Put, Read, Write
+from happysim.errors import HappysimError
 from happysim.histories.fields.dates import dated
 from happysim.histories.files import read_history
 from happysim.histories.recording import FileError
@@ -170,6 +171,15 @@ def test_a_log_whose_operation_is_damaged_is_rejected(tmp_path: Path) -> None:
     damaged = FORMS["log"].replace(":ok\t:read\t2", ":ok")
     with pytest.raises(FileError, match="line 10: part of an operation"):
         verdict(tmp_path, damaged)
+
+
+@pytest.mark.parametrize("rest", ["", "\t"])
+def test_a_log_that_is_cut_before_its_last_value_is_rejected(tmp_path: Path, rest: str) -> None:
+    """The read would count as one of nil, which is a violation that never happened."""
+    path = tmp_path / "jepsen.log"
+    path.write_text(f"0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read{rest}")
+    with pytest.raises(HappysimError, match=r"line 4: .* may have been cut off"):
+        History.read(path)
 
 
 def test_lines_that_are_out_of_order_are_rejected(tmp_path: Path) -> None:
