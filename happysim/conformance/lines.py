@@ -32,8 +32,8 @@ _END = re.compile(r'[\w"\]]\}+$')
 # Control characters that no terminal output has. A crash leaves zero bytes in place of lines, or
 # on flash memory the byte 0xff.
 _BINARY = re.compile("[\x00-\x06\x10-\x1a]|\udcff{4}")
-# A whole dict or struct, as Python or Go prints it.
-_PRINTED = re.compile(r"""\{'?\w+'?:[^"]*\}""")
+# A whole dict or struct, as Python, Go or Node.js prints it.
+_PRINTED = re.compile(r"""\{ ?'?\w+'?:[^"]*\}""")
 _FIELD = re.compile(r"([\w.@-]+)'?:")
 # The second line of JSON that has been printed with an indent.
 _INDENTED_KEY = re.compile(r'\s+"[^"]*":')

@@ -176,6 +176,7 @@ def test_a_last_line_that_is_cut_anywhere_keeps_a_log_from_passing(prefix, check
         b"\xff" * 40,
         b"{9}",
         b"{event: sold, total: 9}",
+        b"{ event: 'sold', total: 9 }",
         b'"{""event"": ""sold"", ""total"": 9}"',
         '{"event": "so\ufffdd", "total": 9}'.encode(),
     ],
@@ -194,6 +195,7 @@ def test_a_line_with_lost_or_changed_bytes_keeps_a_log_from_passing(damaged, tmp
     [
         "{'workers': 2, 'host': 'a'}",
         "{Workers:2 Host:a}",
+        "{ workers: 2, host: 'a' }",
         json.dumps({"workers": 2, "hosts": ["a"]}, indent=2),
     ],
 )
