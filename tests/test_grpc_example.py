@@ -63,9 +63,9 @@ def test_a_lost_or_duplicated_message_is_a_broken_connection() -> None:
 
 
 @pytest.mark.slow
-def test_what_is_not_covered_ends_the_check_or_is_noted() -> None:
+def test_what_is_not_covered_ends_the_check_even_if_it_is_caught() -> None:
     found = probe("uncovered")
-    assert "an assertion failed in program client (not_covered.py" in found.pop("caught")
+    assert found.pop("caught") == found["stream"]
     for feature, text in found.items():
         assert text.startswith("ProgramError: grpc_transport does not cover ")
         assert feature in text

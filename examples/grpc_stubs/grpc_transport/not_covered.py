@@ -7,7 +7,7 @@ from happysim import ProgramError
 
 
 class NotCovered(ProgramError, AssertionError):
-    """Ends the check. It is an assertion too, so a verdict names it if the program catches it."""
+    """Ends the check. It is an assertion too, so the program cannot hide it by catching it."""
 
 
 def reject(feature: str, *args: Any, **kwargs: Any) -> NoReturn:
