@@ -35,11 +35,13 @@ _HERE = _Here()
 class CodeObserver:
     """Calls `report` with the frame of each function of the user or a library, before it runs.
 
-    Once `report` has returned True, it gets no further frame of that code.
+    Once `report` has returned True, it gets no further frame of that code. `after_run` is called
+    after each `run` that has returned.
     """
 
-    def __init__(self, report: Callable[[FrameType], bool]) -> None:
+    def __init__(self, report: Callable[[FrameType], bool], after_run: Callable[[], None]) -> None:
         self._report = report
+        self._after_run = after_run
         # By address, with the code, so that the address is not reused.
         self._reported: dict[int, CodeType] = {}
         self._skipped_modules: set[object] = set()
@@ -51,6 +53,11 @@ class CodeObserver:
 
     def run(self, function: Callable[..., _T], *args: Any) -> _T:
         """Return `function(*args)`, and report the functions that begin meanwhile."""
+        result = self._observed(function, args)
+        self._after_run()
+        return result
+
+    def _observed(self, function: Callable[..., _T], args: tuple[Any, ...]) -> _T:
         if _MONITORING is not None and _start_monitoring():
             outer = _HERE.observer
             _HERE.observer = self

@@ -63,6 +63,9 @@ _T = TypeVar("_T")
 # Only the first part of a larger value is inspected, so that the check stays fast.
 _PARTS_MAX = 2000
 _DEPTH_MAX = 6
+# A later step may undo a change, so the variables are also compared after some calls of handlers.
+# Each interval is this part of the calls so far, which makes about 50 comparisons in a million.
+_INTERVAL = 1 / 4
 # How many results of a cached function are compared with fresh ones.
 _RECHECKED_RESULTS = 8
 _CACHED = type(lru_cache(lambda: None))
@@ -71,6 +74,8 @@ _CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, static
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 # Standard classes whose attributes are all of their state.
 _PLAIN_HOLDERS = (local, SimpleNamespace, ChainMap, UserDict, UserList)
+# The standard modules whose objects are state that cannot be compared, such as queues and locks.
+_OF_OPAQUE_STATE = ("queue", "_queue", "threading", "_thread", "asyncio.queues", "asyncio.locks")
 # The modules that call the user's code inside a handler, but for a purpose of their own.
 _ASIDE = (
     "happysim.sandbox.watchdog",
@@ -105,6 +110,12 @@ class Change(NamedTuple):
     kind: type
     place: Place
     name: str
+
+
+class _UsersCode(NamedTuple):
+    """The summary of a user's class, or of a function with this code."""
+
+    code: type | CodeType
 
 
 @dataclasses.dataclass
@@ -169,13 +180,18 @@ class HiddenState:
         self._inner_code: dict[int, CodeType] = {}
         self._observers: dict[type, CodeObserver] = {}
         self._undo: list[Undo] | None = None
+        self._calls = 0
+        self._next_comparison = 1
+        # A change that was seen between two calls of handlers.
+        self._earlier_change: Change | None = None
         walks = {kind: walk_of(kind, ownership) for kind in kinds}
         self._add(walks)
 
     def observer_of(self, kind: type) -> CodeObserver:
         """Return the observer under which the handlers of the node class `kind` must run."""
         if self._observers.get(kind) is None:
-            self._observers[kind] = CodeObserver(partial(sandboxed, None, self._on_call, kind))
+            report = partial(sandboxed, None, self._on_call, kind)
+            self._observers[kind] = CodeObserver(report, self._count_call)
         return self._observers[kind]
 
     def watch(self, kind: type, roots: Iterable[object]) -> None:
@@ -207,6 +223,16 @@ class HiddenState:
                 function = None
             self._watch_call(kind, frame, function)
         return function is None or set(code.co_freevars) <= {"__class__"}
+
+    def _count_call(self) -> None:
+        """Count a call of a handler, and now and then look for a change."""
+        self._calls += 1
+        if self._calls < self._next_comparison or self._earlier_change is not None:
+            return
+        self._next_comparison = self._calls + 1 + int(self._calls * _INTERVAL)
+        # The others are slow to read. That of a cache even calls the user's code.
+        plain = [pair for pair in self._before if isinstance(pair[0].look, Global | Attribute)]
+        self._earlier_change = sandboxed(None, self._change_among, plain)
 
     def _watch_call(self, kind: type, frame: FrameType, function: FunctionType | None) -> None:
         walk = _Walk(self._ownership, self._visited)
@@ -249,17 +275,23 @@ class HiddenState:
         if isinstance(look, _AttributeNames):
             return {place for place in look() if not self._is_allowed(place)}
         value = look()
-        # Functions, classes and modules are ignored, because a module may be imported lazily.
-        return None if type(value) in _CODE else _summary(value, [_PARTS_MAX], self._ownership)
+        # The code of others is ignored, because a module may be imported lazily.
+        if type(value) in _CODE:
+            return _users_code(value, self._ownership)
+        return _summary(value, [_PARTS_MAX], self._ownership)
 
     def _is_allowed(self, place: Place) -> bool:
         return any(is_named_by(place, name, self._places) for name in self._allowed)
 
     def changed(self) -> Change | None:
         """Return the first change since the places were recorded, if there is one."""
-        for (kind, place, look), before in self._before:
+        return self._change_among(self._before) or self._earlier_change
+
+    def _change_among(self, variables: Iterable[tuple[_Watched, Any]]) -> Change | None:
+        for (kind, place, look), before in variables:
             after = self._summary_of(look)
-            if after != before:
+            is_lazy_import = before is None and isinstance(after, _UsersCode)
+            if after != before and not is_lazy_import:
                 named = min(before ^ after) if isinstance(look, _AttributeNames) else place
                 return Change(kind, place, shortest_name(named, self._places))
         return None
@@ -295,6 +327,7 @@ class HiddenState:
                 undo()
         except (AttributeError, TypeError):  # An object rejects the assignment.
             return False
+        self._earlier_change = None
         return not self.changed()
 
     def guarded(self, step: Callable[..., _T], *args: Any) -> _T:
@@ -407,6 +440,8 @@ class _Walk:
                 parts = _parts(value, ownership)
                 if parts is None and hasattr(type(value), "__next__"):
                     self.unwatched.add(f"an iterator of the class `{type(value).__name__}`")
+                elif parts is None and type(value).__module__ in _OF_OPAQUE_STATE:
+                    self.unwatched.add(f"an object of the class `{type(value).__name__}`")
                 pending += [type(value), *(parts or [])[:_PARTS_MAX]]
 
     def _add_cache(self, cached: Any) -> None:
@@ -599,8 +634,10 @@ def _summary(value: Any, left: list[int], ownership: Ownership, depth: int = 0) 
     if kind in ATOMS:
         return value
     left[0] -= 1
-    if left[0] < 0 or depth > _DEPTH_MAX or kind in _CODE or isinstance(value, type):
+    if left[0] < 0 or depth > _DEPTH_MAX:
         return kind
+    if kind in _CODE or isinstance(value, type):
+        return _users_code(value, ownership) or kind
     if kind in (count, cycle):
         return repr(value)
     if hasattr(kind, "getstate"):  # as `random.Random` has
@@ -612,6 +649,16 @@ def _summary(value: Any, left: list[int], ownership: Ownership, depth: int = 0) 
         return kind
     marks = [_summary(each, left, ownership, depth + 1) for each in parts[: max(left[0], 0)]]
     return kind, len(parts), marks
+
+
+def _users_code(value: Any, ownership: Ownership) -> _UsersCode | None:
+    """Return the summary of `value` if it is a function or a class of the user."""
+    if isinstance(value, type):
+        return _UsersCode(value) if _is_followed(value.__module__, ownership) else None
+    # `functools.wraps` copies the module, but not the globals.
+    if type(value) is FunctionType and _is_followed(value.__globals__.get("__name__"), ownership):
+        return _UsersCode(value.__code__)
+    return None
 
 
 def _parts(value: Any, ownership: Ownership) -> list[Any] | None:
