@@ -33,6 +33,7 @@ from happysim.search.vacuity.unused_methods import (
     unused_in_node,
 )
 from happysim.search.vacuity.witnesses import has_checkpoint
+from happysim.spec.declarations.discovery import late_binding_of
 from happysim.spec.evidence_rule import nothing_to_check, vacuity_doubt
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
@@ -142,7 +143,7 @@ def _check_scripts(starts: list[World]) -> None:
 
 def _check_source(prop: Property) -> None:
     """Raise `PropertyError` if the source of `prop` shows that it checks less than it says."""
-    if prop.declaration is not None and (late := prop.declaration.late_binding):
+    if late := late_binding_of(prop):
         raise PropertyError(f"{prop.name} {late}", of=prop)
     for reason in ineffective_checks(prop):
         raise PropertyError(f"{prop.name} has a check that cannot fail: {reason}", of=prop)
