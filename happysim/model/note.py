@@ -64,8 +64,8 @@ class UnfinishedReplay:
 class Note(str):
     """An element of `Verdict.notes`: a sentence, with its meaning in fields.
 
-    A note is a `str`, and compares as its sentence. Branch on its fields, because any release may
-    reword the sentence.
+    A note is a `str`, and compares as its sentence, except that doubts with different subjects
+    differ. Branch on its fields, because any release may reword the sentence.
 
     Attributes:
         kind: Its category.
@@ -103,6 +103,17 @@ class Note(str):
         note.answer = answer
         note.waiver = waiver
         return note
+
+    def __eq__(self, other: object) -> bool:
+        # Lists of notes keep each only once, and must not lose the doubt of a second property.
+        if isinstance(other, Note) and self.is_doubt and other.is_doubt:
+            return self.subject == other.subject and str.__eq__(self, other)
+        return str.__eq__(self, other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = str.__hash__
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Note, self.arguments()

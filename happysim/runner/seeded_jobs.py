@@ -20,7 +20,7 @@ from typing import Any, NamedTuple
 from happysim.content.describe import describe
 from happysim.content.prng import Random
 from happysim.errors import ExternalError, HappysimError, ProtocolError
-from happysim.model.note import NoteKind, SampledBeyondBound, as_notes, kind_of
+from happysim.model.note import Note, NoteKind, SampledBeyondBound, as_notes
 from happysim.runner.fewer_faults import with_fault_limits, without_fault_limits
 from happysim.runner.worker_searches import ENDED_BY_ITSELF, Search
 from happysim.search.checked_search import Progress
@@ -351,6 +351,12 @@ def decided_in(more: Report, first: Report) -> dict[Property, Verdict]:
     }
 
 
+def _is_lack_of_job(note: Note) -> bool:
+    """Return whether `note` only says what the runs of one job have not exercised."""
+    is_doubt_about_code = note.is_doubt and not note.subject
+    return note.kind is NoteKind.VACUOUS and not is_doubt_about_code
+
+
 def with_job(first: Report, more: Report) -> Report:
     """Return `first` with the decisions, counts, evidence, coverage and warnings of `more`."""
     verdicts, found = dict(first.verdicts), decided_in(more, first)
@@ -360,11 +366,12 @@ def with_job(first: Report, more: Report) -> Report:
     is_whole = more.stopped in ENDED_BY_ITSELF
     shown: list[str] = [e for e in missing_in(first) if is_whole and e not in missing_in(more)]
     warnings = [each for each in first.warnings if each not in shown]
-    new = [e for e in more.warnings if kind_of(e) is not NoteKind.VACUOUS and e not in warnings]
+    of_job = as_notes(more.warnings, NoteKind.WARNING)
+    new = [note for note in of_job if not _is_lack_of_job(note) and note not in warnings]
     kept = new[: max(0, _WARNINGS_MAX - len(warnings))]
     # A doubt is kept in any case, but only once for each property and answer.
     doubted = {(e.subject, e.answer) for e in first.notes if e.is_doubt}
-    for note in as_notes(new, NoteKind.WARNING):
+    for note in new:
         if note.is_doubt and note not in kept and (note.subject, note.answer) not in doubted:
             kept.append(note)
     evidence = first.evidence or more.evidence

@@ -146,7 +146,7 @@ def _joined(search: Search, report: Report, more: Report, seed: int) -> Report:
     warnings = [
         warning
         for warning in as_notes(more.warnings, NoteKind.WARNING)
-        if warning.kind.is_gap or warning.kind is NoteKind.VACUOUS
+        if warning.is_doubt or warning.kind.is_gap or warning.kind is NoteKind.VACUOUS
     ]
     return with_job(report, replace(more, verdicts=verdicts, warnings=tuple(warnings)))
 

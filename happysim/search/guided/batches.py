@@ -9,6 +9,7 @@ from typing import NamedTuple
 from happysim.sandbox.watchdog import budget_left
 from happysim.search.guided.episode import Episode, Limits, Plan, Run
 from happysim.search.runs.work import SECOND
+from happysim.worlds.tables.local_steps import StepNotes
 
 # The work of a slice of an episode. A search may wait that long for a finding.
 _SLICE = SECOND // 10
@@ -18,10 +19,12 @@ class Batch(NamedTuple):
     """Consecutive `runs` of one episode (series of runs).
 
     If they end the episode, `handlers` says which handlers have run in it. Otherwise it is None.
+    `notes` are those of the episode so far.
     """
 
     runs: list[Run]
     handlers: dict[str, bool] | None
+    notes: StepNotes = frozenset()
 
     def agrees_with(self, other: Batch) -> bool:
         """Return whether this batch and `other` can be the same runs, up to different limits."""
@@ -37,7 +40,8 @@ def whole_episode(plan: Plan, first: int, limits: Limits, deadline: float, offse
     if time.perf_counter() >= (deadline := _earliest(deadline)):
         return Batch([], None)
     episode = plan.episode(first + offset, limits)
-    return Batch(_runs_until(episode, math.inf, deadline), episode.audit())
+    runs = _runs_until(episode, math.inf, deadline)
+    return Batch(runs, episode.audit(), episode.search.tables.step_notes)
 
 
 class Slices:
@@ -67,11 +71,12 @@ class Slices:
         while self._made <= index:
             self._made += 1
             runs = _runs_until(episode, _SLICE, _earliest(self._deadline))
+        notes = episode.search.tables.step_notes
         if episode.is_over:
-            return Batch(runs, episode.audit())
+            return Batch(runs, episode.audit(), notes)
         if not self._made & (self._made - 1):  # The search may end before this episode does.
             episode.audit()
-        return Batch(runs, None)
+        return Batch(runs, None, notes)
 
 
 def _earliest(deadline: float) -> float:

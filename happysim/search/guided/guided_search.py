@@ -346,10 +346,12 @@ class GuidedSearch:
             if (run := episode.run()) is not None:
                 yield run
         self._note_handlers(episode.audit())
+        self.search.tables.add_step_notes(episode.search.tables.step_notes)
 
     def _received(self, batches: Iterator[Batch], episodes: float = math.inf) -> Iterator[Run]:
         """Yield the runs of `batches`, until so many `episodes` have ended or the time ran out."""
-        for runs, handlers in batches:
+        for runs, handlers, notes in batches:
+            self.search.tables.add_step_notes(notes)
             yield from runs
             if handlers is not None:
                 self._note_handlers(handlers)

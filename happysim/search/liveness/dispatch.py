@@ -123,14 +123,15 @@ def merged(properties: Sequence[Property], jobs: Sequence[Job], reports: list[Re
 
 
 def _unexplored_later(jobs: Sequence[Job], reports: Sequence[Report]) -> Iterator[Note]:
-    """Yield the notes on what a later job has not explored, each about that job's property.
+    """Yield a later job's doubts, and what it has not explored, each about that job's property.
 
     A liveness search needs steps that make no difference to the safety properties of the first.
     """
     for job, report in zip(jobs[1:], reports[1:], strict=False):
         (prop,) = job.properties
         for note in as_notes(report.held_fixed, NoteKind.ASSUMPTION):
-            if note.kind is NoteKind.UNEXPLORED and note not in reports[0].held_fixed:
+            is_kept = note.is_doubt or note.kind is NoteKind.UNEXPLORED
+            if is_kept and note.concerns(prop.name) and note not in reports[0].held_fixed:
                 yield note.about(prop.name)
 
 

@@ -277,11 +277,19 @@ def _series(
     scenario: Scenario, prop: Property, limit: ProbeLimit, bounds: Bounds, seed: int
 ) -> Iterator[SideRun]:
     """Yield the runs of a job; see `StuckSearch.run_beside`."""
-    search = StuckSearch(scenario.with_new_tables(), prop, bounds, seed, limit)
+    scenario = scenario.with_new_tables()
+    search = StuckSearch(scenario, prop, bounds, seed, limit)
     while True:
         work, worn = search.work, search.worn_work
         probes, undecided = search.probes, search.undecided
         found = search.run()
         counts = search.worn_work - worn, search.probes - probes, search.undecided - undecided
         work = STUCK_STEP * (search.work - work)
-        yield SideRun(work, counts, (*found,), search.suspicion, seen_marks=search.seen_marks)
+        yield SideRun(
+            work,
+            counts,
+            (*found,),
+            search.suspicion,
+            seen_marks=search.seen_marks,
+            notes=scenario.tables.step_notes,
+        )

@@ -23,6 +23,7 @@ from happysim.search.stages.coverage import handlers_run
 from happysim.spec.evidence import Seen, count_run
 from happysim.spec.property import Property
 from happysim.spec.scenario import Bounds, Scenario
+from happysim.worlds.tables.local_steps import StepNotes
 
 # The work of the runs before any worker starts. A batch has this part of their number.
 _WORK_ALONE, _BATCHES = 2 * SECOND, 16
@@ -61,6 +62,7 @@ class _Batch(NamedTuple):
 
     runs: list[_Counts | None]
     handlers: dict[str, bool]
+    notes: StepNotes
 
     def agrees_with(self, other: _Batch) -> bool:
         pairs = zip(self.runs, other.runs, strict=True)
@@ -143,7 +145,8 @@ class ParallelWalks:
         self._scouted = self._runs_of(self._stack.enter_context(made))
 
     def _runs_of(self, batches: Iterator[_Batch]) -> Iterator[_Counts | None]:
-        for runs, handlers in batches:
+        for runs, handlers, notes in batches:
+            self._search.tables.add_step_notes(notes)
             self.handlers |= {name: True for name, has_run in handlers.items() if has_run}
             yield from runs
 
@@ -191,7 +194,7 @@ class _Scout:
         with search.setting_uses_up():
             runs = [self._counts_of(search, walks, number) for number in numbers]
         search.audit()
-        return _Batch(runs, handlers_run(search.tables))
+        return _Batch(runs, handlers_run(search.tables), search.tables.step_notes)
 
     def _counts_of(self, search: CheckedSearch, walks: Walks, number: int) -> _Counts | None:
         checker, worlds, steps = search.checker, walks.worlds, walks.steps

@@ -24,6 +24,7 @@ from happysim.search.runs.work import SECOND
 from happysim.spec.evidence import Seen, count_run, counted_by
 from happysim.spec.liveness.stall import Suspicion
 from happysim.spec.scenario import Bounds
+from happysim.worlds.tables.local_steps import StepNotes
 
 # The work of the series before any job, and that after which it ends.
 _WORK_ALONE, _WORK_OWN = 2 * SECOND, 30 * SECOND
@@ -46,6 +47,7 @@ class SideRun(NamedTuple):
     seen_marks: int = 0  # See `ProductSpace`.
     # The titles of the handlers that no earlier run of its job has run.
     handlers: frozenset[str] = frozenset()
+    notes: StepNotes = frozenset()
 
 
 # Given its bounds and a seed, yields the runs of a job. It is sent to workers.
@@ -57,6 +59,7 @@ class SideJobs:
 
     def __init__(self, search: CheckedSearch, bounds: Bounds, policy: Any) -> None:
         self.work = 0
+        self._tables = search.tables
         self._bounds, self._policy, self._number = bounds, policy, 0
         self._deadline = search.began + (bounds.seconds or math.inf)
         self._is_local = bounds.coverage or bool(search.tables.externals)
@@ -72,6 +75,8 @@ class SideJobs:
         self._runs = self._runs or self._in_order(series)
         if (run := next(self._runs, None)) is not None:
             self.work += run.work
+            if run.notes:
+                self._tables.add_step_notes(run.notes)
             for seen in run.seen:
                 count_run(self._bounds, seen)
         return run

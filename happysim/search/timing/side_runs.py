@@ -81,5 +81,11 @@ def _series(
         handlers = frozenset(kind.handlers - reported)
         reported |= handlers
         yield SideRun(
-            work, counts, (*hits,), kind.suspicion, seen_marks=kind.seen_marks, handlers=handlers
+            work,
+            counts,
+            (*hits,),
+            kind.suspicion,
+            seen_marks=kind.seen_marks,
+            handlers=handlers,
+            notes=search.tables.step_notes,
         )

@@ -70,6 +70,8 @@ if TYPE_CHECKING:
 
 # The messages that a process sends to itself, and the batch that it sends to each other one.
 _Posted = tuple[tuple[int, ...], tuple[tuple[int, int], ...]]
+# Notes on steps, each with the slot of its process.
+StepNotes = frozenset[tuple[int, str]]
 # Builds a named tuple from all its items in half the time of its constructor.
 _new = tuple.__new__
 # Aliases, because looking up an enum member is slow in Python 3.11.
@@ -177,6 +179,18 @@ class LocalSteps:
         texts.update(self.envelopes.assumed)
         of_classes = (version.kind.happysim_assumption() for version in versions)
         return (*filter(None, of_classes), *sorted(texts))
+
+    @property
+    def step_notes(self) -> StepNotes:
+        """The assumptions and doubts that the steps have met, for a worker to send back."""
+        processes = enumerate(self.processes)
+        notes = [(slot, note) for slot, process in processes for note in process.site.assumed]
+        return frozenset([*notes, *((0, note) for note in self.envelopes.assumed)])
+
+    def add_step_notes(self, notes: StepNotes) -> None:
+        """Add the `step_notes` of other tables for the same processes."""
+        for slot, note in notes:
+            self.processes[slot].site.assumed.add(note)
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
