@@ -170,9 +170,14 @@ def _checked(renamed: Any) -> Mapping[str, str | None]:
 
 def _check_contexts(tls: Any, *, listens: bool, must_verify: bool) -> None:
     kinds = [isinstance(each, ssl.SSLContext) for each in tls] if type(tls) is tuple else []
-    if kinds != [True, True] or tls[1].protocol == ssl.PROTOCOL_TLS_SERVER:
-        raise SpawnError("spawn: write tls=(SSLContext for listening, SSLContext for connecting)")
+    remedy = "write tls=(SSLContext for listening, SSLContext for connecting)"
+    if kinds != [True, True]:
+        raise SpawnError(f"spawn: {remedy}")
     listening, connecting = tls
+    if connecting.protocol == ssl.PROTOCOL_TLS_SERVER:
+        if listening.protocol == ssl.PROTOCOL_TLS_CLIENT:
+            raise SpawnError(f"spawn: the contexts of tls= are swapped; {remedy}")
+        raise SpawnError(f"spawn: the second context of tls= is a server's; {remedy}")
     if must_verify and listens:
         check_listening(listening)
     if must_verify:

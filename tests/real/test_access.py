@@ -110,6 +110,11 @@ def test_a_context_must_verify_the_other_side(side, setting, value, said, folder
     assert "a" in spawn(Store("a"), tls=tls, folder=folder, anyone_may_connect=True).addresses
 
 
+def test_swapped_contexts_are_named(folder):
+    with pytest.raises(SpawnError, match=r"the contexts of tls= are swapped"):
+        spawn(Store("a"), tls=contexts()[::-1], folder=folder)
+
+
 def test_a_client_does_not_use_its_listening_context(folder):
     unused = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     addresses = {"a": ("127.0.0.1", 7001)}

@@ -108,8 +108,8 @@ def _check_large_file(path: Path) -> None:
             )
 
 
-# Enough bytes to recognize a trace, even if a few comments precede its first line.
-_HEAD_BYTES = 4096
+# Enough bytes to recognize a trace, even if hundreds of pages of comments precede its first line.
+_HEAD_BYTES = 1 << 20
 
 
 def _text_of(path: Path) -> str:

@@ -42,6 +42,12 @@ def test_a_trace_is_known_by_its_first_words(tmp_path: Path) -> None:
     assert found == {"1": True, "2": True, "3": False, "4": False, ".": False, "nope": False}
 
 
+def test_a_trace_is_known_below_pages_of_comments(tmp_path: Path) -> None:
+    path = tmp_path / "a.trace"
+    path.write_text("# A line of the incident report.\n" * 2000 + TEXT)
+    assert is_trace(path)
+
+
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_trace_is_read_as_editors_leave_it(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "a.trace"
