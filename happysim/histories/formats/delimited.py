@@ -53,6 +53,7 @@ def read_table(text: str, named: Collection[str], limits: Limits) -> Table | Non
             f"{count_of(rows.last_width, 'field')} for {count_of(len(headings), 'column')}, and "
             "the line has no end; the file may have been cut off",
         )
+    rows.check_short_rows()
     return table
 
 
@@ -101,6 +102,9 @@ class _DelimitedReader:
         self._op = next((at for at, field in self._fields.items() if field == "op"), None)
         self._values = [at for at, field in self._fields.items() if field in ("value", "result")]
         self.last_width = len(headings)
+        self._named_width = max(at for at, name in enumerate(headings) if name) + 1
+        self._short_rows: list[tuple[int, int]] = []  # the line and the width of each
+        self._empty_last_cells = 0
         table.columns = {name: [] for name in self._places}
 
     def read(self, text: str, start: int, line: int, limits: Limits) -> None:
@@ -122,6 +126,21 @@ class _DelimitedReader:
                     continue
             for number, row in zip(lines, rows, strict=True):
                 self._add_row(row.split(separator), number)
+
+    def check_short_rows(self) -> None:
+        """Raise `FileError` for a row that lacks cells, unless that is the habit of its file.
+
+        A row that was cut off would read as a call without an end, which can violate nothing.
+        """
+        short = len(self._short_rows)
+        if 0 < short < len(self._table.lines) and short <= max(self._empty_last_cells, 1):
+            line, width = self._short_rows[0]
+            raise FileError.at(
+                line,
+                f"{count_of(width, 'field')} for {count_of(len(self._headings), 'column')}, unlike "
+                "the other rows; restore the row if it was cut off, or else end it with "
+                f"{self._separator * (self._named_width - width)!r}",
+            )
 
     def _read_quoted(self, text: str, start: int, line: int, limits: Limits) -> None:
         reader = csv.reader(
@@ -170,6 +189,7 @@ class _DelimitedReader:
             self._table.columns[name] += map(names.__getitem__, cells) if at == self._op else cells
         self._table.lines += lines
         self.last_width = len(raw)
+        self._empty_last_cells += columns[self._named_width - 1].count("")
         return True
 
     def _add_row(self, row: list[str], line: int) -> None:
@@ -188,10 +208,20 @@ class _DelimitedReader:
             if self._op not in padded and not padded.isdisjoint(self._values):
                 table.padded_line = line
         self.last_width = len(cells)
+        if len(cells) >= self._named_width:
+            self._empty_last_cells += not cells[self._named_width - 1]
+        elif not self._is_write_without_result(cells):
+            self._short_rows.append((line, len(cells)))
         cells += [""] * (width - len(cells))
         for name, at in self._places.items():
             table.columns[name].append(cells[at])
         table.lines.append(line)
+
+    def _is_write_without_result(self, cells: Sequence[str]) -> bool:
+        """Return whether the short row `cells` has an argument, and lacks only a result."""
+        missing = {self._fields.get(at) for at in range(len(cells), self._named_width)}
+        has_argument = any(cells[at] for at in self._values if at < len(cells))
+        return missing == {"result"} and has_argument and bool(cells[-1])
 
     def _is_call(self, cells: Sequence[str]) -> bool:
         """Return whether the row `cells` is a call, and not a rule, comment, total or row of units.

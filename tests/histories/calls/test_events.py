@@ -173,6 +173,38 @@ def test_a_log_whose_operation_is_damaged_is_rejected(tmp_path: Path) -> None:
         verdict(tmp_path, damaged)
 
 
+PREFIX = "INFO [2024-01-01 10:00:05,123] jepsen worker 1 - jepsen.util "
+
+
+@pytest.mark.parametrize("prefix", ["", PREFIX])
+def test_a_torn_completion_does_not_make_its_call_indeterminate(
+    tmp_path: Path, prefix: str
+) -> None:
+    start = f"{prefix}2\t:invoke\t:write\t3\n{prefix}1\t:invoke\t:read\tnil\n"
+    stale = f"{prefix}1\t:ok\t:read\t17"
+    following = f"{prefix}2\t:ok\t:write\t3\n"
+    cuts = range(1, stale.index("read") + 3)
+    torn = [stale[:at] + end for at in cuts for end in ("\n", "")]
+    torn += [stale[at:] + "\n" for at in range(len(prefix) + 1, len(stale))]
+    for remains in torn:
+        with pytest.raises(FileError, match=r"line [34]: "):
+            verdict(tmp_path, start + remains + following)
+
+
+@pytest.mark.parametrize(
+    "rest",
+    [
+        "",
+        "INFO [2024-01-01 10:00:06,000] main - jepsen.core Tearing down\n\n{:valid? true,\n 3}\n",
+        "WARN jepsen.generator.interpreter - Process 1 crashed\nSTDOUT:\n17\n\tat a.b(c.clj:1)\n",
+    ],
+)
+def test_a_log_may_leave_a_call_open(tmp_path: Path, rest: str) -> None:
+    lines = ["1\t:invoke\t:write\t3", "2\t:invoke\t:read\tnil", "2\t:ok\t:read\t3"]
+    log = "".join(f"{PREFIX}{line}\n" for line in lines)
+    assert verdict(tmp_path, log + rest) == "linearizable"
+
+
 @pytest.mark.parametrize("rest", ["", "\t"])
 def test_a_log_that_is_cut_before_its_last_value_is_rejected(tmp_path: Path, rest: str) -> None:
     """The read would count as one of nil, which is a violation that never happened."""

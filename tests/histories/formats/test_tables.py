@@ -30,6 +30,8 @@ SAVED_OTHERWISE = {
     "exponents": TABLE.replace("0.61", "6.1E-01"),
     "quotes": re.sub(r"[^,\n]+", r'"\g<0>"', TABLE),
     "blanks": TABLE.replace(",", " , "),
+    "no empty last cells": TABLE.replace(",\n", "\n"),
+    "one write without its empty result": TABLE.replace(",\n", "\n", 1),
     "trailing commas": TABLE.replace("\n", ",\n"),
     "empty rows": TABLE.replace("\n", "\n\n,,,,,\n"),
     "title": f"Requests of Monday,,,,,\n,,,,,\n{TABLE}",
@@ -224,6 +226,13 @@ REFUSED = {
     ),
     "a quote without end": (TABLE.replace("write,1", 'write,"1'), "invalid row"),
     "cut off": (TABLE[:-12], "the file may have been cut off"),
+    "a row cut off": (TABLE.replace("0.61,0.7,1", "0.6"), "line 4: 4 fields for 6 columns"),
+    "a write cut off": (TABLE.replace("0.58,", ""), "line 3: 5 fields for 6 columns"),
+    "a read cut off": (TABLE.replace("0.7,1", "0.7"), "line 4: 5 fields for 6 columns"),
+    "two rows cut off": (
+        TABLE.replace("0.61,0.7,1", "0.6").replace("0.75,1200.5,2", "0.7"),
+        "line 4: 4 fields for 6 columns",
+    ),
     "a stray byte": (
         TABLE.encode().replace(b"ann", b"Zo\xc3\xab", 1).replace(b"ann", b"Zo\xeb"),
         "a character in line 3 is not valid UTF-8",
