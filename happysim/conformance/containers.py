@@ -23,6 +23,7 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Any, NamedTuple
 
+from happysim.conformance.watched_line import WatchedRecord
 from happysim.content.input_files import MIB
 from happysim.histories.recording import TooLarge
 
@@ -182,7 +183,7 @@ def reads_records(function: Callable[[Any], Any], texts: Iterable[str], text_key
     """
     lines = (text[text.index("{") :] for text in texts if "{" in text)
     for record in filter(None, map(_json_record, lines)):
-        watched = _WatchedRecord({**record, text_key: ""})
+        watched = WatchedRecord({**record, text_key: ""})
         with suppress(Exception):  # It is raised again, with its place, when the line is mapped.
             function(watched)
         if not watched.read <= {*_RECORD_KEYS, text_key}:
@@ -190,22 +191,6 @@ def reads_records(function: Callable[[Any], Any], texts: Iterable[str], text_key
         if "log" in watched.read:
             return True
     return False
-
-
-class _WatchedRecord(dict[str, Any]):
-    """A record that notes which keys are `read`."""
-
-    def __init__(self, record: dict[str, Any]) -> None:
-        super().__init__(record)
-        self.read: set[object] = set()
-
-    def __getitem__(self, key: str) -> Any:
-        self.read.add(key)
-        return super().__getitem__(key)
-
-    def get(self, key: str, default: Any = None) -> Any:
-        self.read.add(key)
-        return super().get(key, default)
 
 
 def _record_behind_any_prefix(number: int, text: str, unwraps: bool) -> _Record:

@@ -16,6 +16,7 @@ from happysim.conformance.containers import (
     written_lines,
 )
 from happysim.conformance.lines import Layout, Part, parts_of
+from happysim.conformance.watched_line import WatchedLine
 from happysim.content.input_files import is_too_deep, too_deep_text
 from happysim.errors import HappysimError
 from happysim.histories.formats.encoding import lines_of, text_of, without_colors
@@ -293,9 +294,11 @@ class Log:
         """Map `line`, which is what the mapping sees of `part`, and warn if that is a guess."""
         is_guess, entries = part.value is not None and not layout.is_usual(part), []
         is_read = part.value is not None and not (is_guess and part.is_in_traceback)
+        ambiguous = part.ambiguous_keys()
+        watched = WatchedLine(line) if ambiguous or part.keys_of_garbled_values() else None
         if is_read or (part.value is None and mapping.text_key):
             try:
-                made = mapping.function(line) or []
+                made = mapping.function(watched or line) or []
                 events = made if isinstance(made, list | tuple) else [made]
                 entries = [Entry(each, self.name, part, known) for each in events]
             except exception_or_panic():
@@ -305,7 +308,11 @@ class Log:
                 is_read = not is_guess
         if part.has_damaged_bytes:
             self._warn_of_damage(part, "has bytes that are not UTF-8 text")
-        elif not entries and "\N{REPLACEMENT CHARACTER}" in part.source:
+        elif part.is_left_out:
+            self._warn_of_damage(part, "stands for text that journalctl or grep left out; pass -a")
+        elif watched and watched.depends_on(ambiguous):
+            self._warn_of_damage(part, "has two values for a key that the mapping reads")
+        elif not entries and _may_have_lost_event(part, watched):
             self._warn_of_damage(part, "has lost a character, and may have been an event")
         elif entries and part.written.is_garbled:
             self._warn_of_damage(part, "has lost a character where Docker split it")
@@ -328,6 +335,17 @@ class Log:
             text = f"{self.name}, line {part.number} {problem}: {part.line:.100}"
             self.warnings[part.number] = text
             self.doubts[part.number] = part.written.writer
+
+
+def _may_have_lost_event(part: Part, watched: WatchedLine | None) -> bool:
+    """Return whether the mapping may have ignored `part` only because it has lost characters."""
+    if part.has_garbled_key:
+        return True
+    garbled = part.keys_of_garbled_values()
+    if watched is None or not garbled:
+        return False
+    # The lost characters may have run on over the next key.
+    return watched.depends_on(garbled) or watched.has_missed_key()
 
 
 def _is_file(source: Source) -> bool:

@@ -177,6 +177,17 @@ def test_a_last_line_that_is_cut_anywhere_keeps_a_log_from_passing(prefix, check
         b"{9}",
         b"{event: sold, total: 9}",
         b"{ event: 'sold', total: 9 }",
+        b"{\n  event: 'sold',\n  total: 9\n}",
+        b"{event=sold, total=9}",
+        b"DEBUG {'event': 'sold', 'total': 9}",
+        b"{KeyError: {'id': 1}",
+        b"Jan 05 10:00:00 shop till[1]: [48B blob data]",
+        b"[1.2K blob data]",
+        b"Binary file till.log matches",
+        b"grep: till.log: binary file matches",
+        b'{"event": "sold", "total": 9, "event": "idle"}',
+        b'{"event": "sold", "total": 9, "total": 3}',
+        '{"event": "idle", "t\ufffdtal": 9}'.encode(),
         b'"{""event"": ""sold"", ""total"": 9}"',
         '{"event": "so\ufffdd", "total": 9}'.encode(),
     ],
@@ -196,11 +207,48 @@ def test_a_line_with_lost_or_changed_bytes_keeps_a_log_from_passing(damaged, tmp
         "{'workers': 2, 'host': 'a'}",
         "{Workers:2 Host:a}",
         "{ workers: 2, host: 'a' }",
+        "{\n  workers: 2,\n  db: { host: 'a' }\n}",
+        "{workers=2, host=a}",
+        str({"workers": 2, "name": "Ann's"}),
         json.dumps({"workers": 2, "hosts": ["a"]}, indent=2),
     ],
 )
 def test_printed_settings_are_not_a_damaged_event(prefix, settings, check):
     assert check(f"{prefix}{settings}\n{prefix}{sold(1)}{prefix}{sold(2)}").holds
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "KeyError: {'total': 'x'}",
+        "  Input should be valid [type=int, input_value={'total': 'x'}, input_type=dict]",
+        "ValueError: invalid 'total': too high",
+        '{"event": "bad request", "path": "/\ufffd"}',
+        '{"event": "idle", "caller": "a.go", "caller": "b.go"}',
+        '{"event": "sold", "total": 3, "total": 3}',
+    ],
+)
+def test_a_line_that_can_hide_no_event_is_not_damaged(line, check):
+    assert check(f"{sold(1)}{sold(2)}{line}\n").holds
+
+
+@pytest.mark.parametrize(
+    "read", [dict, lambda line: line.copy(), json.dumps, str, lambda line: [*line.values()]]
+)
+def test_a_lost_character_counts_however_the_mapping_reads_the_line(read, check):
+    @log_mapping(shop)
+    def searching(line):
+        return Event("till", "sell") if "sold" in str(read(line)) else None
+
+    assert check(sold(1) + '{"event": "s\ufffdld"}\n', mapping=searching).unknown
+
+
+def test_lost_characters_may_have_been_the_key_that_the_mapping_looks_for(check):
+    @log_mapping(shop)
+    def by_key(line):
+        return Event("till", "sell") if "total" in line else None
+
+    assert check(sold(1) + '{"event": "sold", "by": "a\ufffd\ufffd"}\n', mapping=by_key).unknown
 
 
 def test_an_indented_event_keeps_a_log_from_passing(check):
