@@ -12,6 +12,8 @@ from happysim.model.note import LIKELY_BUG, SET_ASIDE, Note, NoteKind
 from happysim.sandbox.internal_errors import entries_of, instruction_at
 from happysim.sandbox.ownership import is_installed
 
+# What a correct program gets if its peer has crashed, is cut off, or hangs up.
+_OF_FAULTS = ConnectionError, EOFError, TimeoutError
 # No code raises these on purpose, or because of a fault. A subclass may be deliberate.
 _TYPOS = (NameError, UnboundLocalError)
 # These are usually bugs too, but some code expects them.
@@ -46,6 +48,18 @@ def is_accident(error: BaseException) -> bool:
     return type(error) in LIKELY_BUGS and not _is_deliberate(error)
 
 
+def is_of_fault(error: BaseException) -> bool:
+    """Return whether `error` is that of a broken connection, or a library's wrapper for one."""
+    if is_accident(error):
+        return False
+    chain: list[BaseException] = []
+    link: BaseException | None = error
+    while link is not None and link not in chain:
+        chain.append(link)
+        link = link.__cause__ or link.__context__
+    return any(isinstance(link, _OF_FAULTS) for link in chain)
+
+
 def _is_deliberate(error: BaseException) -> bool:
     """Return whether `error` comes from a `raise` statement in the user's code."""
     entries = list(entries_of(error))
@@ -64,6 +78,7 @@ class Fate(enum.Enum):
     # The program's own hook or handler has got it, or its code has called `call_exception_handler`.
     REPORTED = "ended a task or a thread, and was only reported"
     JOB = "ended an executor's job whose result was never read"
+    GATHERED = "ended a gather() that was never awaited"
     # The `submit=` of a suite has raised it: by accident, or perhaps to refuse the request.
     SUBMIT = "was raised by submit="
     REFUSED = "was raised by submit=, perhaps on purpose"

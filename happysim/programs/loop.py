@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
-from typing import Any, NoReturn
+from typing import Any, NoReturn, cast
 from weakref import ref
 
 from happysim.errors import HappysimError, memory_error_in
@@ -187,9 +187,10 @@ class Loop(TimedLoop):
         job = (executor or vars(self)["_default_executor"]).submit(function, *args)
         if _SEES_ENDED_JOBS and self.yields and self.scheduler.choose(PACES) == STEPWISE:
             self.threads.switch()
-        future = asyncio.wrap_future(job, loop=self)
+        future: Any = asyncio.wrap_future(job, loop=self)
+        future.is_of_job = True
         self.threads.switch_after_submit()
-        return future
+        return cast("asyncio.Future[Any]", future)
 
     def watch_other_tasks(self) -> None:
         """Detect the end of tasks created by `asyncio.Task(...)` instead of by this loop."""
@@ -242,11 +243,12 @@ class Loop(TimedLoop):
             message = ADDRESS.sub("0x0", message)
             context = {**context, "message": message}
         if isinstance(error, BaseException):
-            is_noted = "future" not in context or isinstance(context["future"], asyncio.Task)
+            fate = _fate_in(context.get("future"))
             task = context.get("future") or context.get("task")
             has_handler = self.get_exception_handler() is not None
-            fate = Fate.REPORTED if is_handled or has_handler else Fate.TASK
-            self.log_error(error, str(message), fate if is_noted else None, task)
+            if fate is not None and (is_handled or has_handler):
+                fate = Fate.REPORTED
+            self.log_error(error, str(message), fate, task)
         if not is_assertion(error):
             super().call_exception_handler(context)
 
@@ -425,3 +427,15 @@ def settle(future: asyncio.Future[Any], result: Any = None) -> None:
     """Set the `result` of `future`, unless it is already done or cancelled."""
     if not future.done():
         future.set_result(result)
+
+
+def _fate_in(future: object) -> Fate | None:
+    """Return the fate of an exception that nothing has read from `future`, which may be None.
+
+    Correct code leaves one in a plain future, as when it fails all pending requests.
+    """
+    if future is None or isinstance(future, asyncio.Task):
+        return Fate.TASK
+    if getattr(future, "is_of_job", False):
+        return Fate.JOB
+    return Fate.GATHERED if type(future).__name__ == "_GatheringFuture" else None

@@ -6,6 +6,7 @@ import asyncio
 from contextvars import copy_context
 from typing import Any
 
+from happysim.model.uncaught import is_of_fault
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import callers
 from happysim.sandbox.ownership import Owner
@@ -30,14 +31,19 @@ def _hash(future: Any) -> int:
 
 
 class Future(asyncio.Future[Any]):
-    """A future whose hash is the same in every run."""
+    """A future whose hash is the same in every run.
+
+    It `is_of_job` if `run_in_executor` has returned it.
+    """
 
     _happysim_hash = 0
     __hash__ = _hash
+    is_of_job = False
 
     def set_exception(self, exception: Any) -> None:
         super().set_exception(exception)
-        if is_assertion(exception):  # It fails the program if it is never retrieved.
+        is_bug_of_job = self.is_of_job and not is_of_fault(exception)
+        if is_assertion(exception) or is_bug_of_job:  # It fails the program unless it is retrieved.
             loop: Any = self.get_loop()
             loop.tasks.append(self)
 

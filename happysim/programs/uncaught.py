@@ -15,7 +15,15 @@ from dataclasses import replace
 from happysim.model.note import Note, NoteKind, answered, doubt
 from happysim.model.raised import Tolerated, error_stack
 from happysim.model.stack_text import stack_lines
-from happysim.model.uncaught import UNCAUGHT, Fate, Uncaught, is_accident, is_typo, set_aside
+from happysim.model.uncaught import (
+    UNCAUGHT,
+    Fate,
+    Uncaught,
+    is_accident,
+    is_of_fault,
+    is_typo,
+    set_aside,
+)
 from happysim.programs.config import ProgramConfig
 from happysim.programs.frames import place_of_error
 from happysim.sandbox import error_marks
@@ -23,8 +31,6 @@ from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.ownership import Owner, owner_of_file
 
 ADDRESS = re.compile(r"\b0x[0-9a-f]{6,}\b")
-# What a correct program gets if its peer has crashed, is cut off, or hangs up.
-_OF_FAULTS = ConnectionError, EOFError, TimeoutError
 _CONNECTIONS = asyncio.StreamReader, asyncio.StreamWriter, socket.socket
 # No word of `allows=` accepts every exception.
 _TOO_GENERAL = Exception, BaseException, object
@@ -55,7 +61,7 @@ def note_uncaught(config: ProgramConfig, error: BaseException, fate: Fate) -> No
         return
     record_uncaught(config, error, fate)
     # A task that is awaited later may have failed just before the end of this run.
-    if fate is Fate.HELD and _is_of_fault(error):
+    if fate is Fate.HELD and is_of_fault(error):
         note_set_aside(config, error, fate.value)
     else:
         _add_doubt(config, error, fate.value)
@@ -105,22 +111,10 @@ def _is_routine(error: BaseException, fate: Fate) -> bool:
     """Return whether correct programs leave such an `error` unretrieved."""
     if fate is Fate.REPORTED:
         return not is_accident(error)
-    if not _is_of_fault(error):
+    if not is_of_fault(error):
         return False
     # Code that waits only for a quorum leaves the jobs for the other peers unread.
-    return fate is Fate.JOB or _has_served_a_connection(error)
-
-
-def _is_of_fault(error: BaseException) -> bool:
-    """Return whether `error` is that of a broken connection, or a library's wrapper for one."""
-    if is_accident(error):
-        return False
-    chain: list[BaseException] = []
-    link: BaseException | None = error
-    while link is not None and link not in chain:
-        chain.append(link)
-        link = link.__cause__ or link.__context__
-    return any(isinstance(link, _OF_FAULTS) for link in chain)
+    return fate in (Fate.JOB, Fate.GATHERED) or _has_served_a_connection(error)
 
 
 def _has_served_a_connection(error: BaseException) -> bool:
