@@ -36,6 +36,7 @@ from happysim.model.adoption.adopted_state import (
     call_method,
     snapshot_of,
 )
+from happysim.model.adoption.cached_methods import cached_method_doubts
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of
@@ -239,6 +240,7 @@ def assumed_of(frozen: Frozen) -> Iterator[str]:
     """
     if type(frozen) is Snapshot:
         yield from unshared_globals(frozen)
+        yield from cached_method_doubts(frozen)
     if type(frozen) is tuple and frozen:
         if frozen[0] is Adopted and thaw(frozen)._happysim.outside.draws:
             yield RANDOMNESS_ASSUMED

@@ -22,6 +22,7 @@ from happysim.content.snapshots.snapshot import SharedPart, Snapshot
 from happysim.content.snapshots.tree import address_of
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_outside import PROXY_MODULES
+from happysim.model.adoption.cached_methods import cached_method_doubts
 from happysim.model.host import Host
 from happysim.model.node import Node
 from happysim.model.note import MAY_ACCUSE, Note, assumption, doubt, unexplored
@@ -261,9 +262,10 @@ def copied_global_doubt(name: str, subject: str = "") -> Note:
 
 
 def note_left_behind(snapshot: Snapshot) -> None:
-    """Have the verdict name the `unshared_globals` of an object that a handler has adopted."""
-    if snapshot.left_behind and (host := on_stack(Host)) is not None:
-        host._site.assumed.update(unshared_globals(snapshot))
+    """Have the verdict name the globals and caches that a handler's new adopted object lacks."""
+    notes = [*unshared_globals(snapshot), *cached_method_doubts(snapshot)]
+    if notes and (host := on_stack(Host)) is not None:
+        host._site.assumed.update(notes)
 
 
 def unshared_globals(snapshot: Snapshot) -> Iterator[Note]:
