@@ -15,7 +15,7 @@ import os, pytest
 from happysim import Node, World, always
 
 def one():
-    return World.of(Node("a"))
+    return World.of(Node("a"), allows=["no-steps"])
 
 first, second, third = (always(one)(lambda world: True) for _ in range(3))
 

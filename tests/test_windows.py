@@ -45,6 +45,7 @@ def test_a_check_works_if_a_module_is_blocked_in_sys_modules() -> None:
     code = (
         "import sys; sys.modules.update(resource=None, fcntl=None)\n"
         "from happysim import Node, World, always, check\n"
-        "assert check(always(lambda: World.of(Node('a')))(lambda world: True)).holds"
+        "idle = lambda: World.of(Node('a'), allows=['no-steps'])\n"
+        "assert check(always(idle)(lambda world: True)).holds"
     )
     subprocess.run([sys.executable, "-c", code], cwd=ROOT, check=True)

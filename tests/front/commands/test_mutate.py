@@ -215,9 +215,20 @@ def test_a_fault_that_breaks_the_original_too_is_no_remedy(project: Project) -> 
     assert "give poll() a duplicated" not in out
 
 
+# Without this word, a doubt kills the mutant that sends nothing.
+LENIENT_POLL = POLL.replace('Voter("b"))', 'Voter("b"), allows=["unused:Box"])')
+
+
+@pytest.mark.slow
+def test_a_doubt_kills_a_mutant(project: Project) -> None:
+    out = mutate_only(project, POLL, "host.send")
+    assert "killed: Voter.vote: host.send('box', Yes()) -> nothing" in out
+    assert "counted_once: Unknown (no Box ever receive" in out
+
+
 @pytest.mark.slow
 def test_a_mutant_that_stops_progress_asks_for_a_goal(project: Project) -> None:
-    out = mutate_only(project, POLL, "host.send")
+    out = mutate_only(project, LENIENT_POLL, "host.send")
     assert "    it only stopped progress: line 21, in yes, no longer runs" in out
     assert "- a property that demands progress" in out
 
@@ -225,7 +236,7 @@ def test_a_mutant_that_stops_progress_asks_for_a_goal(project: Project) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("updates", ["None", "'vote'"])
 def test_converges_is_asked_for_its_updates(project: Project, updates: str) -> None:
-    source = f"{POLL}from happysim.invariants import converges\n"
+    source = f"{LENIENT_POLL}from happysim.invariants import converges\n"
     source += f"agree = converges(poll, of=Voter, value=lambda node: 0, updates={updates})\n"
     out = mutate_only(project, source, "host.send")
     assert ("- updates= in agree: " in out) == (updates == "None")

@@ -55,6 +55,7 @@ def test_cases_have_the_ids_order_and_arguments_of_pytest(project: Project, run:
 @pytest.mark.slow
 def test_check_runs_every_case_or_the_named_one(project: Project) -> None:
     project.count("p.py", HEAD + SMALL.format("'n', [0, 1, 4]"))
+    project.edit("p.py", ('kind("a", n))', 'kind("a", n), allows=["unused:other"])'))
     checked = project.run("check", "p.py::small", "p.py::small[4]")
     assert checked.code == 1
     assert "2 passed, 1 failed" in checked.out

@@ -33,7 +33,7 @@ class Slow(Node):
         time.sleep(0.03)
 
 def a_scenario_whose_name_is_too_long_for_one_line_of_this_terminal(node):
-    return World.of(Slow(node), allows=["time"])
+    return World.of(Slow(node), allows=["time", "no-steps"])
 
 scenario = a_scenario_whose_name_is_too_long_for_one_line_of_this_terminal
 test_one = always(scenario, node="a")(lambda world: world["a"].is_up)
