@@ -75,6 +75,10 @@ class Fate(enum.Enum):
     TASK = "ended a task or callback that was never awaited"
     # Python would not log it yet, because the program still has the task.
     HELD = "ended a task that was never awaited"
+    # `cancel()` on a task that has failed keeps Python from logging its exception.
+    CANCELLED = "ended a task that was then cancelled, and never awaited"
+    # The same, if the program may have meant to discard the result, as after a race.
+    DISCARDED = "ended a task whose result was discarded by cancel()"
     # The program's own hook or handler has got it, or its code has called `call_exception_handler`.
     REPORTED = "ended a task or a thread, and was only reported"
     JOB = "ended an executor's job whose result was never read"
@@ -101,19 +105,37 @@ class _CurrentRun:
     """Collects such exceptions. A process makes one run at a time.
 
     `holding` has, by its name, the event loop of each program that holds a failed task or job.
+    `steps` counts the steps of all programs, to measure for how long one has been held.
     """
 
     def __init__(self) -> None:
         self.found: dict[Uncaught, None] = {}
         self.holding: WeakValueDictionary[str, Any] = WeakValueDictionary()
+        self.steps = 0
+        self._tail_start = 0
 
-    def take(self) -> frozenset[Uncaught]:
-        """Return those since the last call. Call it before a run, and while its programs exist."""
-        for loop in [*self.holding.values()]:
-            loop.note_held()
-        found = frozenset(self.found)
+    def begin(self) -> None:
+        """Forget what earlier runs, and the paused programs of a search, have left."""
         self.found.clear()
         self.holding.clear()
+        self.begin_tail()
+
+    def begin_tail(self) -> None:
+        """Note that the last part of the run, in which only daemons go on, starts no earlier."""
+        self._tail_start = self.steps
+
+    def note_held(self) -> None:
+        """Record what programs have held unread for half of the tail. Call it as a run ends.
+
+        A run may end at any moment, so a program may be about to read a more recent failure.
+        """
+        for loop in [*self.holding.values()]:
+            loop.note_held((self._tail_start + self.steps + 1) // 2)
+
+    def take(self) -> frozenset[Uncaught]:
+        """Return those since `begin`."""
+        found = frozenset(self.found)
+        self.begin()
         return found
 
 

@@ -28,7 +28,7 @@ from happysim.programs.frames import logged_stack, own_caller, place
 from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import PACES, STEPWISE
-from happysim.programs.tasks import Future, Task, eager_task
+from happysim.programs.tasks import Future, Task, awaited_together, eager_task, fate_of
 from happysim.programs.threads.executor import TransientWorkers
 from happysim.programs.threads.switching import ThreadScheduler
 from happysim.programs.threads.thread import ProgramThread
@@ -71,6 +71,8 @@ class Loop(TimedLoop):
         self.tasks: list[Any] = []
         # Tasks whose exception has not been retrieved yet.
         self.failed: list[Any] = []
+        # By the `id` of a failed task or job: that object, and the step at which it failed.
+        self._held_since: dict[int, tuple[ref[Any], int]] = {}
         self._is_collecting = False
         self.made = self.hashed = 0
         # Whether the program may ask for `all_tasks`, which shows the order they were made in.
@@ -285,17 +287,34 @@ class Loop(TimedLoop):
             self.logged.remove(stack)
         return error
 
-    def hold_failed(self) -> None:
-        """Note that the program holds a failed task or job, for `note_held` at the run's end."""
+    def hold_failed(self, future: Any) -> None:
+        """Note that the program holds the failed task or job `future`, for `note_held`."""
         UNCAUGHT.holding[self.config.name] = self
+        known = self._held_since.get(id(future))
+        if known is None or known[0]() is not future:
+            self._held_since[id(future)] = ref(future), UNCAUGHT.steps
 
-    def note_held(self) -> None:
-        """Record the failed tasks and jobs that nothing has read, unless the program crashed."""
-        if not self.is_over:
-            for task in (each for each in self.failed if each._log_traceback):
-                note_uncaught(self.config, task._exception, Fate.HELD)
-            for future in self.threads.unread:
+    def note_held(self, step: int) -> None:
+        """Record the failed tasks and jobs that have been unread since `step` of `UNCAUGHT`.
+
+        A program that has to end is left out, because it may read them until then.
+        """
+        may_stay = self.config.daemon or self.config.is_app or self.is_listening
+        if self.is_over or not may_stay:
+            return
+        old = {key for key, (_, since) in self._held_since.items() if since <= step}
+        old -= {id(future) for task in self.tasks for future in awaited_together(task)}
+        for task in self.failed:
+            if task._log_traceback and id(task) in old:
+                note_uncaught(self.config, task._exception, fate_of(task))
+        for future in self.threads.unread:
+            if id(future) in old:
                 note_uncaught(self.config, future._exception, Fate.JOB)
+
+    @property
+    def is_listening(self) -> bool:
+        """True if the program waits for connections or messages, which this class cannot."""
+        return False
 
     # -- a loop that a plain function runs -------------------------------------------------------
 

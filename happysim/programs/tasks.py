@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import sys
+from collections.abc import Collection
 from contextvars import copy_context
 from typing import Any
 
-from happysim.model.uncaught import is_of_fault
+from happysim.model.uncaught import Fate, is_of_fault
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import callers
+from happysim.programs.uncaught import fate_after_cancel
+from happysim.sandbox.cpython import locals_of
 from happysim.sandbox.ownership import Owner
 
 # The name that Python 3.13 gives to an unnamed task from a task factory.
@@ -16,6 +20,8 @@ _NO_NAME = "None"
 # The creator of a task: the user's code, a function that keeps the task to itself, or other code.
 BY_USER, PRIVATELY, BY_LIBRARY = "user", "private", "library"
 _KEEPERS = (asyncio.wait_for.__code__, asyncio.shield.__code__)
+# The callbacks by which `wait` and `as_completed` learn of the end of a task.
+_OF_RACES = frozenset({"_on_completion", "_handle_completion"})
 
 
 def _hash(future: Any) -> int:
@@ -52,12 +58,15 @@ class Task(asyncio.Task[Any]):
     """A task whose hash and name are the same in every run.
 
     `creator` classifies the code that created it. It is set only if the program's `cancels` option
-    injects cancellations.
+    injects cancellations. It `is_raced` once `wait` or `as_completed` has got it. It has a `fate`
+    if it was cancelled after it had failed.
     """
 
     _happysim_hash = 0
     __hash__ = _hash
     creator = BY_LIBRARY
+    is_raced = False
+    fate: Fate | None = None
 
     def __init__(self, loop: Any, coroutine: Any, **more: Any) -> None:
         self._happysim_number = loop.made = loop.made + 1
@@ -78,6 +87,23 @@ class Task(asyncio.Task[Any]):
         self._log_destroy_pending = False
         loop.tasks.append(self)
 
+    def add_done_callback(self, fn: Any, /, *, context: Any = None) -> None:
+        if getattr(fn, "__name__", "") in _OF_RACES:
+            self.is_raced = True
+        super().add_done_callback(fn, context=copy_context() if context is None else context)
+
+    def cancel(self, msg: Any = None) -> bool:
+        """Cancel this task as asyncio does, but do not take that for reading its exception."""
+        loop: Any = self.get_loop()
+        error = self._exception
+        if error is not None and self._log_traceback and not loop.is_over:
+            is_by_user = loop.config.ownership.of_frame(sys._getframe(1)) is Owner.USER
+            is_blind = is_by_user and not self.is_raced
+            if fate := self.fate or fate_after_cancel(loop.config, error, is_blind):
+                self.fate = fate
+                return False
+        return super().cancel(msg)
+
     @property
     def given_name(self) -> str:
         return super().get_name()
@@ -88,6 +114,24 @@ class Task(asyncio.Task[Any]):
     def __repr__(self) -> str:
         # Libraries put it into messages, which are part of a state.
         return f"<Task {getattr(self.get_coro(), '__qualname__', '')}>"
+
+
+def fate_of(task: Any) -> Fate:
+    """Return the fate of the unread exception of `task`, which its program still holds."""
+    return (task.fate if type(task) is Task else None) or Fate.HELD
+
+
+def awaited_together(task: Any) -> Collection[Any]:
+    """Return the futures for which `task` is waiting in `gather` or `wait`."""
+    if not isinstance(task, asyncio.Task) or task.done():
+        return ()
+    coroutine: Any = task.get_coro()
+    while (frame := getattr(coroutine, "cr_frame", None)) is not None:
+        if frame.f_code is asyncio.wait.__code__:
+            futures: Collection[Any] = locals_of(frame)["fs"]
+            return futures
+        coroutine = coroutine.cr_await
+    return getattr(getattr(task, "_fut_waiter", None), "_children", ())
 
 
 def _task(coroutine: Any, *, loop: Any, **more: Any) -> Task:

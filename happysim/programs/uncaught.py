@@ -38,10 +38,26 @@ _TOO_GENERAL = Exception, BaseException, object
 
 def is_failure(config: ProgramConfig, error: BaseException, fate: Fate) -> bool:
     """Return whether the program of `config` fails, because nothing will retrieve `error`."""
-    if Tolerated.UNCAUGHT_EXCEPTIONS in config.tolerated:
+    if Tolerated.UNCAUGHT_EXCEPTIONS in config.tolerated or fate is Fate.DISCARDED:
         return False
     if _is_routine(error, fate) or _waiver_for(config, error) in config.allows:
         return False
+    return _is_from_user(config, error)
+
+
+def fate_after_cancel(config: ProgramConfig, error: BaseException, is_blind: bool) -> Fate | None:
+    """Return the fate of the unread `error` of a task that is cancelled, or None if it is routine.
+
+    That `is_blind` if the user's code does it, and has not waited for the end of the task.
+    """
+    if is_of_fault(error) or not _is_from_user(config, error):
+        return None
+    if is_blind:
+        return Fate.CANCELLED
+    return Fate.DISCARDED if is_accident(error) else None
+
+
+def _is_from_user(config: ProgramConfig, error: BaseException) -> bool:
     frames = (frame for frame, _ in traceback.walk_tb(error.__traceback__))
     return any(config.ownership.of_frame(frame) is Owner.USER for frame in frames)
 
@@ -87,10 +103,19 @@ def record_uncaught(config: ProgramConfig, error: BaseException, fate: Fate) -> 
     UNCAUGHT.found.setdefault(found)
 
 
+def doubt_if_kept(config: ProgramConfig, error: BaseException, fate: Fate) -> Note | None:
+    """Return the doubt for the case that the program never reads `error`, unless it is routine."""
+    return None if is_of_fault(error) else _doubt_about(config, error, fate.value)
+
+
 def _add_doubt(config: ProgramConfig, error: BaseException, what: str) -> None:
+    config.notes.assumptions.add(_doubt_about(config, error, what))
+
+
+def _doubt_about(config: ProgramConfig, error: BaseException, what: str) -> Note:
     note = Note(NoteKind.UNHANDLED, _text_of(config, error, what))
     note = doubt(note, waiver=_waiver_for(config, error), place="program")
-    config.notes.assumptions.add(answered(note, config.allows))
+    return answered(note, config.allows)
 
 
 def _text_of(config: ProgramConfig, error: BaseException, what: str) -> str:

@@ -253,7 +253,7 @@ class RunSeries:
         observer = None if sometimes is None else RunObserver(sometimes)
         costs: Counter[SimulatedCost] = Counter()
         if programs:
-            UNCAUGHT.take()  # Those of a probe, of overtime or of a repeated run.
+            UNCAUGHT.begin()
             costs.subtract(programs.simulated_costs)
         lies_before = lies_in(world.tables)
         tables = in_form(world).tables
@@ -276,6 +276,7 @@ class RunSeries:
             broken = _with_simultaneous(broken, simulation)
         seen: Seen | None = None
         if programs:
+            UNCAUGHT.note_held()
             seen = faults_among(simulation.struck).union(UNCAUGHT.take())
             costs.update(programs.simulated_costs)
         if observer is not None and not broken:

@@ -308,6 +308,10 @@ class ProgramLoop(SocketMethods, Loop):
         return self.mail
 
     @property
+    def is_listening(self) -> bool:
+        return bool(self.network.bound or (self.mail and self.mail.is_read))
+
+    @property
     def _selector(self) -> NoReturn:
         self.reject("uses the selector of its event loop", "happysim's loop has no selector")
 

@@ -217,7 +217,7 @@ def _set_exception(sandbox: ProgramSandbox, real: Any, future: Any, exception: A
         sandbox.loop.threads.failed.append(future)
     elif isinstance(exception, Exception) or is_panic(exception):
         sandbox.loop.threads.unread.append(future)
-        sandbox.loop.hold_failed()
+        sandbox.loop.hold_failed(future)
     real(future, exception)
 
 

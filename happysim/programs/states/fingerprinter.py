@@ -269,6 +269,8 @@ class Fingerprinter:
         local.incidentals = self.incidentals
         ends = loop.network.ends.items()
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
+        if instance.failed:
+            local.held = instance.doubts_if_kept()
         if not local.is_busy:
             for task in instance.failed:
                 name = type(task._exception).__name__

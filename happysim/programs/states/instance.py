@@ -16,7 +16,7 @@ from typing import Any, TypeVar
 from weakref import WeakMethod, ref
 
 from happysim.model.note import Note, NoteKind, assumption
-from happysim.model.uncaught import LIKELY_BUGS, Fate, is_typo
+from happysim.model.uncaught import LIKELY_BUGS, UNCAUGHT, Fate, is_typo
 from happysim.programs.errors import Discarded, ProgramError, is_assertion
 from happysim.programs.frames import is_aside, name_of, own_frame, place
 from happysim.programs.internal_errors import rejection
@@ -39,9 +39,10 @@ from happysim.programs.states.swapped_run import SwappedRun
 from happysim.programs.states.teardown import (
     end_tasks_and_threads,
 )
+from happysim.programs.tasks import fate_of
 from happysim.programs.threads.executor import WORKER_IDENTITY_WORDS, TransientWorkers
 from happysim.programs.threads.switching import NeedsThread
-from happysim.programs.uncaught import add_advice, is_failure, note_set_aside
+from happysim.programs.uncaught import add_advice, doubt_if_kept, is_failure, note_set_aside
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
 
@@ -163,6 +164,7 @@ class Instance(SwappedRun):
         loop.may_fire, loop.may_arrive = bool(may_fire), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}
         self.sandbox.begin_step()
+        UNCAUGHT.steps += 1
         self.has_turned = kind not in (PACKET, DUE)
         try:
             self._deliver(kind, what)
@@ -385,16 +387,20 @@ class Instance(SwappedRun):
                 # If it has only one reference, like `alone`, nothing can await it any more.
                 alone = object()
                 if self.is_done or sys.getrefcount(task) <= sys.getrefcount(alone):
-                    task._log_traceback = False
-                    message = "Task exception was never retrieved"
-                    self.loop.report(
-                        {"message": message, "exception": task._exception, "future": task}
-                    )
+                    self._report_lost(task)
                 else:
                     self.failed.append(task)
-                    self.loop.hold_failed()
+                    self.loop.hold_failed(task)
                     if is_typo(task._exception):  # A daemon may hold it forever.
                         note_set_aside(self.config, task._exception, _WENT_ON)
+
+    def _report_lost(self, task: Any) -> None:
+        task._log_traceback = False
+        message = "Task exception was never retrieved"
+        if (fate := fate_of(task)) is Fate.HELD:
+            self.loop.report({"message": message, "exception": task._exception, "future": task})
+        else:  # asyncio would not call the loop's exception handler.
+            self.loop.log_error(task._exception, message, fate, task)
 
     def unawaited(self) -> Exception | None:
         """Return the failed assertion of a task or thread that nothing has awaited, or None.
@@ -409,13 +415,19 @@ class Instance(SwappedRun):
 
         It is a failure only if no further event can happen.
         """
-        held = [(task._exception, Fate.HELD) for task in self.failed if task._log_traceback]
+        held = [(task._exception, fate_of(task)) for task in self.failed if task._log_traceback]
         held += [(job._exception, Fate.JOB) for job in self.loop.threads.unread]
         for error, fate in held:
             if is_failure(self.config, error, fate):
                 add_advice(self.config, error, fate)
                 return with_location(self.loop, error)
         return None
+
+    def doubts_if_kept(self) -> tuple[Note, ...]:
+        """Return the doubts that apply if the program never reads the failed tasks that it has."""
+        unread = (task for task in self.failed if task._log_traceback)
+        doubts = (doubt_if_kept(self.config, task._exception, fate_of(task)) for task in unread)
+        return tuple(filter(None, doubts))
 
     def discard(self) -> None:
         """Like `close`, from outside `with instance:`."""

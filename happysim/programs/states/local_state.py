@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, NamedTuple
 
+from happysim.model.note import Note
 from happysim.model.raised import Details
 from happysim.programs.loop import Pending
 from happysim.programs.net.connection_numbers import Numbering
@@ -67,6 +68,8 @@ class LocalState:
     twins: tuple[tuple[int, int], ...] = ()
     # The error to report if no further event happens. A server may wait forever.
     deadlock: Exception | None = None
+    # For each failed task that it holds unread: the doubt that applies if it does so forever.
+    held: tuple[Note, ...] = ()
     # By input: a `Step`, or the root of the tree of scheduler calls that lead to one.
     steps: dict[Any, Any] = field(default_factory=dict)
     # The cached results of reads (`views/read_cache.py`), and whether a property has read an

@@ -39,6 +39,8 @@ PATIENCE_SECONDS = 0.5
 # The tables keep every state, so they are replaced after this many steps.
 _STEPS_PER_TABLE = 4096
 _OWN_STEP = Offer(OfferKind.EVENT, "step", "", "step")
+# A run that is cut after fewer steps does not show that a program keeps a failed task for good.
+_LONG_RUN = 100
 _NOT_REPEATED = doubt(
     unexplored(
         "a program raised an exception in a random run, but not when that run was repeated",
@@ -177,7 +179,7 @@ class LiveWalker:
         running = self.programs.running(guide, sample, stabilizes, self._shows_tasks)
         with running as run, interruptible(PATIENCE_SECONDS):
             observer = RunObserver(sometimes_of(search.scenario) or ())
-            UNCAUGHT.take()  # Those of a replay.
+            UNCAUGHT.begin()
             walk = _Walk(checker, starts[start], run)
             while not walk.is_over:
                 enabled = walk.enabled()
@@ -191,11 +193,11 @@ class LiveWalker:
                     event = enabled[guide.event([_offer(each[0]) for each in enabled])]
                 if not _is_own(event[0]):
                     faults[len(walk.schedule)] = event[0]
-                walk.take(event)
+                self._take(walk, event)
                 if not walk.has_raised:
                     observer.step(walk.world)
             has_only_daemons = walk.world.happysim_phase() is not RunPhase.AWAITING
-            seen: Seen = UNCAUGHT.take()
+            seen = self._uncaught_in(walk)
             if not walk.has_raised:
                 struck = (_FAULTS.get(each.offer.strand) for each in recorder.turns if each.offer)
                 seen |= observer.finish(walk.world, filter(None, struck))
@@ -215,6 +217,20 @@ class LiveWalker:
             )
         had_choice |= bool(run.decisions.picks) or any(each.choosing for each in walk.schedule)
         return RunResult(len(walk.schedule), walk.is_over, had_choice, suspect, seen)
+
+    def _take(self, walk: _Walk, event: Enabled) -> None:
+        has_tail = self.programs.stops_daemons
+        is_before_tail = has_tail and walk.world.happysim_phase() is RunPhase.AWAITING
+        walk.take(event)
+        if is_before_tail:
+            UNCAUGHT.begin_tail()
+
+    def _uncaught_in(self, walk: _Walk) -> Seen:
+        """Return the exceptions that the programs have lost in `walk`, which has stopped."""
+        is_long = not self.programs.stops_daemons and len(walk.schedule) >= _LONG_RUN
+        if (walk.is_over or is_long) and not walk.has_raised:
+            UNCAUGHT.note_held()
+        return UNCAUGHT.take()
 
     def confirm(self, suspect: Suspect, note: Callable[[int, list[Choice]], None]) -> None:
         """Replay the failing random run `suspect` with the search's own states and checker.

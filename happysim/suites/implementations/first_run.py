@@ -79,11 +79,13 @@ class FirstRun(FirstSteps):
         return healthy_run(self._make() if may_oversleep else self._make_exact(), self._startup)
 
     def _try(self) -> None:
-        UNCAUGHT.take()  # Those of earlier runs.
+        UNCAUGHT.begin()
         run = self._new_run(True)
         try:
             self._run(run, True)
         except ScenarioError as error:
+            UNCAUGHT.begin_tail()  # Any held exception may be the cause.
+            UNCAUGHT.note_held()
             found = (each for each in UNCAUGHT.take() if isinstance(each, Uncaught))
             raised = dict.fromkeys(sorted(found, key=str), 1)
             if has_overslept(run) and self._works_with_exact_sleeps():

@@ -24,6 +24,7 @@ from happysim.programs.schedulers.search.branches import branches
 from happysim.programs.schedulers.search.control import Control
 from happysim.programs.schedulers.search.daemon_rule import DaemonRule
 from happysim.programs.schedulers.search.global_state import GlobalState, Visited
+from happysim.programs.schedulers.search.held_tasks import held_task_notes
 from happysim.programs.schedulers.search.nontermination import LookAhead, nontermination_notes
 from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.picks import Mode, Picks
@@ -404,6 +405,7 @@ class ProgramSearch(Control):
             found += nontermination_notes(
                 [*map(self._config, self.caches)], self.known, self._steps
             )
+            found += held_task_notes(self.known, self._steps, self.cycle_of)
         return [*found, *sorted(self.notes.assumptions), _SHARED]
 
     @property

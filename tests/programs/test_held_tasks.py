@@ -1,0 +1,145 @@
+"""A failed task that its program still holds is lost only if the program never reads it."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from happysim import World, bfs, check, no_deadlock, pct, portfolio, program, uniform
+
+
+async def fetch(number):
+    await asyncio.sleep(1)
+    if number == 0:
+        raise ValueError("down")
+
+
+async def gathers():
+    await asyncio.gather(*map(fetch, range(3)), return_exceptions=True)
+
+
+async def waits():
+    done, _ = await asyncio.wait([asyncio.create_task(fetch(number)) for number in range(3)])
+    return sum(task.exception() is None for task in done)
+
+
+async def awaits_in_reverse():
+    tasks = [asyncio.create_task(fetch(number)) for number in range(3)]
+    for task in reversed(tasks):
+        try:
+            await task
+        except ValueError:
+            continue
+
+
+async def repeats(work):
+    while True:
+        await work()
+
+
+async def ticks():
+    await repeats(lambda: asyncio.sleep(1))
+
+
+async def holds_forever():
+    task = asyncio.create_task(fetch(0))
+    await ticks()
+    await task
+
+
+async def gathers_for_long():
+    await asyncio.gather(fetch(0), asyncio.sleep(1000), return_exceptions=True)
+
+
+def verdict_on(*programs, **options):
+    return check(no_deadlock(lambda: World.of(*programs)), **options)
+
+
+def is_clean(verdict):
+    return not verdict.broken and not getattr(verdict, "doubts", ())
+
+
+@pytest.mark.parametrize("main", [gathers, waits, awaits_in_reverse])
+def test_a_task_that_is_read_later_is_not_lost(main):
+    assert verdict_on(program("p", main), by=portfolio(), workers=1).holds
+    for steps in range(2, 6):
+        assert is_clean(verdict_on(program("p", main), by=pct(runs=5, steps=steps)))
+
+
+@pytest.mark.parametrize("work", [gathers, waits, awaits_in_reverse, gathers_for_long])
+def test_the_horizon_may_cut_a_daemon_before_it_reads_a_task(work):
+    daemon = program("p", repeats, work, daemon=True)
+    assert is_clean(verdict_on(daemon, program("q", ticks, daemon=True), by=pct(runs=8)))
+
+
+@pytest.mark.parametrize("work", [gathers, waits, awaits_in_reverse])
+def test_a_daemon_may_read_failed_tasks_forever(work):
+    daemon = program("p", repeats, work, daemon=True)
+    assert verdict_on(daemon, by=bfs()).holds
+    assert verdict_on(daemon, program("q", asyncio.sleep, 2), by=bfs()).holds
+
+
+@pytest.mark.parametrize("by", [pct(runs=2), bfs(), portfolio()])
+def test_a_daemon_that_holds_a_failed_task_forever_is_no_pass(by):
+    daemon = program("p", holds_forever, daemon=True)
+    assert verdict_on(daemon, by=by).doubts
+    assert verdict_on(daemon, program("q", gathers), by=by).doubts
+    accepting = program("p", holds_forever, daemon=True, allows=["raises:ValueError"])
+    assert is_clean(verdict_on(accepting, by=by))
+
+
+async def fail(error):
+    await asyncio.sleep(0.1)
+    if error is KeyError:
+        return {}["beats"]
+    raise error
+
+
+async def cancels(error):
+    task = asyncio.create_task(fail(error))
+    await asyncio.sleep(1)
+    task.cancel()
+    return task
+
+
+async def cancels_and_reads(error):
+    await asyncio.gather(await cancels(error), return_exceptions=True)
+
+
+async def cancels_after_race(error):
+    tasks = [asyncio.create_task(fail(error)), asyncio.create_task(asyncio.sleep(5))]
+    await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    for task in tasks:
+        task.cancel()
+
+
+async def cancels_after_helpers(error):
+    task = asyncio.create_task(fail(error))
+    with pytest.raises(error):
+        await asyncio.wait_for(task, 0.1 + 1)
+    task.cancel()
+    with pytest.raises(ExceptionGroup):
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(fail(error)) for _ in range(2)]
+    for task in tasks:
+        task.cancel()
+
+
+@pytest.mark.parametrize("error", [KeyError, RuntimeError])
+def test_cancelling_a_failed_task_does_not_read_it(error):
+    assert verdict_on(program("p", cancels, error), by=bfs()).broken
+    assert verdict_on(program("p", cancels, error), by=uniform(runs=2)).broken
+    assert verdict_on(program("p", cancels, error, allows=[f"raises:{error.__name__}"])).holds
+    assert verdict_on(program("p", cancels_and_reads, error)).holds
+    assert verdict_on(program("p", cancels_after_helpers, error)).holds
+
+
+def test_cancelling_may_discard_a_lost_connection():
+    assert verdict_on(program("p", cancels, ConnectionResetError)).holds
+
+
+def test_after_a_race_only_an_accident_is_a_doubt():
+    assert verdict_on(program("p", cancels_after_race, RuntimeError)).holds
+    assert verdict_on(program("p", cancels_after_race, KeyError), by=bfs()).doubts
+    assert verdict_on(program("p", cancels_after_race, KeyError, allows=["raises:KeyError"])).holds
