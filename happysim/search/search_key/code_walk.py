@@ -118,6 +118,8 @@ class CodeWalk:
                 break
             self.values.finish()
         self._computed_names.check(not self._names.isdisjoint(REFLECTION))
+        if reader := outside_data.reader_of_metrics(map(package_name, self.modules), self._names):
+            raise CannotKey(f"its code may read a metric with {reader}")
 
     def _add_named_in_strings(self) -> None:
         """Add the user's classes that a reached string names, or any such variable for a lookup."""
@@ -244,7 +246,8 @@ class CodeWalk:
             behind = _ReachWalk(self._ownership)
             behind.add(results.name, (results.wrapper.__wrapped__, results.values))
             behind.finish()
-            if not behind._is_pure:
+            # A test may have replaced a second function while a result was computed.
+            if not behind._is_pure or len(behind._functions) > 1:
                 return tuple(results.values)
         return results.unrepeatable
 

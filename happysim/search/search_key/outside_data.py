@@ -48,6 +48,12 @@ _PURE_PACKAGES = _words(
     "logging struct thread types typing zlib"
 )
 _IMPURE_BUILTINS = _words("eval exec input")
+# The values of metrics are not in a key. These names are the ways to read them.
+_METRIC_PACKAGES = _words("opentelemetry prometheus_client")
+_METRIC_READS = _words(
+    "_buckets _metrics _samples _sum _value collect generate_latest get_finished_spans "
+    "get_metrics_data get_sample_value"
+)
 
 
 def is_unobservable(module: str, name: str) -> bool:
@@ -60,6 +66,13 @@ def is_unobservable(module: str, name: str) -> bool:
 def is_unaudited(function: object) -> bool:
     """Return whether the reads of `function` are observed only if it is called via its module."""
     return any(function is reader for reader in UNAUDITED.values())
+
+
+def reader_of_metrics(packages: Iterable[str], names: Iterable[str]) -> str:
+    """Return one of `names` by which code that uses `packages` may read a metric, or ""."""
+    if _METRIC_PACKAGES.isdisjoint(packages):
+        return ""
+    return min(_METRIC_READS.intersection(names), default="")
 
 
 def may_read(extension: str) -> bool:

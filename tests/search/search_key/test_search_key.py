@@ -305,3 +305,26 @@ def test_the_options_of_msgspec_are_in_the_key(codec):
     pytest.importorskip("msgspec")
     design = f"import msgspec\nCODEC = {codec}\ndef step(): return bool(CODEC)"
     assert key_of_design(design, 1) == key_of_design(design, 1) != key_of_design(design, 2)
+
+
+def test_a_result_that_was_memoized_under_a_patch_changes_the_key():
+    design = (
+        "def base(): return 1\n"
+        "@functools.cache\n"
+        "def size(extra): return base() + extra\n"
+        "def step(): return size(0)\n"
+    )
+    patched = design + "real, base = base, lambda: 2\nsize(0)\nbase = real\n"
+    assert key_of_design(patched, 1).digest != key_of_design(design + "size(0)", 1).digest
+
+
+def test_code_that_reads_a_metric_has_no_key():
+    pytest.importorskip("opentelemetry.metrics")
+    design = (
+        "from opentelemetry.metrics import NoOpCounter\n"
+        "COUNTER = NoOpCounter('steps')\n"
+        "def step(): return COUNTER.{}\n"
+    )
+    key_of_design(design.format("add(1)"), 1)
+    with pytest.raises(CannotKey, match="metric"):
+        key_of_design(design.format("collect()"), 1)
