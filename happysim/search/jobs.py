@@ -34,9 +34,11 @@ from happysim.search.programs.horizon_verdicts import within_horizon
 from happysim.search.programs.sampling import with_samples
 from happysim.search.property_checker import bound
 from happysim.search.stages.initial_states import initial_violations
+from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.guided import as_asked
+from happysim.search.vacuity.notes import passing_in
 from happysim.search.vacuity.required import with_more_work, with_work_required
-from happysim.search.vacuity.witnesses import Witnesses
+from happysim.search.vacuity.witnesses import Witnesses, needs_own_search
 from happysim.search.validation import validate
 from happysim.spec import gate
 from happysim.spec.budget import SLOW_MODELS, Budget
@@ -55,6 +57,9 @@ from happysim.spec.verdict import Broken, Unknown, Verdict, found_after, lacks_s
 from happysim.worlds.confirmation import confirm
 from happysim.worlds.step_lookup import searching
 from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
+
+# The limit of a separate search for witnesses. Most are only a few steps from the start.
+_WITNESS_STATES_MAX = 100_000
 
 
 @dataclass(frozen=True)
@@ -104,6 +109,7 @@ def search(
             timed = under_timing(scenario, job, bounds.by)
             reports.append(run_job(scenario, timed, planned.witnesses.hidden_from(progress)))
         report = with_work_required(finish(planned, reports))
+        report = _with_separate_witnesses(report, properties, bounds)
     if not may_go_on:
         return report
     again = partial(search, properties=properties, progress=progress, may_go_on=False)
@@ -304,6 +310,31 @@ def finish(planned: JobPlan, reports: list[Report]) -> Report:
     if decided:
         report = replace(report, verdicts={**decided, **report.verdicts})
     return report
+
+
+def _with_separate_witnesses(
+    report: Report, properties: Sequence[Property], bounds: Bounds
+) -> Report:
+    """Add the doubts on vacuous proofs to a `report` whose search could not look for witnesses.
+
+    A witness need not be symmetric, and a checkpoint lists the properties of its search.
+    """
+    if not report.complete:
+        return report
+    scenario = report.scenario
+    plain = replace(bounds, by=Bfs(), symmetry=False, budget=None, coverage=False)
+    plain = replace(plain, max_worlds=_WITNESS_STATES_MAX, seconds=None)
+    proved = [prop for prop in passing_in(report, properties) if report[prop].holds]
+    proved = [prop for prop in proved if needs_own_search(prop, scenario, bounds, plain)]
+    if not proved:
+        return report
+    witnesses = Witnesses(scenario, proved, plain)
+    job = under_timing(scenario, Job([*witnesses.companions], plain), plain.by)
+    found = run_job(scenario, job, None)
+    undecided = [each for each in witnesses.companions if found[each].unknown]
+    verdicts = {**report.verdicts, **{each: found[each] for each in witnesses.companions}}
+    report = witnesses.applied(replace(report, verdicts=verdicts), undecided)
+    return replace(report, warnings=(*dict.fromkeys(report.warnings),))
 
 
 def _without_warnings_on_faults(report: Report) -> Report:

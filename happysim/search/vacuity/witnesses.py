@@ -175,7 +175,7 @@ def _inferred(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[Wi
             for part in PARTS.of(prop.function) or (prop,):
                 yield from ended_program_witnesses(part)
         # A witness need not be symmetric, and each step of a program is expensive.
-        if tables.symmetry is not None or tables.has_programs:
+        if (tables.symmetry is not None and bounds.symmetry) or tables.has_programs:
             return
     is_recovery = prop.sort is Sort.ALWAYS and not prop.liveness.can_simulate
     if is_recovery or (prop.sort is Sort.EVENTUALLY and can.is_simulated):
@@ -205,6 +205,17 @@ def _of_history(prop: Property, scenario: Scenario, bounds: Bounds) -> Iterator[
         raise
     if has_result := result_witness(prop, tables):
         yield has_result._replace(only_if=_has_response)
+
+
+def needs_own_search(prop: Property, scenario: Scenario, bounds: Bounds, plain: Bounds) -> bool:
+    """Return whether `prop` has a witness that `plain` seeks, and `bounds` cannot."""
+    can = capabilities(bounds.by)
+    if not can.uses_tables or can.is_simulated or can.checks_vacuity or prop.must_break:
+        return False
+    is_symmetric = bounds.symmetry and scenario.tables.symmetry is not None
+    if not (is_symmetric or has_checkpoint(bounds.by)) or scenario.tables.has_programs:
+        return False
+    return any(_inferred(prop, scenario, plain))
 
 
 def has_checkpoint(by: Policy) -> bool:
