@@ -115,8 +115,8 @@ def _add_output(group: Any) -> None:
         "--summary",
         action="store_true",
         help="end with the counts of each file, and list only the properties that failed, are "
-        "inconclusive, have a warning, or have one of pytest's marks skip, skipif and xfail; "
-        "clean samples are only counted",
+        "inconclusive, have a note on something that was not checked, or have one of pytest's "
+        "marks skip, skipif and xfail; clean samples are only counted",
     )
     add(
         "--show",
