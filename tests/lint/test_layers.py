@@ -117,9 +117,9 @@ ORDERS = {
     "programs": [
         "comprehensions horizon library",
         "compiled_writes config errors fidelity frames packets pending_event",
-        "scheduler",
+        "scheduler uncaught",
         "heap internal_errors server_engine tasks",
-        "caught_assertions clock driver_outside_program uncaught",
+        "caught_assertions clock driver_outside_program",
         "threads timers",
         "additional_loop",
         "loop",
