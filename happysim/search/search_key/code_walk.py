@@ -247,7 +247,8 @@ class CodeWalk:
             behind.add(results.name, (results.wrapper.__wrapped__, results.values))
             behind.finish()
             # A test may have replaced a second function while a result was computed.
-            if not behind._is_pure or len(behind._functions) > 1:
+            owners = [*map(self._ownership.of_function, behind._functions)]
+            if not behind._is_pure or owners.count(Owner.USER) > 1:
                 return tuple(results.values)
         return results.unrepeatable
 

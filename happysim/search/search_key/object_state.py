@@ -204,7 +204,8 @@ def _tables(tables: Tables) -> Any:
 
 def _site(site: Site) -> Any:
     delays = site.delays if site.initial_delays is None else site.initial_delays
-    omitted = ("delays", "initial_delays", "assumed", "lies", "observer", *_own_caches(Site))
+    of_searches = ("assumed", "lies", "observer", "send_log")
+    omitted = ("delays", "initial_delays", *of_searches, *_own_caches(Site))
     settings = [pair for pair in attributes_of(site).items() if pair[0] not in omitted]
     return sorted(settings), tuple(delays.items())
 
