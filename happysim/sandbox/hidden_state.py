@@ -438,7 +438,8 @@ class _Walk:
             elif id(value) not in holders and len(holders) < _PARTS_MAX:
                 holders[id(value)] = value
                 parts = _parts(value, ownership)
-                if parts is None and hasattr(type(value), "__next__"):
+                # `hasattr` would create that method on a `MagicMock`.
+                if parts is None and any("__next__" in vars(base) for base in type(value).__mro__):
                     self.unwatched.add(f"an iterator of the class `{type(value).__name__}`")
                 elif parts is None and type(value).__module__ in _OF_OPAQUE_STATE:
                     self.unwatched.add(f"an object of the class `{type(value).__name__}`")

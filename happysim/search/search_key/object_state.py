@@ -362,6 +362,7 @@ _RULES: dict[type | str, Callable[[Any], Any]] = {
     Site: _site,
     History: _without("_origin", "_events", "_content"),
     Call: _without("_content"),
+    "happysim.sandbox.intercept._Here": _stateless,
     "happysim.spec.convergence.divergence.Divergence": _without("_cached"),
     "happysim.spec.liveness.recovery_search.RecoverySearch": _without("_results", "_timed"),
     "happysim.suites.implementations.founders.Founders": _without("_by_size"),
