@@ -28,6 +28,8 @@ from happysim.trace.minimize import shrink_and_prove
 from happysim.trace.replay import replay
 
 SOURCE = (ROOT / "benchmarks/planted/drawing_bugs/programs.py").read_text()
+# A trace may name only a bug that its module declares.
+SOURCE += "variants = [nothing_is_wrong.over(running, bug=bug) for bug in BUGS]\n"
 MODULE = "drawing_programs"
 DRAWS = {
     "random": "_ = random.random(), random.getrandbits(32), random.choice('ab'), jitter()",

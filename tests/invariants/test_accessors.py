@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 
-from happysim import HappysimError, Node, World, adopt, check
+from happysim import HappysimError, Node, World, adopt
 from happysim.invariants import converges, logs_agree, mutual_exclusion, single_leader_per_term
 from happysim.invariants.accessors import follow
+from tests.support.without_doubts import check
 
 
 class Core:

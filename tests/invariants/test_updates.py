@@ -397,7 +397,7 @@ class App:
 
 
 def programs():
-    return World.of(*(program(name, App()) for name in "ab"))
+    return World.of(*(program(name, App(), daemon=True) for name in "ab"))
 
 
 @pytest.mark.slow
