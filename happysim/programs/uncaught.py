@@ -103,9 +103,11 @@ def record_uncaught(config: ProgramConfig, error: BaseException, fate: Fate) -> 
     UNCAUGHT.found.setdefault(found)
 
 
-def doubt_if_kept(config: ProgramConfig, error: BaseException, fate: Fate) -> Note | None:
-    """Return the doubt for the case that the program never reads `error`, unless it is routine."""
-    return None if is_of_fault(error) else _doubt_about(config, error, fate.value)
+def doubt_if_kept(config: ProgramConfig, error: BaseException, fate: Fate) -> Note:
+    """Return the doubt for a program that never reads `error`, or a plain note if it is routine."""
+    if is_of_fault(error):
+        return set_aside(_text_of(config, error, fate.value), error)
+    return _doubt_about(config, error, fate.value)
 
 
 def _add_doubt(config: ProgramConfig, error: BaseException, what: str) -> None:

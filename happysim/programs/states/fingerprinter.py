@@ -271,14 +271,6 @@ class Fingerprinter:
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
         if instance.failed:
             local.held = instance.doubts_if_kept()
-        if not local.is_busy:
-            for task in instance.failed:
-                name = type(task._exception).__name__
-                # It may still be awaited. If it never is, the loop reports it at the program's end.
-                loop.note(
-                    f"a task of program {instance.config.name} raised {name}, "
-                    "and was not awaited at once"
-                )
         local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks), *thread_texts(loop.threads))
         if not local.is_busy and not local.pending:
             local.deadlock = deadlock_of(instance)

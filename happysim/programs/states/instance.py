@@ -426,8 +426,7 @@ class Instance(SwappedRun):
     def doubts_if_kept(self) -> tuple[Note, ...]:
         """Return the doubts that apply if the program never reads the failed tasks that it has."""
         unread = (task for task in self.failed if task._log_traceback)
-        doubts = (doubt_if_kept(self.config, task._exception, fate_of(task)) for task in unread)
-        return tuple(filter(None, doubts))
+        return tuple(doubt_if_kept(self.config, task._exception, fate_of(task)) for task in unread)
 
     def discard(self) -> None:
         """Like `close`, from outside `with instance:`."""
