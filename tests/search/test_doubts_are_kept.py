@@ -156,3 +156,34 @@ def test_check_alone_rejects_a_late_bound_loop_variable():
     _LIMITED[0].declaration.late_binding = ""  # The plugin has looked at this module.
     with pytest.raises(PropertyError, match="loop variable `limit`"):
         check(_LIMITED[0], by=uniform(runs=1))
+
+
+def test_a_late_bound_loop_variable_of_a_function_is_rejected():
+    limited = [always(gambler)(lambda world: len(world["a"].draws) <= most) for most in (1, 5)]  # noqa: B023
+    with pytest.raises(PropertyError, match="loop variable `most`"):
+        check(limited[0], by=uniform(runs=1))
+    assert not check(limited[1], by=uniform(runs=1)).broken
+
+
+def test_a_late_bound_loop_variable_of_the_main_module_is_rejected():
+    main = {"__name__": "__main__", "always": always, "gambler": gambler, "limited": []}
+    loop = "for most in 'ab': limited.append(always(gambler)(lambda w: w['a'].name != most))"
+    exec(compile(loop, __file__, "exec"), main)
+    with pytest.raises(PropertyError, match="loop variable `most`"):
+        check(main["limited"][0], by=uniform(runs=1))
+
+
+def test_a_property_may_read_a_loop_variable_if_it_is_checked_in_the_loop():
+    for most in (5, 6):
+        limited = always(gambler)(lambda world: len(world["a"].draws) <= most)  # noqa: B023
+        assert not check(limited, by=uniform(runs=1)).broken
+
+
+def test_a_property_may_read_a_variable_that_its_factory_assigns_again():
+    def limited(most):
+        made = always(gambler)(lambda world: len(world["a"].draws) <= most)
+        most += 5
+        return made
+
+    first, _ = limited(1), limited(2)
+    assert not check(first, by=uniform(runs=1)).broken

@@ -11,6 +11,7 @@ from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import Any, NamedTuple
 
 from happysim.sandbox.cpython import nested_code
+from happysim.spec.declarations.local_bindings import PLAIN, rebound_variables
 from happysim.spec.declarations.records import (
     Declaration,
     Record,
@@ -22,7 +23,6 @@ from happysim.spec.property import Property
 from happysim.spec.suite import Suite, members_in
 
 _DEPTH_MAX = 4
-_PLAIN = (bool, int, float, str, type(None))
 
 
 class Unnamed(NamedTuple):
@@ -197,14 +197,14 @@ def _parts(value: Any) -> list[tuple[Any, Any]]:
 
 
 def _has_text(value: object) -> bool:
-    return isinstance(value, (*_PLAIN, type, FunctionType))
+    return isinstance(value, (*PLAIN, type, FunctionType))
 
 
 def _text(value: object) -> str:
     """Return `value` as a part of an id that a trace can hold."""
     if isinstance(value, tuple):
         return "-".join(map(_text, value))
-    plain = value if isinstance(value, _PLAIN) else type(value).__name__
+    plain = value if isinstance(value, PLAIN) else type(value).__name__
     return re.sub(r"[^\w-]+", "_", str(getattr(value, "__name__", plain))).strip("_")
 
 
@@ -244,6 +244,11 @@ def _is_deleted(record: Record) -> bool:
 
 def late_binding_of(prop: Property) -> str:
     """Return the error's text if `prop` reads a loop variable that has changed since, or ""."""
+    for function in (prop.function, prop.scenario.function, prop.liveness.when):
+        if type(function) is FunctionType:
+            for name in rebound_variables(function):
+                if _reads(function, name):
+                    return _late_binding_text(function, name)
     if prop.declaration is None:
         return ""
     if records := records_of(sys.modules.get(prop.module)):
@@ -271,14 +276,18 @@ def _note_late_bindings(made: list[Record], only: Container[CodeType] | None = N
             for name, then in sorted(record.values[function].items()):
                 is_stale = all(_differs(then, each.get(name, then)) for each in (now, last))
                 if is_stale and _reads(function, name):
-                    record.declaration.late_binding = (
-                        f"reads the loop variable `{name}`, which has changed since; bind it with "
-                        f"a default argument `{name}={name}` of {function.__name__}"
-                    )
+                    record.declaration.late_binding = _late_binding_text(function, name)
+
+
+def _late_binding_text(function: FunctionType, name: str) -> str:
+    return (
+        f"reads the loop variable `{name}`, which has changed since; bind it with "
+        f"a default argument `{name}={name}` of {function.__name__}"
+    )
 
 
 def _differs(one: object, other: object) -> bool:
-    return one is not other and not (type(one) is type(other) in _PLAIN and one == other)
+    return one is not other and not (type(one) is type(other) in PLAIN and one == other)
 
 
 def _reads(function: FunctionType, name: str) -> bool:

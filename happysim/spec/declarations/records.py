@@ -19,6 +19,7 @@ from weakref import ReferenceType, WeakKeyDictionary, ref
 from happysim.sandbox.cpython import closure_of, names_in
 from happysim.sandbox.ownership import Owner, owner_of_file
 from happysim.spec.declarations.call_sites import is_operand, is_ours, warn_if_dropped
+from happysim.spec.declarations.local_bindings import note_bindings
 
 _PACKAGE = Path(__file__).parents[2]
 # Only these folders create properties for the user. Those that other parts of happysim create are
@@ -128,6 +129,8 @@ def declare_property(prop: Any, parent: Declaration | None) -> Declaration | Non
     functions = prop.function, prop.scenario.function, prop.liveness.when
     if frame and (made := _record(prop, frame, parent, functions)):
         return made
+    if frame:
+        note_bindings(functions)
     if not prop.must_break:
         warn_if_dropped(frame, f"the property {prop.name} is never checked; pass it to check()")
     return parent
