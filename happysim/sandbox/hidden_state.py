@@ -113,9 +113,12 @@ class Change(NamedTuple):
 
 
 class _UsersCode(NamedTuple):
-    """The summary of a user's class, or of a function with this code."""
+    """The summary of a user's class, or of a function with this code.
 
-    code: type | CodeType
+    A local class is given by its name, because each call of its function makes a new one.
+    """
+
+    code: type | str | CodeType
 
 
 @dataclasses.dataclass
@@ -173,6 +176,8 @@ class HiddenState:
         self._places: set[Place] = set()
         # Each variable that must not change, with its first summary.
         self._before: list[tuple[_Watched, Any]] = []
+        # The same variables, each with the functions or methods that it had at first.
+        self._code_before: list[tuple[_Watched, list[object]]] = []
         # The classes and functions whose places are among those.
         self._visited: set[Any] = set()
         # The functions that handlers have called, and the code that is nested in them, by address.
@@ -264,6 +269,7 @@ class HiddenState:
                 self.unwatched.add(variable.place.text)
             else:
                 self._before.append((variable, self._summary_of(variable.look)))
+                self._code_before.append((variable, _code_in(variable.look)))
         if self._undo is not None:
             self._undo += self._saved(new.values())
         self._watched |= new
@@ -286,6 +292,15 @@ class HiddenState:
     def changed(self) -> Change | None:
         """Return the first change since the places were recorded, if there is one."""
         return self._change_among(self._before) or self._earlier_change
+
+    def replaced_code(self) -> Iterator[str]:
+        """Yield the description of each variable or class that has other functions than at first.
+
+        That alone is no change, because lazy imports and caches replace functions too.
+        """
+        for variable, before in self._code_before:
+            if [*map(id, _code_in(variable.look))] != [*map(id, before)]:
+                yield variable.place.text
 
     def _change_among(self, variables: Iterable[tuple[_Watched, Any]]) -> Change | None:
         for (kind, place, look), before in variables:
@@ -351,6 +366,16 @@ def hidden_state_error(change: Change) -> DeterminismError:
         "object set an attribute in its constructor; or, if no behaviour depends on it, as with a "
         f'cache, write World.of(..., allows=["{ONE_PLACE}{name}"])'
     )
+
+
+def _code_in(look: Callable[[], Any]) -> list[object]:
+    """Return the function that `look` reads, or the methods of the class that it inspects."""
+    values: Iterable[object] = ()
+    if isinstance(look, _AttributeNames):
+        values = vars(look.kind).values()
+    elif isinstance(look, Global | Attribute):
+        values = [look()]
+    return [value for value in values if type(value) in _CODE]
 
 
 def _holder_of(look: Callable[[], Any]) -> object:
@@ -654,8 +679,8 @@ def _summary(value: Any, left: list[int], ownership: Ownership, depth: int = 0) 
 
 def _users_code(value: Any, ownership: Ownership) -> _UsersCode | None:
     """Return the summary of `value` if it is a function or a class of the user."""
-    if isinstance(value, type):
-        return _UsersCode(value) if _is_followed(value.__module__, ownership) else None
+    if isinstance(value, type) and _is_followed(value.__module__, ownership):
+        return _UsersCode(value.__qualname__ if "<locals>" in value.__qualname__ else value)
     # `functools.wraps` copies the module, but not the globals.
     if type(value) is FunctionType and _is_followed(value.__globals__.get("__name__"), ownership):
         return _UsersCode(value.__code__)

@@ -52,6 +52,8 @@ from happysim.step.usage.exceptions import raise_if_misuse
 
 _TIMED_OUT = freeze(TimedOut())
 _INVOKE, _CHOOSE = Event("invoke"), Event("act", CHOOSE)
+# How many steps of a script are repeated at the end of a search.
+_CONFIRMED_STEPS = 8
 
 
 class Step(NamedTuple):
@@ -100,6 +102,8 @@ class ScriptProcess:
         self._steps: dict[tuple[Frozen, ...], Step] = {}
         # The latest generator and its responses, for the first run and for the determinism check.
         self._latest: dict[bool, tuple[tuple[Frozen, ...], LiveScript]] = {}
+        # The responses before each of the steps that `confirm_first_steps` repeats.
+        self._first_steps: dict[tuple[Frozen, ...], None] = {}
         self._sandbox = RejectingSandbox(f"script {self.name}", self.site.allows)
 
     @property
@@ -112,6 +116,8 @@ class ScriptProcess:
     def events(self, state: ScriptState) -> Iterable[Event]:
         """Return the enabled events: the next request, choices, a wake-up, or a timeout."""
         step = self._checked_step(state.answers)
+        if len(self._first_steps) < _CONFIRMED_STEPS:
+            self._first_steps[state.answers] = None
         if state.waiting:
             timed = isinstance(step.asked, Request) and step.asked.timeout_ns is not None
             return [Event("fire", "timeout")] if timed else []
@@ -120,6 +126,18 @@ class ScriptProcess:
         if isinstance(step.asked, Choose):
             return [*dict.fromkeys(each.event for each in self._branches(state.answers))]
         return [] if step.asked is None else [_INVOKE]
+
+    def confirm_first_steps(self) -> None:
+        """Repeat the script's first steps, and raise `DeterminismError` if one differs now."""
+        for answers in self._first_steps:
+            try:
+                self._checked_step(answers)
+            except DeterminismError as error:
+                raise DeterminismError(
+                    f"script {self.name} made another request after other steps had run, so it "
+                    "depends on state outside the script, such as a global. The search cannot "
+                    "save or restore that state; keep it in a node, and call that"
+                ) from error
 
     def calls_sent(self, state: ScriptState) -> int:
         """Return the number of calls that the script has sent in `state`."""

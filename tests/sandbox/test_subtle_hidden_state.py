@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import functools
 import queue
 import threading
 
 import pytest
 
-from happysim import Node, World, action, always, check
+from happysim import Node, Script, World, action, always, call, check, remote
 from happysim.errors import DeterminismError
 
 
@@ -106,3 +107,83 @@ def test_a_lock_that_each_step_releases_is_no_state():
             pass
 
     assert check_with(work, lock.locked).holds
+
+
+def test_a_method_that_a_handler_replaces_is_an_error():
+    class Role:
+        rank = staticmethod(follow)
+
+    def promote(step):
+        Role.rank = staticmethod(lead)
+
+    with pytest.raises(DeterminismError, match="probably in the attributes of Role"):
+        check_with(promote, lambda: Role.rank() > 0)
+
+
+def test_a_method_may_be_replaced_by_one_that_does_the_same():
+    class Role:
+        rank = staticmethod(follow)
+
+    def speed_up(step):
+        Role.rank = staticmethod(lambda: 0)
+
+    assert check_with(speed_up, lambda: Role.rank() > 0).holds
+
+
+@pytest.mark.parametrize("is_set", [False, True])
+def test_a_callback_that_a_handler_sets_is_an_error_if_it_changes_a_step(is_set):
+    def returning(rank):
+        return lambda: rank
+
+    callback = returning(0) if is_set else None
+
+    def register(step):
+        nonlocal callback
+        callback = returning(1)
+
+    with pytest.raises(DeterminismError, match="probably in `callback`"):
+        check_with(register, lambda: callback() if callback else 0)
+
+
+def test_a_cached_function_may_define_a_class():
+    @functools.cache
+    def roles():
+        class Follower:
+            rank = 0
+
+        return {"a": Follower}
+
+    assert check_with(lambda step: None, lambda: roles()["a"].rank).holds
+
+
+class Store(Node):
+    value: int = 0
+
+    @remote
+    def put(self, host, value):
+        self.value = value
+
+
+def check_scripts(first_value, after_write):
+    def reader():
+        yield call("store", Store.put(first_value()))
+
+    def writer():
+        yield call("store", Store.put(1))
+        after_write()
+
+    def clients():
+        return World.of(Store("store"), Script("reader", reader), Script("writer", writer))
+
+    return check(always(clients)(lambda world: world["store"].value < 2))
+
+
+def test_a_script_that_reads_what_another_has_changed_is_an_error():
+    done = set()
+    with pytest.raises(DeterminismError, match=r"script reader.*outside the script"):
+        check_scripts(lambda: 1 + len(done), lambda: done.add("writer"))
+
+
+def test_a_script_may_keep_a_log_that_no_script_reads():
+    log = []
+    assert check_scripts(lambda: 1, lambda: log.append("written")).holds

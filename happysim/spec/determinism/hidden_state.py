@@ -28,6 +28,7 @@ from happysim.sandbox.ownership import Ownership
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
 from happysim.step.process import NodeProcess
+from happysim.step.script_process import ScriptProcess
 from happysim.worlds.tables.tables import Tables
 
 # For each scenario whose handlers changed hidden state: its node classes, and the change.
@@ -130,12 +131,18 @@ def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
 def check_unwatched_state(tables: Tables) -> None:
     """Raise `DeterminismError` if the cached steps depend on state that cannot be watched.
 
-    A library's globals are mostly caches, so a change counts only if it changes a step.
+    A library's globals are mostly caches, so a change counts only if it changes a step. The same
+    goes for a replaced function, and for the globals of scripts, which often keep logs.
     """
     hidden = tables.hidden_state
-    if hidden is not None and hidden.unwatched:
-        for process in _versions_of_nodes(tables):
-            process.confirm_first_runs(" or ".join(sorted(hidden.unwatched)))
+    if hidden is None:
+        return
+    if suspects := hidden.unwatched.union(hidden.replaced_code()):
+        for node in _versions_of_nodes(tables):
+            node.confirm_first_runs(" or ".join(sorted(suspects)))
+    for process in tables.processes:
+        if isinstance(process, ScriptProcess):
+            process.confirm_first_steps()
 
 
 def guard_each_step(scenario: Scenario, properties: Sequence[Property]) -> bool:
