@@ -25,7 +25,7 @@ class Idle(Node):
     pass
 
 def idle():
-    return World.of(Idle("idle"))
+    return World.of(Idle("idle"), allows=["no-steps"])
 
 @always(idle)
 def unrelated(world):

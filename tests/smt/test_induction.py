@@ -38,6 +38,7 @@ from happysim.smt.local.property_evaluator import PropertyEvaluator
 from happysim.smt.solver import SolverMissingError, why_unknown
 from properties.support.sizes import sized
 from tests.smt.random_protocols import properties
+from tests.support import without_doubts
 
 # -- votes ----------------------------------------------------------------------------------------
 
@@ -253,12 +254,12 @@ def test_verdicts_on_random_invariants_match_brute_force() -> None:
             prop = always(checked[0].scenario)(holds)
             if not holds(closure.start):
                 continue
-            verdict = check(prop, by=induction())
+            verdict = without_doubts.check(prop, by=induction())
             assert verdict.holds == (not any(leaves(closure, holds))), (seed, str(verdict))
             held += verdict.holds
             failed += verdict.unknown
             if verdict.holds:
-                assert check(prop, by=bfs()).holds, seed
+                assert without_doubts.check(prop, by=bfs()).holds, seed
     assert held >= sized(10, 30)
     assert failed >= sized(2, 10)
 

@@ -55,6 +55,7 @@ from properties.lock.bugs.single_server import TrustsStaleWriters
 from properties.raft import safety as raft
 from properties.support.sizes import sized
 from tests.smt.random_protocols import NETWORKS, properties
+from tests.support import without_doubts
 from tests.support.nodes import Counter, Ping, one_node
 
 # -- agreement with exhaustive search -------------------------------------------------------------
@@ -76,8 +77,9 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(network: str, cloc
     first = 100 * (1 + CLOCKS.index(clock))
     for seed in range(first, first + SEEDS):
         checked = properties(seed, network)
-        searched = by_name(explore(checked[0].scenario, *checked, by=bfs()).verdicts)
-        solved = by_name(explore(checked[0].scenario, *checked, by=smt(clock=clock)).verdicts)
+        scenario = checked[0].scenario
+        searched = by_name(without_doubts.explore(scenario, *checked, by=bfs()).verdicts)
+        solved = by_name(without_doubts.explore(scenario, *checked, by=smt(clock=clock)).verdicts)
         raises = searched["no_handler_raises"].broken
         for name, verdict in solved.items():
             expected = searched[name]
@@ -99,7 +101,8 @@ def test_a_property_with_too_many_combinations_is_evaluated_lazily(
     decided = 0
     for seed in range(SEEDS):
         prop = properties(seed, "duplicating")[1]
-        solved, searched = check(prop, by=smt(effort=2_000_000)), check(prop, by=bfs())
+        solved = without_doubts.check(prop, by=smt(effort=2_000_000))
+        searched = without_doubts.check(prop, by=bfs())
         if solved.unknown:
             continue
         decided += 1

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from happysim import Broken, bfs, check, explore, smt
+from happysim import Broken, bfs, check, smt
 from happysim.smt.errors import TooLargeError
 from happysim.smt.local.closure import build_closure
 from happysim.smt.local.copy_bounds import are_copies_bounded, build_closure_with_copy_bounds
@@ -15,6 +15,7 @@ from properties.lock import single_server as lock
 from properties.lock.bugs.single_server import TrustsStaleWriters
 from properties.support.sizes import sized
 from tests.smt.random_protocols import properties
+from tests.support import without_doubts
 
 FENCED = lock.the_store_is_written_in_order_of_tokens
 
@@ -34,8 +35,8 @@ def test_verdicts_on_random_protocols_match_exhaustive_search(
     decided = 0
     for seed in range(400, sized(405, 412)):
         checked = properties(seed, network)
-        searched = explore(checked[0].scenario, *checked, by=bfs())
-        solved = explore(checked[0].scenario, *checked, by=smt())
+        searched = without_doubts.explore(checked[0].scenario, *checked, by=bfs())
+        solved = without_doubts.explore(checked[0].scenario, *checked, by=smt())
         raises = any(v.broken for p, v in searched.verdicts.items() if p not in checked)
         for prop in checked:
             verdict, expected = solved[prop], searched[prop]

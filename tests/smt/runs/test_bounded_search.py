@@ -27,6 +27,7 @@ from happysim.spec.scenario import Bounds
 from properties.support.sizes import sized
 from tests.smt.random_protocols import NETWORKS, all_pairs
 from tests.smt.test_prove import never_late, one_token, slow, takes_what_was_given
+from tests.support import without_doubts
 from tests.support.nodes import Counter
 
 # A soak may run this module hours after it has collected it.
@@ -62,7 +63,7 @@ def test_excluded_lengths_have_no_counterexample(network: str) -> None:
     found = 0
     for seed in range(2_000, 2_003):
         for prop in all_pairs(seed, network)[:2]:
-            shortest = check(prop, by=bfs())
+            shortest = without_doubts.check(prop, by=bfs())
             steps = len(getattr(shortest, "schedule", None) or range(1_000))
             search = BoundedSearch(prop.scenario, prop, Bounds(), LATER, idle=False)
             for worlds in (3, 10, 40, 100_000):
