@@ -40,6 +40,7 @@ DOUBTS = (
     "sleep",
     # A program differs from the real system.
     "raises:CLASS",
+    "unawaited:NAME",
     "process-pools",
     "own-folders",
     "old-times",

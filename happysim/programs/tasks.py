@@ -58,8 +58,8 @@ class Task(asyncio.Task[Any]):
     """A task whose hash and name are the same in every run.
 
     `creator` classifies the code that created it. It is set only if the program's `cancels` option
-    injects cancellations. It `is_raced` once `wait` or `as_completed` has got it. It has a `fate`
-    if it was cancelled after it had failed.
+    injects cancellations. It `is_raced` once it may lose in `wait` or `as_completed`. It has a
+    `fate` if it was cancelled after it had failed.
     """
 
     _happysim_hash = 0
@@ -88,7 +88,7 @@ class Task(asyncio.Task[Any]):
         loop.tasks.append(self)
 
     def add_done_callback(self, fn: Any, /, *, context: Any = None) -> None:
-        if getattr(fn, "__name__", "") in _OF_RACES:
+        if _is_of_race(fn):
             self.is_raced = True
         super().add_done_callback(fn, context=copy_context() if context is None else context)
 
@@ -114,6 +114,17 @@ class Task(asyncio.Task[Any]):
     def __repr__(self) -> str:
         # Libraries put it into messages, which are part of a state.
         return f"<Task {getattr(self.get_coro(), '__qualname__', '')}>"
+
+
+def _is_of_race(callback: Any) -> bool:
+    """Return whether `callback` is that of `as_completed`, or of a `wait` that may end early."""
+    if getattr(callback, "__name__", "") not in _OF_RACES:
+        return False
+    cells = dict(zip(callback.__code__.co_freevars, callback.__closure__ or (), strict=True))
+    if "return_when" not in cells:
+        return True
+    has_timeout = cells["timeout_handle"].cell_contents is not None
+    return has_timeout or cells["return_when"].cell_contents != asyncio.ALL_COMPLETED
 
 
 def fate_of(task: Any) -> Fate:

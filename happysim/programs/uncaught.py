@@ -48,12 +48,13 @@ def is_failure(config: ProgramConfig, error: BaseException, fate: Fate) -> bool:
 def fate_after_cancel(config: ProgramConfig, error: BaseException, is_blind: bool) -> Fate | None:
     """Return the fate of the unread `error` of a task that is cancelled, or None if it is routine.
 
-    That `is_blind` if the user's code does it, and has not waited for the end of the task.
+    That `is_blind` if the user's code does it, and the task has not lost a race.
     """
     if is_of_fault(error) or not _is_from_user(config, error):
         return None
     if is_blind:
-        return Fate.CANCELLED
+        # Speculative work may raise on purpose, and then is not needed any more.
+        return Fate.CANCELLED if is_accident(error) else Fate.DISCARDED
     return Fate.DISCARDED if is_accident(error) else None
 
 

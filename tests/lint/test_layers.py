@@ -117,7 +117,7 @@ ORDERS = {
     "programs": [
         "comprehensions horizon library",
         "compiled_writes config errors fidelity frames packets pending_event",
-        "scheduler uncaught",
+        "scheduler uncaught dropped_coroutines",
         "heap internal_errors server_engine tasks",
         "caught_assertions clock driver_outside_program",
         "threads timers",

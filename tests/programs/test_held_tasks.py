@@ -128,8 +128,9 @@ async def cancels_after_helpers(error):
 
 @pytest.mark.parametrize("error", [KeyError, RuntimeError])
 def test_cancelling_a_failed_task_does_not_read_it(error):
-    assert verdict_on(program("p", cancels, error), by=bfs()).broken
-    assert verdict_on(program("p", cancels, error), by=uniform(runs=2)).broken
+    for by in bfs(), uniform(runs=2):
+        verdict = verdict_on(program("p", cancels, error), by=by)
+        assert verdict.broken if error is KeyError else verdict.doubts
     assert verdict_on(program("p", cancels, error, allows=[f"raises:{error.__name__}"])).holds
     assert verdict_on(program("p", cancels_and_reads, error)).holds
     assert verdict_on(program("p", cancels_after_helpers, error)).holds
@@ -143,3 +144,13 @@ def test_after_a_race_only_an_accident_is_a_doubt():
     assert verdict_on(program("p", cancels_after_race, RuntimeError)).holds
     assert verdict_on(program("p", cancels_after_race, KeyError), by=bfs()).doubts
     assert verdict_on(program("p", cancels_after_race, KeyError, allows=["raises:KeyError"])).holds
+
+
+async def cancels_after_waiting_for_all():
+    task = asyncio.create_task(fail(RuntimeError))
+    await asyncio.wait([task])
+    task.cancel()
+
+
+def test_a_wait_for_all_tasks_is_not_a_race():
+    assert verdict_on(program("p", cancels_after_waiting_for_all)).doubts

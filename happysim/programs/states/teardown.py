@@ -14,9 +14,10 @@ from contextvars import copy_context
 from types import CellType, CoroutineType, FunctionType
 from typing import Any
 
+from happysim.programs.dropped_coroutines import note_if_dropped
 from happysim.programs.threads.strand import Gone
 from happysim.sandbox.finalizers import CutOff
-from happysim.sandbox.intercept import here
+from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.stacks import variables_of
 
 # A discarded run gets this many turns to end.
@@ -91,8 +92,10 @@ def _close_unstarted(roots: list[Any]) -> None:
 
 
 def _warn_unless_left_over(coroutine: Any) -> None:
-    is_running = hasattr(here.sandbox, "loop")
-    if is_running or len(coroutine.cr_origin or ()) != _MARK:
+    loop = getattr(here.sandbox, "loop", None)
+    if loop is not None:
+        sandboxed(None, note_if_dropped, loop, coroutine)
+    if loop is not None or len(coroutine.cr_origin or ()) != _MARK:
         _warn(coroutine)
 
 
