@@ -25,7 +25,8 @@ def cached_method_doubts(snapshot: Snapshot) -> Iterator[Note]:
 
 @lru_cache(maxsize=1024)
 def _doubts_about(kind: type) -> tuple[Note, ...]:
-    if kind.__hash__ is not object.__hash__:  # A copy then finds the entries of the original.
+    hash_function: object = kind.__hash__
+    if hash_function is not object.__hash__:  # A copy then finds the entries of the original.
         return ()
     members = {
         name: (base, member) for base in kind.__mro__[::-1] for name, member in vars(base).items()

@@ -45,7 +45,8 @@ def nontermination_notes(
         return
     for place, config in enumerate(configs):
         ends = [name for name in closed if not _must_end(config, known[name], place)]
-        endless = closed - reachable_from(ends, before)
+        may_end = reachable_from(ends, before)
+        endless = closed - may_end
         if visited := next((known[name] for name in reversed([*known]) if name in endless), None):
             tasks = "; ".join(visited.state.programs[place].tasks)
             text = f"program {config.name} can never terminate from this state: {tasks}"
