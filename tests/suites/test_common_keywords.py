@@ -64,7 +64,7 @@ class Telling:
 
 @bounded(by=Telling())
 def idle():
-    return World.of(Node("n1"))
+    return World.of(Node("n1"), allows=["no-steps"])
 
 @always(idle)
 def is_up(world):
