@@ -33,7 +33,9 @@ def stopped_clocks(kind: type[Node], assumed: Collection[str]) -> set[Note]:
 
 @cache_by_node_class
 def _may_advance(kind: type[Node]) -> bool:
-    """Return whether the code of `kind` names `adopt.advance`."""
+    """Return whether the code of `kind` names `adopt.advance`, or sets the clock itself."""
+    if getattr(kind, "happysim_sets_clock", False):
+        return True
     methods = list(users_methods(kind))
     helpers = sandboxed(None, ReachableCode, methods, [kind]).functions
     return any("advance" in names_in(function.__code__) for function in (*methods, *helpers))

@@ -61,6 +61,11 @@ def test_a_correct_state_based_crdt_passes(kind, arguments):
     assert violations(suite) == {}
 
 
+def test_a_replica_may_read_the_clock_without_a_doubt():
+    suite = suites.state_crdt(own.Register, updates=WRITES[:1], value="value", **SMALL)
+    assert check(suite.converges).holds
+
+
 @pytest.mark.slow
 def test_a_tie_breaks_commutativity():
     found = violations(suites.state_crdt(own.TiedRegister, updates=WRITES, **SMALL))

@@ -62,6 +62,8 @@ class Replica(Node):
     repeats: int = 0
 
     data_type: ClassVar[DataType]
+    # Each call of the user's object is given its time, so its clock is not a stopped one.
+    happysim_sets_clock: ClassVar[bool] = True
 
     @action(when=lambda self: len(self.seen) < self.data_type.definition.operations)
     def update(self, host: Host) -> None:
