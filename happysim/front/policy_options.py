@@ -16,7 +16,7 @@ from happysim.runner.worker_searches import Search
 from happysim.sandbox.annotations import signature
 from happysim.search.check import group_by_scenario
 from happysim.search.exhaustive.search import Memory
-from happysim.search.stages.option_notes import with_ignored
+from happysim.search.stages.option_notes import ignored_options
 from happysim.search.strategies.bfs import bfs  # noqa: F401 - a policy registers itself; so do those below
 from happysim.search.strategies.delays import delays  # noqa: F401
 from happysim.search.strategies.dfs import dfs  # noqa: F401
@@ -292,7 +292,8 @@ class PolicyOptions:
         """Return the `report` of `search` with notes on its ignored and `unused` options."""
         if self.budget not in (None, inf) and not search.has_budget:
             unused = [*unused, "budget"]
-        return with_ignored(report, Bounds(by=search.policy or Portfolio()), self.flags, unused)
+        bounds = Bounds(by=search.policy or Portfolio())
+        return report.with_notes(ignored_options(report, bounds, self.flags, unused))
 
     def check_used(self, declared: Sequence[Policy | None]) -> None:
         """Raise `UsageError` for an option that changes the policy of none of the scenarios."""

@@ -19,17 +19,16 @@ from happysim.content.wrong_calls import explained_with
 from happysim.search.checked_search import Progress
 from happysim.search.programs.endless_runs import endless_run
 from happysim.search.stages.after_memory import continued_with_runs
-from happysim.search.stages.bounds import validated_bounds, with_history_variables, with_lost_bounds
+from happysim.search.stages.bounds import lost_bounds, validated_bounds, with_history_variables
 from happysim.search.stages.checkpoints import saving_checkpoints, with_checkpoint
 from happysim.search.stages.exceptions import ExceptionStage
 from happysim.search.stages.follow_ups import (
     checked_for_history,
     sampled_beyond_bound,
-    sampled_for_retries,
+    with_notes_from_runs,
 )
 from happysim.search.stages.notes import annotated_report, with_notes_on_options
 from happysim.search.stages.user_call import checking, warn_if_violation_dropped
-from happysim.search.stages.users_may_stop import with_endless_actions
 from happysim.search.stages.watched import EndedSearch, search_under_watchdog
 from happysim.search.strategies.bfs import bfs
 from happysim.search.vacuity.unused_code import unused_code_doubts
@@ -166,9 +165,8 @@ def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
         report = continued_with_runs(report, search, explore)
     if beyond_bound:
         report = sampled_beyond_bound(report, search)
-        report = with_endless_actions(report, search.bounds)
-        report = sampled_for_retries(report, search)
-    report = with_lost_bounds(report, search.scenario, search.bounds)
+        report = with_notes_from_runs(report, search)
+    report = report.with_notes(lost_bounds(report, search.scenario, search.bounds))
     return with_notes_on_options(report, search.bounds)
 
 

@@ -26,6 +26,8 @@ from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import INTERRUPTED, stop_in
 from happysim.spec.verdict import Unknown, Verdict, without_doubts
 
+# A note for the verdict on one property, as a stage after the search returns it.
+OwnNote = tuple[Property, Note]
 # The details of the assumptions that can make correct code violate a property.
 _MAY_ACCUSE = (SHARED_DRAW,)
 _NOT_VARIED = Note(
@@ -243,6 +245,19 @@ class Report:
         """For the engine: return a copy that also has the warnings `texts`, each once."""
         new = as_notes((text for text in texts if text not in self.warnings), NoteKind.WARNING)
         return replace(self, warnings=(*self.warnings, *new)) if new else self
+
+    def with_notes(self, notes: Iterable[OwnNote]) -> Report:
+        """For the engine: return a copy whose verdicts also have their `notes`, each once."""
+        verdicts = dict(self.verdicts)
+        for prop, note in notes:
+            if note not in verdicts[prop].notes:
+                verdicts[prop] = replace(verdicts[prop], notes=(*verdicts[prop].notes, note))
+        return replace(self, verdicts=verdicts)
+
+    def with_assumptions(self, notes: Iterable[Note]) -> Report:
+        """For the engine: return a copy that also holds fixed what `notes` say, each once."""
+        new = [note for note in notes if note not in self.held_fixed]
+        return replace(self, held_fixed=(*self.held_fixed, *new))
 
     def stopped_by(self, cause: str) -> Report:
         """For the engine.

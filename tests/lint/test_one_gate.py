@@ -1,5 +1,6 @@
 """Only the gate makes a proof, and only the gate performs the duties that a proof needs."""
 
+import ast
 import re
 
 import pytest
@@ -43,3 +44,36 @@ def test_a_margin_asks_the_gate():
 )
 def test_only_the_gate_performs_a_duty(duty, others):
     assert files_with(duty) == {GATE, *others}
+
+
+def rewriters():
+    """Yield the file of each function of a stage that takes a report and returns one."""
+    for name, source in sources():
+        if name.startswith(("search/stages/", "search/vacuity/")):
+            for node in ast.walk(ast.parse(source)):
+                if isinstance(node, ast.FunctionDef) and node.returns is not None:
+                    takes_report = ": Report" in ast.unparse(node.args)
+                    if takes_report and ast.unparse(node.returns) == "Report":
+                        yield name.removeprefix("search/")
+
+
+def test_a_new_stage_returns_notes_and_not_a_report():
+    assert set(rewriters()) == {
+        # These add the notes of the others.
+        "stages/follow_ups.py",
+        "stages/notes.py",
+        "stages/option_notes.py",
+        "vacuity/users_bound.py",
+        # These search on, and may find a violation or a witness.
+        "stages/after_memory.py",
+        "stages/beyond_bound.py",
+        "stages/exceptions.py",
+        "stages/past_exceptions.py",
+        "vacuity/required.py",
+        "vacuity/witnesses.py",
+        # These record how the search has ended, or withdraw its proofs.
+        "stages/checkpoints.py",
+        "stages/external_nodes.py",
+        "stages/stop_cause.py",
+        "stages/watched.py",
+    }

@@ -126,7 +126,8 @@ def test_every_option_is_obeyed_or_noted(subject, kind):
         bounds = Bounds(by=POLICIES[name](), **BOUNDS)
         lacking = {each for each in flags if each != "seed" and not hasattr(bounds.by, each)}
         wanted = expected_notes(name, subject, kind) & {*flags, *BOUNDS} | lacking
-        assert noted(option_notes.with_ignored(report, bounds, flags)[prop]) == wanted, name
+        notes = option_notes.ignored_options(report, bounds, flags)
+        assert noted(report.with_notes(notes)[prop]) == wanted, name
 
 
 def observed(prop, by, **bounds):

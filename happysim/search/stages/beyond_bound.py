@@ -37,7 +37,7 @@ from happysim.search.stages.past_exceptions import without_proofs
 from happysim.search.strategies.short import ShortBfs, short_runs, step_price
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.reached import Reached
-from happysim.search.vacuity.users_bound import bounded_passes, with_excluded_handlers, with_notes
+from happysim.search.vacuity.users_bound import bounded_passes, notes_for, with_excluded_handlers
 from happysim.search.validation import validate
 from happysim.spec.determinism.leaks import confirm_violation
 from happysim.spec.policy import Policy, capabilities
@@ -177,7 +177,7 @@ def with_evidence_of_bound(
     except (HappysimError, _Stopped) as error:
         why = _first_line(str(error))
         note = info(f"it was not determined which handlers the bound excludes: {why}")
-        return with_notes(report, passes, [note])
+        return report.with_notes(notes_for(report, passes, [note]))
 
 
 def _needs_sample(prop: Property, report: Report) -> bool:

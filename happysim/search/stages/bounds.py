@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -14,7 +14,7 @@ from happysim.spec.constraint import combined, parts_of
 from happysim.spec.declared_bounds import lost_options
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite, with_own_seed
 
@@ -57,23 +57,16 @@ def validated_bounds(given: Bounds, scenario: Scenario, properties: Sequence[Pro
     return bounds
 
 
-def with_lost_bounds(report: Report, scenario: Scenario, bounds: Bounds) -> Report:
-    """Return `report` with a note for each option of a function that `scenario` only calls."""
+def lost_bounds(report: Report, scenario: Scenario, bounds: Bounds) -> Iterator[OwnNote]:
+    """Yield a note for each option of a function that `scenario` only calls."""
     if is_of_suite(scenario):
-        return report
+        return
     within, _ = parts_of(bounds.within)
     chosen = None if capabilities(bounds.by).has_all_searches else bounds.by
-    notes = [
-        ignored(option, f"because {scenario} does not inherit the @bounded of {function}")
-        for option, function in lost_options(scenario, replace(bounds, within=within, by=chosen))
-    ]
-    if not notes:
-        return report
-    verdicts = {
-        prop: replace(verdict, notes=tuple(dict.fromkeys([*verdict.notes, *notes])))
-        for prop, verdict in report.verdicts.items()
-    }
-    return replace(report, verdicts=verdicts)
+    for option, function in lost_options(scenario, replace(bounds, within=within, by=chosen)):
+        note = ignored(option, f"because {scenario} does not inherit the @bounded of {function}")
+        for prop in report.verdicts:
+            yield prop, note
 
 
 def _given_or(given: _T | None, declared: _T) -> _T:

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from itertools import permutations
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.model.faults import DISK_BUDGETS
-from happysim.model.note import assumption
+from happysim.model.note import Note, assumption
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -254,10 +253,10 @@ _LIMITS = (
 )
 
 
-def with_fault_limits(report: Report, policy: object) -> Report:
-    """Return `report` with an assumption for each limit of a fault that matters for its passes."""
+def fault_limits_in(report: Report, policy: object) -> list[Note]:
+    """Return an assumption for each limit of a fault that matters for the passes of `report`."""
     if "worlds" not in vars(report.scenario):
-        return report
+        return []
     asked = [prop for prop in report.verdicts if prop.sort is not Sort.NO_RAISE]
     passed = [
         prop
@@ -265,17 +264,15 @@ def with_fault_limits(report: Report, policy: object) -> Report:
         if not report[prop].broken and prop.sort is not Sort.REACHABLE
     ]
     if not passed:
-        return report
+        return []
     run = _Pass(report, passed, policy)
     syncs = count_of(run.faults.images_kept, "sync")
     unplanned = " or ".join(_unplanned(run))
     excess = "; ".join(_excess_budgets(run))
-    notes = [
+    return [
         assumption(
             limit.text.format(syncs=syncs, unplanned=unplanned, excess=excess), detail=FAULT_LIMIT
         )
         for limit in _LIMITS
         if (limit.is_of_network or not is_of_suite(report.scenario)) and limit.matters(run)
     ]
-    new_notes = [note for note in notes if note not in report.held_fixed]
-    return replace(report, held_fixed=(*report.held_fixed, *new_notes))

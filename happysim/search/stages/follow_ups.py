@@ -5,10 +5,11 @@ from __future__ import annotations
 import time
 from dataclasses import replace
 
+from happysim.search.stages.users_may_stop import endless_action_notes
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.vacuity.reached import Reached
 from happysim.spec.history_readers import calls_read_by, history_readers
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 
 
 def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
@@ -46,10 +47,15 @@ def checked_for_history(report: Report, search: EndedSearch, may_probe: bool) ->
     return report.with_warnings(dict.fromkeys(doubts))
 
 
-def sampled_for_retries(report: Report, search: EndedSearch) -> Report:
-    """Look for a write that a client retries, if `search` has checked the clients' history."""
-    if not any(map(calls_read_by, search.properties)):
-        return report
-    from happysim.search.stages import retried_writes  # noqa: PLC0415 - few need it
+def with_notes_from_runs(report: Report, search: EndedSearch) -> Report:
+    """Look for a goal that needs an endless action, and for a write that a client retries."""
+    notes: list[OwnNote] = []
+    try:
+        notes += endless_action_notes(report, search.bounds)
+        if any(map(calls_read_by, search.properties)):
+            from happysim.search.stages import retried_writes  # noqa: PLC0415 - few need it
 
-    return retried_writes.with_retried_writes(report, search.bounds, search.watchdog.lasted)
+            notes += retried_writes.retry_notes(report, search.bounds, search.watchdog.lasted)
+    except KeyboardInterrupt:
+        report = replace(report, stopped="interrupt")
+    return report.with_notes(notes)

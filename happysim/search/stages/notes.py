@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from happysim.errors import ScenarioError
@@ -10,11 +11,11 @@ from happysim.model.note import Note, assumption, info
 from happysim.model.program_control import STALE_CLOCK
 from happysim.search.engines import engine_for
 from happysim.search.stages.coverage import coverage_of, handlers_run
-from happysim.search.stages.fault_limits import with_fault_limits
-from happysim.search.stages.option_notes import with_assumption, with_ignored
+from happysim.search.stages.fault_limits import fault_limits_in
+from happysim.search.stages.option_notes import ignored_options, with_assumption
 from happysim.search.stages.stop_cause import with_stop_cause
 from happysim.search.stages.watched import EndedSearch
-from happysim.search.state_sets.obstacles import with_obstacle_notes
+from happysim.search.state_sets.obstacles import obstacle_notes
 from happysim.search.timing.early_timers import with_timer_note
 from happysim.search.vacuity.hasty_clients import hasty_clients
 from happysim.search.vacuity.notes import vacuity_notes
@@ -23,7 +24,7 @@ from happysim.spec.continuation_rule import checked_predicate
 from happysim.spec.coverage.branches import Arcs
 from happysim.spec.policy import capabilities
 from happysim.spec.property import PropertyError
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Holds
@@ -51,13 +52,13 @@ def annotated_report(search: EndedSearch) -> Report:
 
 def with_notes_on_options(report: Report, bounds: Bounds) -> Report:
     """Add to `report` what has hindered its strategy, what it assumes, and the ignored options."""
-    report = with_obstacle_notes(report, bounds.by)
+    report = report.with_notes(obstacle_notes(report, bounds.by))
     _reject_ruled_out_runs(report, bounds)
     report = with_assumption(report, bounds)
-    report = with_fault_limits(report, bounds.by)
-    report = _with_rollback_limit(report)
-    report = _with_depth_of_crashes(report, bounds)
-    return with_ignored(report, bounds)
+    report = report.with_assumptions(fault_limits_in(report, bounds.by))
+    report = report.with_assumptions(_rollback_limit(report))
+    report = report.with_notes(_depth_of_crashes(report, bounds))
+    return report.with_notes(ignored_options(report, bounds))
 
 
 def _notes_on_repairs(report: Report, tables: Tables) -> list[Note]:
@@ -94,32 +95,29 @@ def _reject_ruled_out_runs(report: Report, bounds: Bounds) -> None:
             )
 
 
-def _with_rollback_limit(report: Report) -> Report:
-    """Add to `report` how far a stale disk goes back, unless disks are also restored."""
+def _rollback_limit(report: Report) -> Iterator[Note]:
+    """Say how far a stale disk goes back, unless disks are also restored."""
     if "worlds" not in vars(report.scenario):
-        return report
+        return
     tables = report.scenario.tables
     faults = tables.declared.faults
     if not faults.stales or faults.restores:
-        return report
+        return
     text = STALE_LIMIT.text
     if not tables.has_programs:
         text += " (Faults(restores=1) restores any earlier state)"
-    held_fixed = dict.fromkeys((*report.held_fixed, assumption(text)))
-    return replace(report, held_fixed=tuple(held_fixed))
+    yield assumption(text)
 
 
-def _with_depth_of_crashes(report: Report, bounds: Bounds) -> Report:
+def _depth_of_crashes(report: Report, bounds: Bounds) -> Iterator[OwnNote]:
     """Say on each pass within a depth that the search may take a crash at a sync in two steps."""
     is_built = "worlds" in vars(report.scenario)
     if bounds.max_depth is None or not is_built or not report.scenario.tables.interruptible:
-        return report
+        return
     note = info("the depth may count a crash at a sync as two steps: the handler, then the crash")
-    verdicts = dict(report.verdicts)
     for prop, verdict in report.verdicts.items():
-        if isinstance(verdict, Holds) and verdict.bounds and note not in verdict.notes:
-            verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
-    return replace(report, verdicts=verdicts)
+        if isinstance(verdict, Holds) and verdict.bounds:
+            yield prop, note
 
 
 def _with_coverage(report: Report, scenario: Scenario, branches: dict[str, Arcs] | None) -> Report:

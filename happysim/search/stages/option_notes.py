@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
@@ -14,7 +14,7 @@ from happysim.sandbox.annotations import signature
 from happysim.search.engines import ALWAYS_OBEYED, BOUND_OPTIONS, Engine, engine_for
 from happysim.spec.constraint import parts_of
 from happysim.spec.policy import POLICIES, capabilities
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Holds, Verdict
@@ -64,10 +64,10 @@ def assumed_in(verdict: Verdict, assuming: Callable[..., bool]) -> Verdict:
     return replace(verdict, notes=(*verdict.notes, note))
 
 
-def with_ignored(
+def ignored_options(
     report: Report, bounds: Bounds, flags: Iterable[str] = (), unused: Iterable[str] = ()
-) -> Report:
-    """Return `report` with a note for each of the user's options that its engines have ignored.
+) -> Iterator[OwnNote]:
+    """Yield a note for each of the user's options that the engines of `report` have ignored.
 
     The options are `bounds`, the arguments of `bounds.by`, and the names of `flags`. Arguments and
     bounds are not the user's if they have their default, or if a shipped suite has declared them.
@@ -75,7 +75,7 @@ def with_ignored(
     """
     scenario, policy = report.scenario, bounds.by
     if capabilities(policy).uses_tables and not report.worlds:
-        return report  # It may have been stopped while the scenario was built.
+        return  # It may have been stopped while the scenario was built.
     defaults = _default_arguments(policy)
     unused = set(unused)
     given = _changed_options(scenario, bounds, defaults) | set(flags)
@@ -85,17 +85,15 @@ def with_ignored(
         unused -= {"workers", "executor"}
     given -= {*ALWAYS_OBEYED, *unused}
 
-    verdicts = dict(report.verdicts)
-    if given or unused:
-        of_strategy = {*defaults, *dir(policy)}
-        for prop, verdict in report.verdicts.items():
-            engine = engine_for(scenario, policy, prop)
-            not_obeyed = given - _obeyed_by(engine, of_strategy)
-            notes = [ignored(name, f"by {engine.name}") for name in sorted(not_obeyed)]
-            notes += [ignored(name) for name in sorted(unused)]
-            new_notes = [note for note in notes if note not in verdict.notes]
-            verdicts[prop] = replace(verdict, notes=(*verdict.notes, *new_notes))
-    return replace(report, verdicts=verdicts)
+    if not (given or unused):
+        return
+    of_strategy = {*defaults, *dir(policy)}
+    for prop in report.verdicts:
+        engine = engine_for(scenario, policy, prop)
+        for name in sorted(given - _obeyed_by(engine, of_strategy)):
+            yield prop, ignored(name, f"by {engine.name}")
+        for name in sorted(unused):
+            yield prop, ignored(name)
 
 
 def _default_arguments(policy: Any) -> dict[str, Any]:

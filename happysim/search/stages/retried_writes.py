@@ -24,7 +24,7 @@ from happysim.spec.constraint import both
 from happysim.spec.history_readers import calls_read_by
 from happysim.spec.objects import SequentialObject
 from happysim.spec.property import Property, Sort
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.retried_writes import retried_write
 from happysim.spec.scenario import Bounds
 from happysim.spec.suite import is_of_suite
@@ -38,8 +38,8 @@ from happysim.worlds.world import World
 _GIVING_UP = frozenset({"TimedOut", "TimeoutError", "ConnectionError", "OSError", "abandon"})
 
 
-def with_retried_writes(report: Report, bounds: Bounds, seconds_used: float) -> Report:
-    """Return `report` with a note on each pass whose history may have a write more than once.
+def retry_notes(report: Report, bounds: Bounds, seconds_used: float) -> Iterator[OwnNote]:
+    """Yield a note on each pass whose history may have a write more than once.
 
     The search has taken `seconds_used` of the time in `bounds`, and the sample gets the rest.
     """
@@ -51,16 +51,11 @@ def with_retried_writes(report: Report, bounds: Bounds, seconds_used: float) -> 
         if calls.specification is not None
     ]
     if not passing or not _applies(report, bounds):
-        return report
+        return
     deadline = deadline_of(bounds, seconds_used)
-    try:
-        for prop, model in passing:
-            notes = _notes(prop, model, report, bounds, deadline)
-            verdict = replace(report[prop], notes=(*report[prop].notes, *notes))
-            report = replace(report, verdicts={**report.verdicts, prop: verdict})
-    except KeyboardInterrupt:
-        return replace(report, stopped="interrupt")
-    return report
+    for prop, model in passing:
+        for note in _notes(prop, model, report, bounds, deadline):
+            yield prop, note
 
 
 def _applies(report: Report, bounds: Bounds) -> bool:

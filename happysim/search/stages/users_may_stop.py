@@ -6,6 +6,7 @@ That is a doubt, because such an action may be a user, who can stop, or a daemon
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from happysim.errors import HandlerDiffers, HappysimError
@@ -15,7 +16,7 @@ from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdo
 from happysim.spec.liveness.fairness import unfair, weakly_fair
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds
 from happysim.spec.suite import is_of_suite
 from happysim.step.process import NodeProcess
@@ -31,23 +32,18 @@ _SECONDS_MIN = 2.0
 _CALL_SECONDS = 10.0
 
 
-def with_endless_actions(report: Report, bounds: Bounds) -> Report:
-    """Return `report` with a doubt on each pass that needs some action to keep coming."""
+def endless_action_notes(report: Report, bounds: Bounds) -> Iterator[OwnNote]:
+    """Yield a doubt on each pass of `report` that needs some action to keep coming."""
     passing = [
         prop
         for prop, verdict in report.verdicts.items()
         if prop.is_of_liveness and prop.liveness.is_synchronous and not verdict.broken
     ]
     if not passing or not _applies(report, bounds):
-        return report
-    verdicts = dict(report.verdicts)
-    try:
-        for prop in passing:
-            notes = _guarded_notes(prop, report, bounds)
-            verdicts[prop] = replace(report[prop], notes=(*report[prop].notes, *notes))
-    except KeyboardInterrupt:
-        report = replace(report, stopped="interrupt")
-    return replace(report, verdicts=verdicts)
+        return
+    for prop in passing:
+        for note in _guarded_notes(prop, report, bounds):
+            yield prop, note
 
 
 def _applies(report: Report, bounds: Bounds) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Iterator
 
 from happysim.model.note import Note, info
 from happysim.search.checked_search import CheckedSearch
@@ -11,7 +11,7 @@ from happysim.search.state_sets.idle import is_checked_when_idle
 from happysim.search.state_sets.weaker_network import network_obstacle
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.worlds.tables.tables import Tables
 
 
@@ -67,15 +67,11 @@ def obstacle_note(obstacle: str) -> Note:
     return info(f"the search over sets of local states cannot check it, because {obstacle}")
 
 
-def with_obstacle_notes(report: Report, by: Policy) -> Report:
-    """Add that note to the liveness verdicts of `report`, if `by` is the default."""
+def obstacle_notes(report: Report, by: Policy) -> Iterator[OwnNote]:
+    """Yield that note for the liveness verdicts of `report`, if `by` is the default."""
     is_built = "worlds" in vars(report.scenario)
     if not (capabilities(by).has_all_searches and is_built) or report.scenario.tables.has_programs:
-        return report
-    verdicts = dict(report.verdicts)
+        return
     for prop in report.undecided:
         if prop.sort.is_of_runs:
-            note = obstacle_note(obstacle_of(prop, report.scenario.tables))
-            notes = verdicts[prop].notes
-            verdicts[prop] = replace(verdicts[prop], notes=(*dict.fromkeys((*notes, note)),))
-    return replace(report, verdicts=verdicts)
+            yield prop, obstacle_note(obstacle_of(prop, report.scenario.tables))

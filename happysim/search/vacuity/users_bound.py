@@ -8,7 +8,6 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 
 from happysim.model.note import Note
 from happysim.search.property_checker import bound
@@ -20,7 +19,7 @@ from happysim.spec.constraint import Predicate
 from happysim.spec.evidence_rule import Facts, Handler, evidence_notes
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, Sort
-from happysim.spec.report import Report
+from happysim.spec.report import OwnNote, Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Holds
@@ -71,7 +70,8 @@ def with_excluded_handlers(
 
     doubts = [note for note in notes if note.is_doubt]
     remarks = [note for note in notes if not note.is_doubt]
-    return with_notes(report.with_warnings(doubts), passes, remarks + beyond.notes)
+    own_notes = notes_for(report, passes, remarks + beyond.notes)
+    return report.with_notes(own_notes).with_warnings(doubts)
 
 
 def _handlers_in(reached: Reached, scenario: Scenario, constraint: Predicate | None) -> Facts:
@@ -80,13 +80,12 @@ def _handlers_in(reached: Reached, scenario: Scenario, constraint: Predicate | N
     return as_facts(reached.facts)
 
 
-def with_notes(report: Report, passes: Sequence[Holds], notes: Sequence[Note]) -> Report:
-    """Return `report` with `notes` on those of its verdicts that are among `passes`."""
-    verdicts = dict(report.verdicts)
+def notes_for(report: Report, passes: Sequence[Holds], notes: Sequence[Note]) -> Iterator[OwnNote]:
+    """Yield `notes` for those verdicts of `report` that are among `passes`."""
     for prop, verdict in report.verdicts.items():
         if any(verdict is passed for passed in passes):
-            verdicts[prop] = replace(verdict, notes=(*verdict.notes, *notes))
-    return replace(report, verdicts=verdicts)
+            for note in notes:
+                yield prop, note
 
 
 def _takes_steps(prop: Property, scenario: Scenario) -> bool:
