@@ -180,13 +180,9 @@ class TaskList:
 
     def _renew_aliases(self) -> None:
         """Name the pending timers by the present callers of their tasks, as equal states must."""
-        pending = self._host._timers
         for task in filter(None, self._tasks):
             for name, data in _timers_of(task.wait):
-                timer = DataTimer(name, data, self._aliases(name, task))
-                if timer in pending:
-                    pending.remove(timer)
-                    pending.add(timer)
+                self._host._rename_timer(DataTimer(name, data, self._aliases(name, task)))
 
     def _caller_of(self, part: Part) -> int:
         """Return the index of the task that waits for `part`."""

@@ -367,6 +367,31 @@ def test_a_method_no_longer_names_the_wait_of_a_part_that_it_has_left(caller):
     assert check(ends, workers=1).holds
 
 
+def test_a_simulation_goes_on_with_a_part_that_its_caller_has_left():
+    class Leaving(Node):
+        is_done: bool = False
+
+        async def on_start(self, host):
+            with suppress(ValueError):
+                await host.gather(self.nap(host), self.fail(host))
+
+        async def nap(self, host):
+            await host.sleep(2)
+            self.is_done = True
+
+        async def fail(self, host):
+            await host.sleep(1)
+            raise ValueError
+
+    @always(lambda: World.of(Leaving("n")))
+    def never_ends(world):
+        return not world["n"].is_done
+
+    verdict = check(never_ends, by=simulated(runs=1, until=5, workers=1))
+    assert verdict.broken
+    assert verdict.of.name == "never_ends"
+
+
 def test_a_method_that_only_starts_another_names_no_wait():
     class Starter(Node):
         async def on_start(self, host):
