@@ -227,7 +227,7 @@ def _order_futures(sandbox: ProgramSandbox, real: Any, locker: Any, futures: Any
 
 
 def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwargs: Any) -> Any:
-    """Call `result` or `exception` of `future`, and record that its exception was retrieved."""
+    """Call a method that reads `future`, and record that its exception was retrieved."""
     try:
         return real(future, *args, **kwargs)
     finally:
@@ -291,6 +291,9 @@ SHIMS: dict[str, Callable[..., Any]] = {
     f"asyncio.events:{_POLICY}.get_event_loop": _get_loop,
     f"asyncio.events:{_POLICY}.set_event_loop": _set_loop,
 }
+# On recent versions of Python, asyncio reads the outcome of a job with this method.
+if hasattr(Future, "_get_snapshot"):
+    SHIMS["concurrent.futures:Future._get_snapshot"] = _retrieve
 
 
 def install() -> None:
