@@ -23,6 +23,8 @@ _CPU_SECONDS_WITH_LIMIT = 20
 _DOCUMENTED = re.compile("reduce=True|the initial states of a scenario must")
 # The documented error of `isolated`, which only a run can show.
 _ALTERED_ANSWER = "was not answered with its operations"
+# The documented error of a simulation whose counterexample its assumption rules out.
+_RULED_OUT = "cannot obey assuming=, and found a violation"
 _CRASHED = re.compile(r"Traceback \(most|bug in happysim|(?i:internal ?error)")
 _GAVE_UP = re.compile(r"(?m)^.*(?:not (?:be )?(?:drawn|saved)|run was discarded|did not replay).*")
 _INTERNAL_NAME = re.compile(
@@ -146,6 +148,8 @@ class Trial:
                 self.breach("finishes", gave_up[0])
             return True
         if self.model.byzantine and _ALTERED_ANSWER in error:
+            return False
+        if "assuming" in self.model.bounds and _RULED_OUT in error:
             return False
         if command not in ("check", "pytest") or "shrinking the counterexample" in text:
             self.breach("rejects-early", error)
