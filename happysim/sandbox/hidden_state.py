@@ -85,6 +85,8 @@ _ASIDE = (
 )
 # The module that calls an adopted object.
 _ADOPTED = "happysim.model.adoption.adopted_state"
+# This module wraps a node's helper methods, and keeps their results in the wrappers' closures.
+_MEMOIZER = "happysim.step.field_steps"
 # Prefixes of class attributes that the user did not define.
 _RESERVED = ("__", "_abc_", "happysim_", "_happysim")
 # Attributes that decorators set on a function once.
@@ -487,6 +489,8 @@ class _Walk:
             return []
         if isinstance(code, type):
             return _in_class(code, self.places)
+        if code.__globals__.get("__name__") == _MEMOIZER:
+            return [vars(code)["__wrapped__"]]
         return _named(code, self.places, self._ownership)
 
 

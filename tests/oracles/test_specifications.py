@@ -82,6 +82,11 @@ def test_a_token_ring_stabilises_only_with_enough_values() -> None:
     assert check(model.stabilises.over(model.ring, machines=4, modulus=2)).cycle
 
 
+def test_the_memoized_helper_of_a_token_ring_is_not_hidden_state() -> None:
+    ring = importlib.import_module("token_ring").ring
+    assert explore(lambda: ring(machines=5, modulus=4), by=bfs()).worlds == 4**5
+
+
 @pytest.mark.slow
 def test_a_token_ring_has_as_many_states_as_tlc_counts() -> None:
     assert explore(importlib.import_module("token_ring").ring, by=bfs()).worlds == 46_656
