@@ -124,11 +124,11 @@ def test_a_long_check_goes_on_while_all_workers_are_killed_and_replaced(tmp_path
 def test_a_long_check_ends_in_time_if_the_scheduler_dies_or_hangs(tmp_path, harm):
     with (
         night(tmp_path, workers=1) as place,
-        place.check(15, "--for", "15s", "--strict") as command,
+        place.check(15, "--for", "15s") as command,
     ):
         place.wait_for(command.pid.__ne__, command)
         place.cluster.send_signal(getattr(signal, harm))
-    assert command.returncode != 0
+    assert command.returncode == 0  # This process has made the runs instead.
     assert Problem.NO_SCHEDULER.value in place.output
     assert "further runs, with the seed" in place.output
 

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from importlib.util import find_spec
@@ -63,6 +64,7 @@ def test_the_same_failures_in_the_same_order_although_a_worker_is_killed(tmp_pat
     run = {"env": environment, "stdout": subprocess.PIPE, "text": True, "timeout": 900}
     here = subprocess.run([*command, "--workers", "1"], cwd=project, check=False, **run)
     assert here.returncode == 1
+    shutil.rmtree(project / ".happysim")  # The next check would only replay its traces.
     driver = sys.executable, tmp_path / "driver.py", project
     there = subprocess.run([*driver, *command], check=False, **run)
     assert (project / "killed").exists()
