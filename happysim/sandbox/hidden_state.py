@@ -115,12 +115,13 @@ class Change(NamedTuple):
 
 
 class _UsersCode(NamedTuple):
-    """The summary of a user's class, or of a function with this code.
+    """The summary of a user's class or function.
 
-    A local class is given by its name, because each call of its function makes a new one.
+    A local class is given by its name, because each call of its function makes a new one. A
+    function is given by its place, because `type_calls.py` replaces its code during a check.
     """
 
-    code: type | str | CodeType
+    code: type | str
 
 
 @dataclasses.dataclass
@@ -687,7 +688,8 @@ def _users_code(value: Any, ownership: Ownership) -> _UsersCode | None:
         return _UsersCode(value.__qualname__ if "<locals>" in value.__qualname__ else value)
     # `functools.wraps` copies the module, but not the globals.
     if type(value) is FunctionType and _is_followed(value.__globals__.get("__name__"), ownership):
-        return _UsersCode(value.__code__)
+        code = value.__code__
+        return _UsersCode(f"{code.co_filename}:{code.co_firstlineno}:{code.co_qualname}")
     return None
 
 

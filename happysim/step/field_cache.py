@@ -20,7 +20,7 @@ from happysim.model.program_node import is_program
 from happysim.model.raised import AfterRaise
 from happysim.model.tcp.notices import is_notice
 from happysim.step.local_step import ADVICE, UP, Event, NodeState, Outcome
-from happysim.step.process import NodeProcess, Process
+from happysim.step.process import UNTOUCHED, NodeProcess, Process
 from happysim.step.tracked_node import TrackedField, can_track, fields_of, tracked_class
 
 _T = TypeVar("_T")
@@ -28,8 +28,6 @@ _T = TypeVar("_T")
 # cache is dropped.
 _CREDIT, _HIT = 200, 2
 _CACHED_KINDS = frozenset({"deliver", "fire", "act"})
-# Marks a field that a tracked run has not touched.
-_UNTOUCHED: Any = object()
 _new = tuple.__new__
 
 # The index and the value of each field that is written, the timers, and the rest of an `Outcome`.
@@ -182,8 +180,8 @@ class FieldCache:
         return None if self.is_void else result
 
     def _freeze(self, node: Any, *_: object) -> tuple[Frozen, ...]:
-        """Freeze the fields of `node`, with `_UNTOUCHED` for each that was neither read nor set."""
-        values, indexes, fields = fields_of(node), self._indexes, [_UNTOUCHED] * len(self._indexes)
+        """Freeze the fields of `node`, with `UNTOUCHED` for each that was neither read nor set."""
+        values, indexes, fields = fields_of(node), self._indexes, [UNTOUCHED] * len(self._indexes)
         names = tuple(filter(indexes.__contains__, values))
         if len(names) < len(values):
             is_whole = len(names) == len(indexes) == len(values) - 1
@@ -204,9 +202,9 @@ class FieldCache:
         reads, effects = self.reads, []
         for after, *rest in outcomes:
             fields = enumerate(after.fields)
-            writes = [(at, new) for at, new in fields if new != reads.get(at, _UNTOUCHED)]
+            writes = [(at, new) for at, new in fields if new != reads.get(at, UNTOUCHED)]
             effects.append(
-                ([each for each in writes if each[1] is not _UNTOUCHED], after.timers, rest)
+                ([each for each in writes if each[1] is not UNTOUCHED], after.timers, rest)
             )
         return effects
 

@@ -20,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import partial
 from operator import attrgetter
+from typing import Any
 
 from happysim.content.freeze import Frozen
 from happysim.content.snapshots.snapshot import are_equal_but_for_copying
@@ -47,6 +48,8 @@ __all__ = ["CHECKED_EVERY", "NodeProcess", "Process", "ignore_unknown"]
 
 # If a limit interrupts a step that has this many outcomes, the verdict names its handler.
 _MANY_OUTCOMES = 100
+# Marks a field that a tracked run has not touched; see `field_cache.py`.
+UNTOUCHED: Any = object()
 
 
 class NodeProcess(NodeFaults):
@@ -185,7 +188,9 @@ class NodeProcess(NodeFaults):
             run_again = partial(self._run_once, state, event, name, picks)
             run = confirmed(self, name, run, run_again)
             if self._calls[name] <= CHECKED_FIRST:
-                self.first_runs.append(FirstRun(state, event, name, picks, run.outcome))
+                self.first_runs.append(
+                    FirstRun(state, event, name, picks, _whole(run.outcome, state))
+                )
         if event.kind == "act" and run.outcome is not DISABLED:
             self._actions_taken.add(name)  # A verdict warns of actions that were never taken.
         return run
@@ -218,6 +223,15 @@ class NodeProcess(NodeFaults):
         if self._compares_variables:
             self.site.assumed.update(sharing_doubts(node))
         return result_of(self, fields, host, state, event, name)
+
+
+def _whole(outcome: Outcome, before: NodeState) -> Outcome:
+    """Return `outcome` with the value from `before` for each field that is `UNTOUCHED`."""
+    if outcome.state is None:
+        return outcome
+    pairs = zip(before.fields, outcome.state.fields, strict=True)
+    fields = tuple(old if new is UNTOUCHED else new for old, new in pairs)
+    return outcome._replace(state=outcome.state._replace(fields=fields))
 
 
 def is_unseen_notice(state: NodeState, event: Event) -> bool:

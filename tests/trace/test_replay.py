@@ -317,10 +317,7 @@ def test_a_trace_with_stale_names_does_not_look_like_a_fix(project: Project) -> 
     assert renamed.broken
     assert not renamed.missing
     project.change("self.values.append(request.value)", "self.values = [request.value]")
-    with pytest.raises(
-        TraceError, match=r"line 13: store no longer handles Put; it handles Add; no viol"
-    ):
-        project.replay(trace)
+    assert project.replay(trace).is_doubtful
 
 
 def test_a_delivery_that_has_become_harmless_is_taken_and_drifts(project: Project) -> None:

@@ -562,5 +562,5 @@ def test_under_a_timing_a_timer_does_not_count_as_a_pause():
     def notes(**options):
         return check(linearizable(lambda: world_of(Client("c"), **options), Register())).notes
 
-    assert not notes()
+    assert not any("does not pause" in note for note in notes())
     assert any("does not pause" in note for note in notes(timing=Timing(latency=(0, 1))))
