@@ -1,32 +1,31 @@
 """What the engine itself does during a search is not taken for hidden state."""
 
-from happysim import Node, World, action, always, bfs, check, message, on
+from happysim import Node, World, always, bfs, check, remote
 from happysim.sandbox.hidden_state import HiddenState
+from happysim.worlds.tables import local_steps
 
 
-@message
-class Add:
-    amount: int
+class Server(Node):
+    @remote
+    def ping(self, host): ...
 
 
-class Adder(Node):
-    total: int = 0
-    sent: int = 0
+class Client(Node):
     unread: str = "constant"
+    count: int = 0
 
-    @action(when=lambda self: self.sent < 6)
-    def send(self, host):
-        self.sent += 1
-        host.send(self.name, Add(self.sent))
-
-    @on(Add)
-    def add(self, host, sender, add):
-        self.total += add.amount
+    async def on_start(self, host):
+        for _ in range(12):
+            self.count += host.choose(range(4))
+            await host.sleep(1)
+        await host.call("server", Server.ping())
 
 
 def test_a_repeated_step_equals_one_that_has_skipped_unread_fields(monkeypatch):
     monkeypatch.setattr(HiddenState, "replaced_code", lambda self: ["a library"])
-    prop = always(lambda: World.of(Adder("a")))(lambda world: world["a"].total <= 21)
+    monkeypatch.setattr(local_steps, "MANY_STATES", 1)
+    world = World.of(Server("server"), Client("client"))
+    prop = always(world)(lambda world: world["client"].count <= 36)
     assert check(prop, by=bfs()).holds
 
 
