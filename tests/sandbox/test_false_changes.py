@@ -1,32 +1,25 @@
 """What the engine itself does during a search is not taken for hidden state."""
 
-from happysim import Node, World, always, bfs, check, remote
-from happysim.sandbox.hidden_state import HiddenState
-from happysim.worlds.tables import local_steps
+from happysim import Node, World, action, always, bfs, check
+from happysim.step.field_cache import FieldCache
+from happysim.step.local_step import Event
 
 
-class Server(Node):
-    @remote
-    def ping(self, host): ...
-
-
-class Client(Node):
+class Counter(Node):
     unread: str = "constant"
     count: int = 0
 
-    async def on_start(self, host):
-        for _ in range(12):
-            self.count += host.choose(range(4))
-            await host.sleep(1)
-        await host.call("server", Server.ping())
+    @action
+    def add(self, host):
+        self.count += 1
 
 
-def test_a_repeated_step_equals_one_that_has_skipped_unread_fields(monkeypatch):
-    monkeypatch.setattr(HiddenState, "replaced_code", lambda self: ["a library"])
-    monkeypatch.setattr(local_steps, "MANY_STATES", 1)
-    world = World.of(Server("server"), Client("client"))
-    prop = always(world)(lambda world: world["client"].count <= 36)
-    assert check(prop, by=bfs()).holds
+def test_a_repeated_step_equals_one_that_has_skipped_unread_fields():
+    tables = World.of(Counter("a")).tables
+    (process,) = tables.nodes
+    FieldCache(process).run(tables.states[0].values[-1], Event("act", "add"))
+    assert process.first_runs
+    process.confirm_first_runs("a library")
 
 
 def test_a_handler_that_waits_may_call_type():
