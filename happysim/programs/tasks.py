@@ -8,7 +8,7 @@ from collections.abc import Collection
 from contextvars import copy_context
 from typing import Any
 
-from happysim.model.uncaught import Fate, is_of_fault
+from happysim.model.uncaught import Fate, is_accident, is_of_fault
 from happysim.programs.errors import is_assertion
 from happysim.programs.frames import callers
 from happysim.programs.uncaught import fate_after_cancel
@@ -52,6 +52,12 @@ class Future(asyncio.Future[Any]):
         if is_assertion(exception) or is_bug_of_job:  # It fails the program unless it is retrieved.
             loop: Any = self.get_loop()
             loop.tasks.append(self)
+
+    def cancel(self, msg: Any = None) -> bool:
+        """Cancel this future, but do not take that for reading the accident that ended its job."""
+        if self.is_of_job and self._exception is not None and is_accident(self._exception):
+            return False
+        return super().cancel(msg)
 
 
 class Task(asyncio.Task[Any]):

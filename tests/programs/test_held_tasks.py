@@ -154,3 +154,21 @@ async def cancels_after_waiting_for_all():
 
 def test_a_wait_for_all_tasks_is_not_a_race():
     assert verdict_on(program("p", cancels_after_waiting_for_all)).doubts
+
+
+async def cancels_job(job):
+    future = asyncio.get_running_loop().run_in_executor(None, job)
+    while not future.done():
+        await asyncio.sleep(1)
+    future.cancel()
+
+
+def test_cancelling_a_failed_job_does_not_read_its_accident():
+    def looks_up():
+        return {}["beats"]
+
+    def declines():
+        raise ValueError("not needed")
+
+    assert verdict_on(program("p", cancels_job, looks_up), by=uniform(runs=2, workers=1)).broken
+    assert is_clean(verdict_on(program("p", cancels_job, declines), by=uniform(runs=2, workers=1)))
