@@ -29,6 +29,10 @@ DOUBTS = (
     "unrepeated-run:NAME",
     "unrepeated-exception",
     "undecided-exceptions",
+    "endless-runs",
+    # The property leaves something out.
+    "skipped:NAME",
+    "uncompared:NAME",
     # The history may be incomplete.
     "unrecorded:REQUEST",
     "no-effect:EXCEPTION",
