@@ -179,6 +179,10 @@ FOUND_IN = "found in"
 # The `detail` of a note that says which search has found a counterexample. Only -v prints it.
 ORIGIN = "origin"
 
+# What joins the fix of a doubt to the line that accepts it.
+_OR = "; or, "
+_ACCEPT = "to accept that, "
+
 info = partial(Note, NoteKind.INFO)
 origin = partial(info, detail=ORIGIN)
 hint = partial(Note, NoteKind.HINT)
@@ -198,9 +202,20 @@ def doubt(note: Note, answer: str = "", *, waiver: str = "", place: str = "World
     """
     assert answer or waiver, "a doubt needs the line that answers it"
     if waiver:
-        accept = f'to accept that, pass allows=["{waiver}"] to {place}'
-        answer = f"{answer}; or, {accept}" if answer else accept
+        answer = _fix_or_accept(answer, f'pass allows=["{waiver}"] to {place}')
     return Note(note.kind, note.text, note.brief, note.subject, note.detail, answer, waiver)
+
+
+def answer_with(note: Note, allows_line: str) -> str:
+    """Return the answer to the doubt `note`, for a user who writes its waiver in `allows_line`."""
+    if not note.waiver:
+        return note.answer
+    fix = note.answer.rpartition(_ACCEPT)[0].removesuffix(_OR)
+    return _fix_or_accept(fix, allows_line.format(note.waiver))
+
+
+def _fix_or_accept(fix: str, line: str) -> str:
+    return f"{fix}{_OR}{_ACCEPT}{line}" if fix else f"{_ACCEPT}{line}"
 
 
 def answered(note: Note, allows: Collection[str]) -> Note:

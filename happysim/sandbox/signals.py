@@ -62,8 +62,11 @@ def sigterm_as_ctrl_c() -> Iterator[dict[int, CtrlC]]:
     Yield the handler of each signal that it has taken.
     """
     handlers: dict[int, CtrlC] = {}
+    if not _is_main_thread():
+        yield handlers
+        return
     with ExitStack() as stack:
-        for number in _TERMINATIONS if _is_main_thread() else ():
+        for number in _TERMINATIONS:
             if signal.getsignal(number) == signal.SIG_DFL:
                 handlers[number] = CtrlC(signal.default_int_handler)
                 stack.callback(signal.signal, number, signal.SIG_DFL)

@@ -7,12 +7,13 @@ the history could hold it, only the user can say whether it should.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from types import FunctionType
 from typing import Any
 
 from happysim.content.codec import field_names
+from happysim.content.reachability import reachable_from
 from happysim.model.client_role import Role, declaration, has_lanes, role_of
 from happysim.model.host_uses import calls_host
 from happysim.model.note import Note, doubt, unexplored
@@ -97,7 +98,7 @@ class _Traffic:
                 # A replica that records its operations also talks to its peers.
                 if sent.message not in process.site.messages:
                     self.requests.add(sent.message)
-        self._asked = self._caused_by(beginnings)
+        self._asked = reachable_from(beginnings, self._effects)
 
     def _add_effects(self, process: Process) -> None:
         name = process.name
@@ -108,15 +109,6 @@ class _Traffic:
         for cause, started in log.started:
             self._effects.setdefault((name, cause), set()).add((name, started))
 
-    def _caused_by(self, causes: Iterable[_Cause]) -> set[_Cause]:
-        found = set(causes)
-        pending = list(found)
-        while pending:
-            new = self._effects.get(pending.pop(), set()) - found
-            found |= new
-            pending += new
-        return found
-
     def unasked(self, node: NodeProcess) -> list[Sent]:
         """Return what `node` has sent outside its operations, and not for another client's."""
         outside = node.site.send_log.sent.difference(_in_operations(node))
@@ -124,7 +116,7 @@ class _Traffic:
 
     def replies(self, node: NodeProcess, to: str) -> set[type]:
         """Return the classes of the messages that have come back to `node` from sends `to` one."""
-        causes = self._caused_by([(to, node.name)])
+        causes = reachable_from([(to, node.name)], self._effects)
         caused = (sent for cause in causes for sent in self._sent.get(cause, ()))
         return {sent.message for sent in caused if sent.to == node.name and not sent.is_call}
 

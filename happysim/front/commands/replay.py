@@ -38,8 +38,8 @@ from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import (
     cause_lines,
     details_of,
-    doubt_lines,
     doubts_of,
+    doubts_of_replay,
     evidence_of,
     summary_of,
     verdict_of,
@@ -79,11 +79,11 @@ _RESULTS = (
     "The exit code is 1 if the property is violated: as recorded; though the replay diverged (the "
     "saved steps lead there through other states); on a schedule near the saved one; or on another "
     "schedule of the scenario, which may be a different bug. It is also 1 if a handler raises or a "
-    "program deadlocks, which may hide the saved bug. It is 2 if the file is damaged, or names "
-    "something that no longer exists and no violation was found. It is 3 if a witness no longer "
-    "reaches its goal, or for a doubt: say, the scenario has changed and the saved steps cannot be "
-    "followed, until the trace has a line such as `accept: 10 steps`. Each of several traces gets "
-    "its result, and 1 comes before 2, and 2 before 3. Otherwise it is 0: `exhaustive` means that "
+    "program deadlocks, which may hide the saved bug. It is 2 if the file is damaged, or its "
+    "scenario or property is gone. It is 3 if a witness no longer reaches its goal, or for a "
+    "doubt: say, a saved step names a message that no longer exists, or cannot be followed. "
+    "`happysim shrink --update` answers that. Each of several traces gets its result, "
+    "and 1 comes before 2, and 2 before 3. Otherwise it is 0: `exhaustive` means that "
     "no state within the named bounds violates the property; `not exhaustive` is evidence, not "
     "proof. Budgets count work, and take a few CPU seconds for all the traces of one scenario."
 )
@@ -322,7 +322,7 @@ def _replay_one(
 def _row(path: Path, trace: Trace, result: _Result) -> Row:
     details = [result.summary, *result.lines]
     if result.replayed is not None:
-        details += doubt_lines(result.replayed)
+        details += doubts_of_replay(result.replayed)
     if result.status is not ResultStatus.PASSED and (place := _place(trace, result.prop)):
         details.append(f"property: {place}")
     name, headline = result.prop.name, result.headline

@@ -36,7 +36,7 @@ from happysim.front.reporting.errors_as_text import error_as_text, short_path
 from happysim.front.reporting.replay_group import ReplayGroups, replay_order
 from happysim.front.reporting.replay_text import (
     cause_lines,
-    doubt_lines,
+    doubts_of_replay,
     evidence_of,
     other_failure_of,
     summary_of,
@@ -129,7 +129,7 @@ class TraceItem(pytest.Item):
             reject_if_hidden_by_hash_seed(replayed, root)
             self._note_update(update_passing(self.file, replayed).text)
         elif replayed.is_doubtful:
-            raise PartialReplayWarning("\n".join([*doubt_lines(replayed), self._replay_line]))
+            raise PartialReplayWarning("\n".join([*doubts_of_replay(replayed), self._replay_line]))
 
     def _replay_and_search(self, trace: Trace) -> Replayed:
         config = self.config

@@ -106,7 +106,7 @@ def doubts_of(replayed: Replayed) -> list[Note]:
     return [*replayed.doubts, doubt(vacuous(text), answer)]
 
 
-def doubt_lines(replayed: Replayed) -> list[str]:
+def doubts_of_replay(replayed: Replayed) -> list[str]:
     """Return a line for each doubt of `replayed`, followed by one for its answer."""
     return [line for note in doubts_of(replayed) for line in (f"doubt: {note}", note.answer)]
 

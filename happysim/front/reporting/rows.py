@@ -17,7 +17,7 @@ from happysim.front.reporting.state_count import StateCount
 from happysim.front.reporting.state_growth import proved_bound_in, shown_proof
 from happysim.front.reporting.suite_errors import with_suite_advice
 from happysim.front.reporting.totals import Outcome
-from happysim.model.note import Note, NoteKind, as_notes, hint, info
+from happysim.model.note import Note, NoteKind, answer_with, as_notes, hint, info
 from happysim.spec.bounded_proof import BoundedProof
 from happysim.spec.budget import BudgetSample, budget_sample_of
 from happysim.spec.cached_pass import cached_pass_of
@@ -160,8 +160,7 @@ def row_of(home: str, result: PropertyResult, report: Report, place: str = "") -
 
 def doubt_lines(doubt: Note, allows_line: str) -> list[str]:
     """Return `doubt` and its answer. `allows_line` says where the user writes its waiver."""
-    answer = f"to accept that, {allows_line.format(doubt.waiver)}" if doubt.waiver else doubt.answer
-    return [f"doubt: {doubt}", answer]
+    return [f"doubt: {doubt}", answer_with(doubt, allows_line)]
 
 
 def _why_unknown(verdict: Unknown) -> list[str]:
