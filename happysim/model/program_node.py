@@ -6,6 +6,7 @@ import enum
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
+from happysim.model.note import Note
 from happysim.model.program_control import ProgramControl
 from happysim.model.raised import Raised
 from happysim.model.submission import Submission
@@ -90,6 +91,10 @@ class ProgramNode:
     def happysim_phase(self) -> RunPhase:
         """Return how far the daemons of a search have got since the other programs ended."""
         return RunPhase.AWAITING
+
+    def happysim_neglected(self) -> tuple[Note, ...]:
+        """Return the doubts that apply if its daemons never read their failed tasks."""
+        return ()
 
     def happysim_cycle(self) -> Iterator[tuple[Any, ...]]:
         """After `RunPhase.REPEATED`, yield this node's frozen fields in each repeated state."""

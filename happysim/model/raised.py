@@ -101,6 +101,12 @@ class Place(str):
         return made
 
 
+class Livelock(str):
+    """The `message` of a `Raised` for a program that keeps running, but can never terminate."""
+
+    __slots__ = ()
+
+
 class Raised(NamedTuple):
     """An exception that escaped from a handler or a program, or a deadlock of a program.
 
@@ -114,9 +120,18 @@ class Raised(NamedTuple):
     is_deadlock: bool = False
 
     def __str__(self) -> str:
+        if isinstance(self.message, Livelock):
+            return f"livelock: {self.handler} {self.message} ({self.where})"
         if self.is_deadlock:
             return f"deadlock: {self.handler} is blocked: {self.message} ({self.where})"
         return f"{self.handler} raised {self.message} ({self.where})"
+
+    @property
+    def deadlock_text(self) -> str:
+        """For a deadlock or a livelock: its description, without the program and the place."""
+        if isinstance(self.message, Livelock):
+            return f"livelock: it {self.message}"
+        return f"deadlock: {self.message}"
 
     @property
     def line(self) -> Line | None:

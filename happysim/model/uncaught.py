@@ -82,6 +82,8 @@ class Fate(enum.Enum):
     # The program's own hook or handler has got it, or its code has called `call_exception_handler`.
     REPORTED = "ended a task or a thread, and was only reported"
     JOB = "ended an executor's job whose result was never read"
+    # The program has read another job of the same `as_completed`, or `wait` for the first.
+    LOST = "ended an executor's job that had lost a race"
     GATHERED = "ended a gather() that was never awaited"
     # The `submit=` of a suite has raised it: by accident, or perhaps to refuse the request.
     SUBMIT = "was raised by submit="

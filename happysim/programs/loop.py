@@ -299,17 +299,25 @@ class Loop(TimedLoop):
 
         A program that has to end is left out, because it may read them until then.
         """
-        may_stay = self.config.daemon or self.config.is_app or self.is_listening
-        if self.is_over or not may_stay:
+        if self.is_over or not self.may_stay:
             return
         old = {key for key, (_, since) in self._held_since.items() if since <= step}
-        old -= {id(future) for task in self.tasks for future in awaited_together(task)}
+        old -= self.about_to_read()
         for task in self.failed:
             if task._log_traceback and id(task) in old:
                 note_uncaught(self.config, task._exception, fate_of(task))
         for future in self.threads.unread:
             if id(future) in old:
-                note_uncaught(self.config, future._exception, Fate.JOB)
+                note_uncaught(self.config, future._exception, self.threads.races.fate_of(future))
+
+    def about_to_read(self) -> set[int]:
+        """Return the `id` of each future for which a task is waiting in `gather` or `wait`."""
+        return {id(future) for task in self.tasks for future in awaited_together(task)}
+
+    @property
+    def may_stay(self) -> bool:
+        """True if the program need not end."""
+        return self.config.daemon or self.config.is_app or self.is_listening
 
     @property
     def is_listening(self) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import sys
 from collections.abc import Collection
 from contextvars import copy_context
+from types import CodeType, FrameType
 from typing import Any
 
 from happysim.model.uncaught import Fate, is_accident, is_of_fault
@@ -20,8 +21,8 @@ _NO_NAME = "None"
 # The creator of a task: the user's code, a function that keeps the task to itself, or other code.
 BY_USER, PRIVATELY, BY_LIBRARY = "user", "private", "library"
 _KEEPERS = (asyncio.wait_for.__code__, asyncio.shield.__code__)
-# The callbacks by which `wait` and `as_completed` learn of the end of a task.
-_OF_RACES = frozenset({"_on_completion", "_handle_completion"})
+_WAIT = asyncio.wait.__code__
+_AS_COMPLETED = asyncio.as_completed.__code__
 
 
 def _hash(future: Any) -> int:
@@ -64,8 +65,8 @@ class Task(asyncio.Task[Any]):
     """A task whose hash and name are the same in every run.
 
     `creator` classifies the code that created it. It is set only if the program's `cancels` option
-    injects cancellations. It `is_raced` once it may lose in `wait` or `as_completed`. It has a
-    `fate` if it was cancelled after it had failed.
+    injects cancellations. It `is_raced` once it may lose in `wait` or `as_completed`, unless its
+    own failure has ended that `wait`. It has a `fate` if it was cancelled after it had failed.
     """
 
     _happysim_hash = 0
@@ -94,9 +95,16 @@ class Task(asyncio.Task[Any]):
         loop.tasks.append(self)
 
     def add_done_callback(self, fn: Any, /, *, context: Any = None) -> None:
-        if _is_of_race(fn):
+        if _is_race(sys._getframe(1)):
             self.is_raced = True
         super().add_done_callback(fn, context=copy_context() if context is None else context)
+
+    def remove_done_callback(self, fn: Any, /) -> int:
+        if self.is_raced and self._exception is not None:
+            wait = _call_of(_WAIT, sys._getframe(1))
+            if wait is not None and sum(rival.done() for rival in locals_of(wait)["fs"]) == 1:
+                self.is_raced = False
+        return super().remove_done_callback(fn)
 
     def cancel(self, msg: Any = None) -> bool:
         """Cancel this task as asyncio does, but do not take that for reading its exception."""
@@ -122,15 +130,21 @@ class Task(asyncio.Task[Any]):
         return f"<Task {getattr(self.get_coro(), '__qualname__', '')}>"
 
 
-def _is_of_race(callback: Any) -> bool:
-    """Return whether `callback` is that of `as_completed`, or of a `wait` that may end early."""
-    if getattr(callback, "__name__", "") not in _OF_RACES:
-        return False
-    cells = dict(zip(callback.__code__.co_freevars, callback.__closure__ or (), strict=True))
-    if "return_when" not in cells:
-        return True
-    has_timeout = cells["timeout_handle"].cell_contents is not None
-    return has_timeout or cells["return_when"].cell_contents != asyncio.ALL_COMPLETED
+def _call_of(code: CodeType, frame: FrameType) -> FrameType | None:
+    """Return the frame that runs `code`, if that is `frame` or the caller of `frame`."""
+    if frame.f_code is code:
+        return frame
+    caller = frame.f_back
+    return caller if caller is not None and caller.f_code is code else None
+
+
+def _is_race(frame: FrameType) -> bool:
+    """Return whether `frame` is part of `as_completed`, or of a `wait` that may end early."""
+    wait = _call_of(_WAIT, frame)
+    if wait is None:
+        return _call_of(_AS_COMPLETED, frame) is not None
+    arguments = locals_of(wait)
+    return arguments["timeout"] is not None or arguments["return_when"] != asyncio.ALL_COMPLETED
 
 
 def fate_of(task: Any) -> Fate:
@@ -144,7 +158,7 @@ def awaited_together(task: Any) -> Collection[Any]:
         return ()
     coroutine: Any = task.get_coro()
     while (frame := getattr(coroutine, "cr_frame", None)) is not None:
-        if frame.f_code is asyncio.wait.__code__:
+        if frame.f_code is _WAIT:
             futures: Collection[Any] = locals_of(frame)["fs"]
             return futures
         coroutine = coroutine.cr_await

@@ -38,7 +38,7 @@ _TOO_GENERAL = Exception, BaseException, object
 
 def is_failure(config: ProgramConfig, error: BaseException, fate: Fate) -> bool:
     """Return whether the program of `config` fails, because nothing will retrieve `error`."""
-    if Tolerated.UNCAUGHT_EXCEPTIONS in config.tolerated or fate is Fate.DISCARDED:
+    if Tolerated.UNCAUGHT_EXCEPTIONS in config.tolerated or fate in (Fate.DISCARDED, Fate.LOST):
         return False
     if _is_routine(error, fate) or _waiver_for(config, error) in config.allows:
         return False
@@ -77,11 +77,7 @@ def note_uncaught(config: ProgramConfig, error: BaseException, fate: Fate) -> No
         note_set_aside(config, error, fate.value)
         return
     record_uncaught(config, error, fate)
-    # A task that is awaited later may have failed just before the end of this run.
-    if fate is Fate.HELD and is_of_fault(error):
-        note_set_aside(config, error, fate.value)
-    else:
-        _add_doubt(config, error, fate.value)
+    config.notes.assumptions.add(doubt_if_kept(config, error, fate))
 
 
 def note_set_aside(config: ProgramConfig, error: BaseException, what: str) -> None:
@@ -90,7 +86,7 @@ def note_set_aside(config: ProgramConfig, error: BaseException, what: str) -> No
     That is a doubt if it can only be a bug.
     """
     if is_typo(error):
-        _add_doubt(config, error, what)
+        config.notes.assumptions.add(_doubt_about(config, error, what))
     else:
         config.notes.assumptions.add(set_aside(_text_of(config, error, what), error))
 
@@ -106,13 +102,11 @@ def record_uncaught(config: ProgramConfig, error: BaseException, fate: Fate) -> 
 
 def doubt_if_kept(config: ProgramConfig, error: BaseException, fate: Fate) -> Note:
     """Return the doubt for a program that never reads `error`, or a plain note if it is routine."""
-    if is_of_fault(error):
+    # The servers of a suite crash all the time, and their peers keep the tasks that called them.
+    is_call_of_peer = fate is Fate.HELD and config.has_own_machine and is_of_fault(error)
+    if is_call_of_peer or _is_routine(error, fate):
         return set_aside(_text_of(config, error, fate.value), error)
     return _doubt_about(config, error, fate.value)
-
-
-def _add_doubt(config: ProgramConfig, error: BaseException, what: str) -> None:
-    config.notes.assumptions.add(_doubt_about(config, error, what))
 
 
 def _doubt_about(config: ProgramConfig, error: BaseException, what: str) -> Note:
@@ -137,7 +131,7 @@ def _waiver_for(config: ProgramConfig, error: BaseException) -> str:
 
 def _is_routine(error: BaseException, fate: Fate) -> bool:
     """Return whether correct programs leave such an `error` unretrieved."""
-    if fate is Fate.REPORTED:
+    if fate in (Fate.REPORTED, Fate.LOST):
         return not is_accident(error)
     if not is_of_fault(error):
         return False

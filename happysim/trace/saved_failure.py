@@ -24,7 +24,7 @@ from happysim.trace.file.setup import FAILED_CHECK, RAISING_LINE, digest_of_rais
 # An exception in the header `reason`. That of a test has neither a handler nor a message.
 _EXCEPTION = re.compile(r"(?:.*? raised )?(?P<name>[\w.<>]+)(?P<message>.*) \((?P<place>[^()]*)\)")
 _STATEMENT = re.compile(r":? assert .*")
-_DEADLOCK = re.compile(r"^deadlock: | raised \S*Stuck\b")
+_DEADLOCK = re.compile(r"^(dead|live)lock: | raised \S*Stuck\b")
 _PLACE = re.compile(r"(?P<file>.*), line \d+, in (?:.*\.)?(?P<function>.+)")
 # The first line of a saved reason is taken to have at most so many words.
 _WORDS_MAX = 200

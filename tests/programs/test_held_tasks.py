@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
+import time
+from concurrent import futures
 
 import pytest
 
@@ -89,6 +92,23 @@ def test_a_daemon_that_holds_a_failed_task_forever_is_no_pass(by):
     assert is_clean(verdict_on(accepting, by=by))
 
 
+async def holds_and_counts():
+    task = asyncio.create_task(fetch(0))
+    for _ in itertools.count():
+        await asyncio.sleep(1)
+    await task
+
+
+def test_uniform_runs_doubt_a_held_task_of_a_daemon_whose_states_never_repeat():
+    by = uniform(runs=1, workers=1)
+    daemon = program("p", holds_and_counts, daemon=True)
+    assert verdict_on(daemon, by=by).doubts
+    assert verdict_on(daemon, program("q", asyncio.sleep, 2), by=by).doubts
+    for work in awaits_in_reverse, gathers_for_long:
+        reader = program("p", repeats, work, daemon=True)
+        assert is_clean(verdict_on(reader, program("q", ticks, daemon=True), by=by))
+
+
 async def fail(error):
     await asyncio.sleep(0.1)
     if error is KeyError:
@@ -107,9 +127,10 @@ async def cancels_and_reads(error):
     await asyncio.gather(await cancels(error), return_exceptions=True)
 
 
-async def cancels_after_race(error):
-    tasks = [asyncio.create_task(fail(error)), asyncio.create_task(asyncio.sleep(5))]
+async def cancels_after_race(error, rival_seconds=0.05):
+    tasks = [asyncio.create_task(fail(error)), asyncio.create_task(asyncio.sleep(rival_seconds))]
     await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    await asyncio.sleep(1)
     for task in tasks:
         task.cancel()
 
@@ -144,6 +165,70 @@ def test_after_a_race_only_an_accident_is_a_doubt():
     assert verdict_on(program("p", cancels_after_race, RuntimeError)).holds
     assert verdict_on(program("p", cancels_after_race, KeyError), by=bfs()).doubts
     assert verdict_on(program("p", cancels_after_race, KeyError, allows=["raises:KeyError"])).holds
+
+
+def test_a_task_that_ties_has_lost_but_not_one_whose_failure_ends_the_race():
+    async def fails_at_once():
+        raise RuntimeError
+
+    async def ties():
+        tasks = [asyncio.create_task(fails_at_once()), asyncio.create_task(asyncio.Event().wait())]
+        tasks[1].cancel()
+        await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        tasks[0].cancel()
+
+    assert verdict_on(program("p", ties), by=bfs()).holds
+    assert verdict_on(program("p", cancels_after_race, RuntimeError, 5), by=bfs()).doubts
+
+
+def test_a_task_that_as_completed_has_not_yielded_has_lost():
+    async def hedges():
+        tasks = [asyncio.create_task(fail(RuntimeError)), asyncio.create_task(asyncio.sleep(0))]
+        await next(iter(asyncio.as_completed(tasks)))
+        await asyncio.sleep(1)
+        tasks[0].cancel()
+
+    assert verdict_on(program("p", hedges), by=bfs()).holds
+
+
+def fails_in_thread(error):
+    time.sleep(1)
+    if error is KeyError:
+        return {}["beats"]
+    raise error
+
+
+def first_completed(jobs):
+    return next(futures.as_completed(jobs)).result()
+
+
+def first_done(jobs):
+    return futures.wait(jobs, return_when=futures.FIRST_COMPLETED).done.pop().result()
+
+
+def counts_completed(jobs):
+    return len([*futures.as_completed(jobs)])
+
+
+def waits_for_all(jobs):
+    futures.wait(jobs)
+    return jobs[0].result()
+
+
+def with_two_jobs(collect, error):
+    with futures.ThreadPoolExecutor(2) as pool:
+        collect([pool.submit(int), pool.submit(fails_in_thread, error)])
+
+
+@pytest.mark.parametrize("collect", [first_completed, first_done])
+def test_a_job_that_has_lost_a_race_may_raise_on_purpose(collect):
+    assert verdict_on(program("p", with_two_jobs, collect, ValueError), by=bfs()).holds
+    assert verdict_on(program("p", with_two_jobs, collect, KeyError), by=pct(runs=1)).doubts
+
+
+@pytest.mark.parametrize("collect", [counts_completed, waits_for_all])
+def test_a_job_has_not_lost_unless_a_rival_was_read(collect):
+    assert verdict_on(program("p", with_two_jobs, collect, ValueError), by=pct(runs=1)).broken
 
 
 async def cancels_after_waiting_for_all():

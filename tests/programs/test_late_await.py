@@ -41,7 +41,6 @@ def with_daemon():
     return World.of(program("app", collect_later), program("peer", never_collect, daemon=True))
 
 
-def test_a_connection_error_that_a_daemon_never_reads_gets_a_note():
-    verdict = check(no_deadlock(with_daemon))
-    assert verdict.holds
-    assert [note for note in verdict.notes if "ConnectionRefusedError" in note]
+def test_a_connection_error_that_a_daemon_never_reads_is_a_doubt():
+    (doubt,) = check(no_deadlock(with_daemon)).doubts
+    assert doubt.waiver == "raises:ConnectionRefusedError"

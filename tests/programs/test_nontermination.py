@@ -35,7 +35,7 @@ ends = no_deadlock(poller, name="ends")
 def test_its_run_ends_after_the_race_and_replays(by, pytestconfig):
     verdict = check(ends, by=by)
     assert verdict.broken
-    assert "can never terminate" in verdict.reason
+    assert verdict.reason.startswith("livelock: program p keeps running, but can never terminate")
     replayed = replay(trace_of(verdict), pytestconfig.rootpath)
     assert replayed.as_recorded
     assert replayed.run.wrong == verdict.reason

@@ -181,18 +181,13 @@ async def beside_a_heartbeat(error):
         await asyncio.sleep(1)
 
 
-@pytest.mark.parametrize(
-    ("error", "waivers"),
-    [(KeyError, ["raises:KeyError"]), (OSError, ["raises:OSError"]), (TimeoutError, [])],
-)
-def test_a_task_that_a_simulated_daemon_still_holds_is_a_doubt_unless_a_fault_ended_it(
-    error, waivers
-):
+@pytest.mark.parametrize("error", [KeyError, TimeoutError])
+def test_a_task_that_a_simulated_daemon_still_holds_is_a_doubt(error):
     prop = always(lambda: World.of(program("p", beside_a_heartbeat, error, daemon=True)))(
         lambda world: True
     )
     verdict = check(prop, by=simulated(runs=1, until=5, workers=1))
-    assert [doubt.waiver for doubt in verdict.doubts] == waivers
+    assert [doubt.waiver for doubt in verdict.doubts] == [f"raises:{error.__name__}"]
 
 
 def test_an_accepted_exception_is_only_recorded():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, ClassVar
 
 from happysim.model.node import Handlers, Node
+from happysim.model.note import Note
 from happysim.model.program_node import ProgramNode
 from happysim.model.raised import Raised, assertion_at
 from happysim.programs.errors import Stuck
@@ -49,6 +50,9 @@ class Member(ProgramNode, Node):
     def happysim_local(self) -> LocalState:
         """Return the current local state of this program."""
         return self._cache.known[self.own]
+
+    def happysim_neglected(self) -> tuple[Note, ...]:
+        return self.happysim_local().neglected
 
     def happysim_deadlock(self) -> Raised | None:
         """Return the deadlock or failure to report if no further event happens, or None."""

@@ -19,7 +19,7 @@ from happysim.model.choice import BUDGETS
 from happysim.model.faults import Faults
 from happysim.model.host import Host
 from happysim.model.node import Node, durable, on
-from happysim.model.note import joined
+from happysim.model.note import Note, joined
 from happysim.model.program_control import Branched
 from happysim.model.program_form import BY_HASH, ENDLESS, ON_LINKS, ONE_NODE, TIMED
 from happysim.model.program_node import ProgramNode, RunPhase
@@ -147,6 +147,10 @@ class Program(ProgramNode, Node):
 
     def happysim_phase(self) -> RunPhase:
         return self._search.phase_of(self.state)
+
+    def happysim_neglected(self) -> tuple[Note, ...]:
+        programs = self._search.known[self.state].state.programs if self.state else ()
+        return tuple(note for local in programs for note in local.neglected)
 
     def happysim_cycle(self) -> Iterator[tuple[Frozen, ...]]:
         return map(self._fields, self._search.cycle_of(self.state))

@@ -224,6 +224,7 @@ def _set_exception(sandbox: ProgramSandbox, real: Any, future: Any, exception: A
 def _order_futures(sandbox: ProgramSandbox, real: Any, locker: Any, futures: Any) -> None:
     """Make `wait` and `as_completed` lock `futures` in the order of hashes, not of addresses."""
     locker.futures = sorted(futures, key=hash)
+    sandbox.loop.threads.races.note_wait(futures)
 
 
 def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwargs: Any) -> Any:
@@ -231,6 +232,7 @@ def _retrieve(sandbox: ProgramSandbox, real: Any, future: Any, *args: Any, **kwa
     try:
         return real(future, *args, **kwargs)
     finally:
+        sandbox.loop.threads.races.note_read(future)
         for failed in sandbox.loop.threads.failed, sandbox.loop.threads.unread:
             if future._exception is not None and future in failed:
                 failed.remove(future)

@@ -109,7 +109,9 @@ class Fingerprinter:
             walk.all(
                 (loop.has_fired_timer, loop.clock.parts(), sandbox.uniques, instance.was_cancelled)
             )
-            walk.all((loop.threads.failed or None, loop.threads.named, *loop.threads.unread))
+            unread = loop.threads.unread
+            lost = filter(loop.threads.races.has_lost, unread)
+            walk.all((loop.threads.failed or None, loop.threads.named, *unread, *lost))
             walk.all(
                 (network.gives_ports, network.late_ports, sorted(sandbox.calls), sandbox.seeded)
             )
@@ -271,6 +273,8 @@ class Fingerprinter:
         local.ends = {end: len(sock.buffer) for end, sock in ends if end not in self._unreachable}
         if instance.failed:
             local.held = instance.doubts_if_kept()
+            if instance.loop.may_stay:
+                local.neglected = instance.doubts_if_kept(but=instance.loop.about_to_read())
         local.tasks = tasks or (*local.tasks, *task_texts(loop.tasks), *thread_texts(loop.threads))
         if not local.is_busy and not local.pending:
             local.deadlock = deadlock_of(instance)

@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import warnings
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import nullcontext
 from functools import partial
 from itertools import filterfalse, islice
@@ -347,7 +347,8 @@ class Instance(SwappedRun):
             error = error or loop.threads.failed[0]._exception
         if self.is_done:
             for future in loop.threads.unread:
-                loop.log_error(future._exception, "A job's result was never read", Fate.JOB)
+                fate = loop.threads.races.fate_of(future)
+                loop.log_error(future._exception, "A job's result was never read", fate)
         if main.cancelled():
             if not self.was_cancelled:
                 error = error or RuntimeError("its main task was cancelled")
@@ -416,16 +417,20 @@ class Instance(SwappedRun):
         It is a failure only if no further event can happen.
         """
         held = [(task._exception, fate_of(task)) for task in self.failed if task._log_traceback]
-        held += [(job._exception, Fate.JOB) for job in self.loop.threads.unread]
+        threads = self.loop.threads
+        held += [(job._exception, threads.races.fate_of(job)) for job in threads.unread]
         for error, fate in held:
             if is_failure(self.config, error, fate):
                 add_advice(self.config, error, fate)
                 return with_location(self.loop, error)
         return None
 
-    def doubts_if_kept(self) -> tuple[Note, ...]:
-        """Return the doubts that apply if the program never reads the failed tasks that it has."""
-        unread = (task for task in self.failed if task._log_traceback)
+    def doubts_if_kept(self, but: Collection[int] = ()) -> tuple[Note, ...]:
+        """Return the doubts that apply if the program never reads the failed tasks that it has.
+
+        The tasks whose `id` is in `but` are left out.
+        """
+        unread = (task for task in self.failed if task._log_traceback and id(task) not in but)
         return tuple(doubt_if_kept(self.config, task._exception, fate_of(task)) for task in unread)
 
     def discard(self) -> None:

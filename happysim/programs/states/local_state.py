@@ -70,6 +70,8 @@ class LocalState:
     deadlock: Exception | None = None
     # For each failed task that it holds unread: the doubt that applies if it does so forever.
     held: tuple[Note, ...] = ()
+    # Those of a program that need not end, unless it waits for the task in `gather` or `wait`.
+    neglected: tuple[Note, ...] = ()
     # By input: a `Step`, or the root of the tree of scheduler calls that lead to one.
     steps: dict[Any, Any] = field(default_factory=dict)
     # The cached results of reads (`views/read_cache.py`), and whether a property has read an

@@ -42,6 +42,7 @@ from happysim.programs.heap.isolated_modules import is_isolated, is_own
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
+from happysim.programs.threads.job_races import JobRaces
 from happysim.programs.threads.shared_lines import SharedLines
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
 from happysim.programs.threads.thread import ProgramThread, Wait, ident_of, job_name
@@ -96,6 +97,7 @@ class ThreadScheduler:
         self.failed: list[Any] = []
         # The same for all other exceptions.
         self.unread: list[Any] = []
+        self.races = JobRaces()
         # How many preemptions between lines were used, and how many default thread names were made.
         self.preemptions = self.named = 0
         self.hashes = count(1)

@@ -22,6 +22,7 @@ from happysim.model.uncaught import UNCAUGHT
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
+from happysim.search.programs.held_in_run import LONG_RUN
 from happysim.search.programs.run_script import RunScript, ScriptRecorder
 from happysim.search.property_checker import Finding, PropertyChecker, is_decided
 from happysim.search.runs.lazy_walk import events_in, moves_of
@@ -39,8 +40,6 @@ PATIENCE_SECONDS = 0.5
 # The tables keep every state, so they are replaced after this many steps.
 _STEPS_PER_TABLE = 4096
 _OWN_STEP = Offer(OfferKind.EVENT, "step", "", "step")
-# A run that is cut after fewer steps does not show that a program keeps a failed task for good.
-_LONG_RUN = 100
 _NOT_REPEATED = doubt(
     unexplored(
         "a program raised an exception in a random run, but not when that run was repeated",
@@ -227,7 +226,7 @@ class LiveWalker:
 
     def _uncaught_in(self, walk: _Walk) -> Seen:
         """Return the exceptions that the programs have lost in `walk`, which has stopped."""
-        is_long = not self.programs.stops_daemons and len(walk.schedule) >= _LONG_RUN
+        is_long = not self.programs.stops_daemons and len(walk.schedule) >= LONG_RUN
         if (walk.is_over or is_long) and not walk.has_raised:
             UNCAUGHT.note_held()
         return UNCAUGHT.take()

@@ -14,7 +14,9 @@ from functools import partial
 from happysim.content.prng import Random
 from happysim.model.choice import Choice, Kind
 from happysim.model.network import Inbox
+from happysim.model.note import Note
 from happysim.model.program_node import is_searched_program
+from happysim.search.programs.held_in_run import doubts_on_held_tasks
 from happysim.search.runs.walk import Enabled, Picker, PlainWalks, RandomStrategy
 from happysim.step.local_step import Event
 from happysim.worlds.tables.joint_tables import JointTables
@@ -45,8 +47,15 @@ class _LazyMove(Move):
 class LazyWalks(PlainWalks):
     """Random runs that call only the chosen step's handler, for programs and external nodes."""
 
+    warnings: tuple[Note, ...] = ()
+
     def run(self, number: int, policy: RandomStrategy) -> None:
         """See `PlainWalks.run`."""
+        worlds = [*self._walk(number, policy)]
+        self.warnings = tuple(dict.fromkeys((*self.warnings, *doubts_on_held_tasks(worlds))))
+
+    def _walk(self, number: int, policy: RandomStrategy) -> Iterator[World]:
+        """Make the run `number` of `policy`, and yield its states."""
         self._random = Random(self.seed, f"run {number}")
         self.start = self._random.below(len(self.starts))
         picker = policy.picker(self._random, policy.steps)
@@ -57,6 +66,7 @@ class LazyWalks(PlainWalks):
         if world is None or not self.arrive(world):
             return
         for taken in range(policy.steps + 1):
+            yield world
             self.depth = max(self.depth, taken + 1)
             steps = self._steps(world, picker)
             step = next(steps, None) if taken < policy.steps else None

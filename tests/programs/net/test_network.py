@@ -231,7 +231,7 @@ async def polls():
 @pytest.mark.slow
 def test_a_client_that_reconnects_forever_has_few_states() -> None:
     programs = program("store", Store()), program("ann", polls)
-    assert "program ann is blocked: it can never terminate" in verdict_on(*programs).reason
+    assert "program ann keeps running, but can never terminate" in verdict_on(*programs).reason
     with pytest.raises(TimeoutError, match="the programs are still running"):
         run_programs(*programs, seconds=10)
 

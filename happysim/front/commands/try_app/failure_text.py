@@ -80,7 +80,7 @@ def story(scene: Sequence[Request], steps: Sequence[Step], reason: str, focus: i
     is_ours = raised is not None and raised.handler != f"program {APP}"
     why = reason
     if raised and is_ours:
-        why = f"deadlock: {raised.message}" if raised.is_deadlock else raised.message
+        why = raised.deadlock_text if raised.is_deadlock else raised.message
     head, *more = why.splitlines()
     more += stack_lines(() if is_ours else stacks_of(reason))
     conclusion = [f"broken: {head}", *(f"  {line}" for line in more)]

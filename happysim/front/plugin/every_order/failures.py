@@ -68,7 +68,7 @@ def _error_for(reason: str) -> Exception:
     if (raised := raised_in(reason)) is None or not raised.is_deadlock:
         return AssertionError(reason)
     made = Stuck(raised.where)
-    made.args = (f"deadlock: {raised.message}",)
+    made.args = (raised.deadlock_text,)
     return made
 
 

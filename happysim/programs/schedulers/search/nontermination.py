@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from happysim.content.reachability import reachable_from
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, doubt
+from happysim.model.raised import Livelock
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import Stuck
 from happysim.programs.schedulers.search.global_state import Visited
@@ -85,8 +86,8 @@ class LookAhead:
         for place, config in enumerate(self._configs):
             if (later := self._endless_state(visited, place)) is not None:
                 error = Stuck("; ".join(later.state.programs[place].tasks))
-                text = f"it can never terminate; {_ANSWER}"
-                error.args = (text,)
+                text = Livelock(f"keeps running, but can never terminate; {_ANSWER}")
+                error.args = (f"it {text}",)
                 error_marks.WAITS.put(error, text)
                 error_marks.WHERE.put(error, f"program {config.name}")
                 raise error
