@@ -7,7 +7,8 @@ Each function takes a scenario and returns a `Property`::
 An *accessor* is the name of a field, property or method without arguments, a dotted path such as
 `"raft.term"`, or a function of the node. It can be left out for the shipped protocols and their
 subclasses. An invariant covers the nodes that have all its named attributes, or those of
-`of=Class`. Other keyword arguments go to the scenario.
+`of=Class`. If it skips a class that resembles these, that is a doubt. Other keyword
+arguments go to the scenario.
 
 An invariant that holds only because nothing happened is vacuous, and its verdict is `Unknown`.
 """

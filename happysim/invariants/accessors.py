@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import copy
 from enum import Enum
-from functools import cached_property
+from functools import cached_property, partial
 from types import CoroutineType, MethodType
 from typing import Any
 
@@ -14,6 +15,8 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import FreezeError, HappysimError, ScenarioError
 from happysim.invariants.shipped import default_accessor
+from happysim.invariants.skipped import skipped_classes
+from happysim.model.client_role import role_of
 from happysim.model.node import Node, own_fields
 from happysim.model.program_node import is_program
 from happysim.sandbox.annotations import signature
@@ -21,16 +24,19 @@ from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.type_calls import redirect_type_calls
 from happysim.spec.property import Property, Sort
-from happysim.spec.property_marks import ACCESSED
+from happysim.spec.property_marks import ACCESSED, CHECK_ARGUMENTS, SKIPPED
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.witness import WITNESSES, Witness
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
 Accessor = str | Callable[[Any], Any]
+NodeClasses = type[Node] | tuple[type[Node], ...]
 _VALUE_MAX = 60
 # The roles whose values are logs. Those may be iterators, and may hold callable commands.
 _OF_ENTRIES = ("committed", "log")
+_COLLECTIONS = (Mapping, set, frozenset, list, deque)
+_PER_GROUP = "if a node is in several groups, state one invariant for each group"
 
 
 class Accessors:
@@ -40,11 +46,13 @@ class Accessors:
     which is a parameter of the invariant such as `term` or `leads`. None selects the default.
     """
 
-    def __init__(self, invariant: str, of: type[Node] | None, **given: Accessor | None) -> None:
+    def __init__(self, invariant: str, of: NodeClasses | None, **given: Accessor | None) -> None:
         given = {role: unwrapped(accessor) for role, accessor in given.items()}
         self.invariant, self._of, self._given = invariant, of, given
-        if of is not None and not (isinstance(of, type) and issubclass(of, Node)):
-            raise ScenarioError(f"{invariant}(of={of!r}): pass a subclass of Node")
+        self._classes: tuple[Any, ...] = of if isinstance(of, tuple) else (of,)
+        are_nodes = all(isinstance(kind, type) and issubclass(kind, Node) for kind in self._classes)
+        if of is not None and not (are_nodes and self._classes):
+            raise ScenarioError(f"{invariant}(of={of!r}): pass a subclass of Node, or several")
         for role, accessor in given.items():
             check_accessor(invariant, role, accessor)
         self._is_prepared = False
@@ -64,6 +72,34 @@ class Accessors:
         if self._of is not None:
             return issubclass(kind, self._of)
         return all(self._has(kind, role) for role in self._given)
+
+    @property
+    def is_narrowed(self) -> bool:
+        """Whether the user has named the classes to cover."""
+        return self._of is not None
+
+    def missing_fields(self, kind: type[Node]) -> dict[str, str]:
+        """Return the attributes that the user has named and `kind` lacks, by role."""
+        return {
+            role: accessor.partition(".")[0]
+            for role, accessor in self._given.items()
+            if isinstance(accessor, str) and not self._has(kind, role)
+        }
+
+    def reject_clients_as_replicas(self, prop: Property, classes: Sequence[Any]) -> None:
+        """Raise if `prop` would cover both servers and unrelated clients among these `classes`."""
+        covered = [kind for kind in classes if self.covers(kind)]
+        servers = [kind for kind in covered if not role_of(kind).is_client]
+        bases = {base for kind in servers for base in kind.__mro__}.difference(Node.__mro__)
+        clients = [kind for kind in covered if bases.isdisjoint(kind.__mro__)]
+        if servers and clients and not self.is_narrowed:
+            names = ", ".join(kind.__name__ for kind in servers)
+            of_servers = names if len(servers) == 1 else f"({names})"
+            client = clients[0].__name__
+            raise ScenarioError(
+                f"{self.invariant} would take the client {client} for a replica; pass "
+                f"of={of_servers}, or of=({names}, {client}) if it is one"
+            )
 
     def nodes(self, world: World) -> list[Any]:
         """Return the nodes that the invariant covers. Raises `ScenarioError` if there is none."""
@@ -131,9 +167,9 @@ class Accessors:
     def _none_covered(self, classes: list[type[Node]]) -> ScenarioError:
         if self._of is not None:
             known = ", ".join(dict.fromkeys(each.__name__ for each in classes))
+            named = ", ".join(kind.__name__ for kind in self._classes)
             return ScenarioError(
-                f"{self.invariant}(of={self._of.__name__}): the scenario has no such node; it has "
-                f"{known}"
+                f"{self.invariant}(of={named}): the scenario has no such node; it has {known}"
             )
         holders = {role: sum(self._has(each, role) for each in classes) for role in self._given}
         return self._missing(min(holders, key=holders.__getitem__), classes)
@@ -169,6 +205,12 @@ def check_value(invariant: str, role: str, value: Any, source: str) -> None:
         problem = shown(value), 'give True or False, as in `lambda node: node.role == "leader"`'
     elif role == "term" and kind is bool:
         problem = shown(value), "give the term's number"
+    elif role == "leads" and isinstance(value, (*_COLLECTIONS, tuple)):
+        problem = shown(value), f"give True or False, and {_PER_GROUP}"
+    elif role == "term" and isinstance(value, _COLLECTIONS):
+        problem = shown(value), f"give a number or a tuple, and {_PER_GROUP}"
+    elif role in ("token", "order") and isinstance(value, Mapping | set | frozenset):
+        problem = shown(value), "give one number or tuple, and state one invariant for each lock"
     else:
         return
     raise ScenarioError(f"{invariant}: {role}= gave {problem[0]} for {source}; {problem[1]}")
@@ -284,6 +326,9 @@ def make_property(
     WITNESSES.put(function, (witness,))
     if read is not None:
         ACCESSED.put(function, read.values)
+        SKIPPED.put(function, partial(skipped_classes, read))
+    if read is not None and sort is Sort.QUIESCENT:
+        CHECK_ARGUMENTS.put(function, read.reject_clients_as_replicas)
     if past is not None:
         past.reader(function)
     try:

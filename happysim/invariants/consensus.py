@@ -8,9 +8,9 @@ from typing import Any
 from happysim.content.freeze import Frozen, freeze
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessor, make_property, same, shown
+from happysim.invariants.accessors import Accessor, NodeClasses, make_property, same, shown
+from happysim.invariants.ignored_parts import ignored_parts, reject_ignored_parts
 from happysim.invariants.subjects import Subjects
-from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import CONTEST, Contest, Witness
@@ -27,7 +27,7 @@ def agreement(
     *,
     decided: Accessor | None = None,
     undecided: Any = None,
-    of: type[Node] | None = None,
+    of: NodeClasses | None = None,
     **arguments: Any,
 ) -> Property:
     """State uniform agreement: no two decisions ever differ, whichever nodes made them.
@@ -39,14 +39,19 @@ def agreement(
         scenario: The scenario, as for `always`.
         decided: The accessor for the value that the node has decided.
         undecided: The value of `decided` before a decision.
-        of: The class of the nodes to cover.
+        of: The class of the nodes to cover, or a tuple of classes.
         arguments: Keyword arguments for the scenario.
     """
     read = Subjects("agreement", of, decided=decided)
 
     def with_decision(values: tuple[Any, ...], node: Any) -> tuple[Any, ...]:
         value = read.read("decided", node) if read.is_up(node) else undecided
-        is_known = any(same(value, each) for each in (undecided, *values))
+        if undecided is False and value is True:
+            raise ScenarioError(
+                f"agreement: decided= gave True for {node.name}, so no two decisions can differ; "
+                "give the value that it has decided, and None before that"
+            )
+        is_known = same(value, undecided) or any(_is_copy(value, each) for each in values)
         return values if is_known else (*values, value)
 
     past: Past[tuple[Any, ...]] = read.past((), with_decision)
@@ -60,6 +65,8 @@ def agreement(
         for name, value in made[1:]:
             if not same(value, made[0][1]):
                 return _conflict("decided", made[0], (name, value))
+        for _, value in made[1:]:
+            reject_ignored_parts("agreement", world, value, made[0][1])
         return True
 
     def decided_values(world: World) -> list[tuple[None, Frozen]]:
@@ -77,7 +84,7 @@ def logs_agree(
     scenario: ScenarioLike,
     *,
     committed: Accessor | None = None,
-    of: type[Node] | None = None,
+    of: NodeClasses | None = None,
     **arguments: Any,
 ) -> Property:
     """State that no two entries are ever committed at one index: Raft's State Machine Safety.
@@ -89,7 +96,7 @@ def logs_agree(
         scenario: The scenario, as for `always`.
         committed: The accessor for the node's committed entries: a sequence, whose indexes count
             from 0, or a mapping from index to entry if the log has holes or is compacted.
-        of: The class of the nodes to cover.
+        of: The class of the nodes to cover, or a tuple of classes.
         arguments: Keyword arguments for the scenario.
     """
     read = Subjects("logs_agree", of, committed=committed)
@@ -108,6 +115,7 @@ def logs_agree(
                 if not same(first.setdefault(index, (node.name, entry))[1], entry):
                     conflict = _conflict("committed", first[index], (node.name, entry))
                     return f"at index {shown(index)}, {conflict}"
+                reject_ignored_parts("logs_agree", world, first[index][1], entry)
         return True
 
     def has_entry(world: World) -> bool:
@@ -140,10 +148,14 @@ def with_new_entries(known: Entries, log: Mapping[Any, Any]) -> Entries:
     new = [
         (index, entry)
         for index, entry in log.items()
-        if not any(same(entry, old) for old in known_at.get(index, ()))
+        if not any(_is_copy(entry, old) for old in known_at.get(index, ()))
     ]
     # Sorted, so that the order in which holes were filled is not part of the state.
     return tuple(sorted((*known, *new), key=_index_key)) if new else known
+
+
+def _is_copy(one: Any, other: Any) -> bool:
+    return same(one, other) and not ignored_parts(one, other)
 
 
 def _index_key(pair: tuple[Any, Any]) -> tuple[int, str]:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from numbers import Number
 from typing import Any
 
 from happysim.content.wrong_calls import explained
-from happysim.invariants.accessors import Accessor, make_property, shown
+from happysim.errors import ScenarioError
+from happysim.invariants.accessors import Accessor, NodeClasses, make_property, same, shown
 from happysim.invariants.subjects import Subjects
-from happysim.model.node import Node
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import CONTEST, Contest, Witness
@@ -21,7 +22,7 @@ def single_leader_per_term(
     *,
     term: Accessor | None = None,
     leads: Accessor | None = None,
-    of: type[Node] | None = None,
+    of: NodeClasses | None = None,
     **arguments: Any,
 ) -> Property:
     """State that at most one leader is ever elected in a term: Raft's Election Safety.
@@ -33,7 +34,7 @@ def single_leader_per_term(
         scenario: The scenario, as for `always`.
         term: The accessor for the node's term, epoch, view or ballot.
         leads: The accessor for whether the node is the leader.
-        of: The class of the nodes to cover.
+        of: The class of the nodes to cover, or a tuple of classes.
         arguments: Keyword arguments for the scenario.
     """
     read = Subjects("single_leader_per_term", of, term=term, leads=leads)
@@ -42,7 +43,7 @@ def single_leader_per_term(
         if not read.is_up(node) or not read.read("leads", node):
             return terms
         now = read.read("term", node)
-        return terms if now in terms else (*terms, now)
+        return terms if any(same(now, term) for term in terms) else (*terms, now)
 
     led: Past[tuple[Any, ...]] = read.past((), with_term)
 
@@ -52,8 +53,15 @@ def single_leader_per_term(
         for node in read.nodes(world):
             terms = led.of(world, node)
             for each, first in elected:
-                if each in terms:
-                    return f"{first} and {node.name} were both elected in term {shown(each)}"
+                for own in terms:
+                    if same(each, own):
+                        return f"{first} and {node.name} were both elected in term {shown(each)}"
+                    if _kind_of(each) != _kind_of(own):
+                        raise ScenarioError(
+                            f"single_leader_per_term: term= gave {shown(each)} for {first} and "
+                            f"{shown(own)} for {node.name}, which can never be equal; give the "
+                            "terms of all nodes in one form"
+                        )
             elected += [(each, node.name) for each in terms]
         return True
 
@@ -69,9 +77,19 @@ def single_leader_per_term(
     return make_property(single_leader_per_term, scenario, arguments, witness, led, read=read)
 
 
+def _kind_of(term: Any) -> object:
+    """Return a value that is the same for all terms that `term` can be equal to."""
+    if isinstance(term, tuple):
+        return tuple, len(term)
+    for kind in (Number, str):
+        if isinstance(term, kind):
+            return kind
+    return type(term)
+
+
 @explained
 def mutual_exclusion(
-    scenario: ScenarioLike, *, holds: Accessor, of: type[Node] | None = None, **arguments: Any
+    scenario: ScenarioLike, *, holds: Accessor, of: NodeClasses | None = None, **arguments: Any
 ) -> Property:
     """State that no two nodes hold a lock, or are in a critical section, at the same time.
 
@@ -82,7 +100,7 @@ def mutual_exclusion(
         scenario: The scenario, as for `always`.
         holds: The accessor for whether the node holds the lock. If there are several locks, it may
             give the set of those that the node holds.
-        of: The class of the nodes to cover.
+        of: The class of the nodes to cover, or a tuple of classes.
         arguments: Keyword arguments for the scenario.
     """
     read = Subjects("mutual_exclusion", of, holds=holds)

@@ -9,7 +9,7 @@ disk is not the leader's bug, so a node still counts for the entries that it has
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from copy import deepcopy
 from typing import Any, Literal, NamedTuple
@@ -17,11 +17,11 @@ from typing import Any, Literal, NamedTuple
 from happysim.content.freeze import Frozen, freeze_plain
 from happysim.content.wrong_calls import explained
 from happysim.errors import HappysimError, ScenarioError
-from happysim.invariants.accessors import Accessor, make_property, same, shown
+from happysim.invariants.accessors import Accessor, NodeClasses, make_property, same, shown
 from happysim.invariants.consensus import Entries, by_index, with_new_entries
+from happysim.invariants.ignored_parts import reject_ignored_parts
 from happysim.invariants.shipped import default_accessor
 from happysim.invariants.subjects import Subjects
-from happysim.model.node import Node
 from happysim.model.raised import AfterRaise
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -42,7 +42,7 @@ def committed_on_quorum(
     quorum: Quorum = "majority",
     compacted: Accessor | None = None,
     voters: Accessor | None = None,
-    of: type[Node] | None = None,
+    of: NodeClasses | None = None,
     **arguments: Any,
 ) -> Property:
     """State that each entry that was ever committed is in the logs of a quorum.
@@ -63,7 +63,7 @@ def committed_on_quorum(
         voters: The accessor for the names of the voters in the node's configuration, if there are
             learners or changes of membership. A quorum of any configuration so far is enough. By
             default all covered nodes vote.
-        of: The class of the nodes to cover.
+        of: The class of the nodes to cover, or a tuple of classes.
         arguments: Keyword arguments for the scenario.
     """
     check_quorum(_NAME, quorum)
@@ -84,7 +84,12 @@ def committed_on_quorum(
 
     def committed_on_quorum(world: World) -> bool | str:
         """Each committed entry is in the logs of a quorum."""
-        return _Cluster(records_in(world), quorum).violation() or True
+        cluster = _Cluster(records_in(world), quorum)
+        if violation := cluster.violation():
+            return violation
+        for entry, copy in cluster.copies():
+            reject_ignored_parts(_NAME, world, entry, copy)
+        return True
 
     def has_entry(world: World) -> bool:
         records = records_in(world)
@@ -201,7 +206,7 @@ class _Records(Past[_Record]):
 class _Recorder:
     """Updates the `_Record` of a node, through the `given` accessors."""
 
-    def __init__(self, of: type[Node] | None, **given: Accessor | None) -> None:
+    def __init__(self, of: NodeClasses | None, **given: Accessor | None) -> None:
         self._given = given
         # There is one for each role, because a program may build their attributes one by one.
         self._readers = {role: Subjects(_NAME, of, **{role: given[role]}) for role in given}
@@ -339,6 +344,15 @@ class _Cluster:
                         f"not on a quorum: {', '.join(lacks)}"
                     )
         return ""
+
+    def copies(self) -> Iterator[tuple[Any, Any]]:
+        """Yield each committed entry with each equal one that a node has at its index."""
+        records = self._records.values()
+        committed = {index: entry for record in records for index, entry in record.committed}
+        for log in (record.last for record in records if record.last is not None):
+            for index, entry in committed.items():
+                if index in log.entries and entry == log.entries[index]:
+                    yield entry, log.entries[index]
 
     def _holds(self, name: str, index: Any, entry: Any) -> bool:
         logs = self._records[name].logs

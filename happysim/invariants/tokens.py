@@ -2,49 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import fields, is_dataclass
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import combinations
 from typing import Any, NamedTuple
 
 from happysim.content.wrong_calls import explained
-from happysim.errors import HappysimError, ScenarioError
-from happysim.invariants.accessors import (
-    Accessor,
-    check_accessor,
-    check_value,
-    follow,
-    make_property,
-    shown,
-)
-from happysim.invariants.shipped import is_shipped_grant
+from happysim.errors import ScenarioError
+from happysim.invariants.accessors import Accessor, NodeClasses, make_property, shown
+from happysim.invariants.grants import Grant, Grants, GrantSelector, field_hint
 from happysim.invariants.subjects import Subjects
-from happysim.model.client_role import CallAll
-from happysim.model.commands import NoResult, Rejected
-from happysim.model.node import Node
+from happysim.model.client_role import role_of
+from happysim.model.program_node import is_program
+from happysim.model.waiting.requests import RemoteRequest
 from happysim.sandbox.annotations import signature
-from happysim.sandbox.panics import exception_or_panic
 from happysim.spec.property import Property
-from happysim.spec.property_marks import READS_CALLS, ReadsCalls
-from happysim.spec.remote_operations import unbracketed
+from happysim.spec.property_marks import CHECK_ARGUMENTS, READS_CALLS, ReadsCalls
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import CONTEST, Contest, Witness
-from happysim.worlds.client_history.history import Span
-from happysim.worlds.clients import client_of_lane
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
 _ONE_HOLDER = "no second holder ever got a token"
-
-
-class Grant(NamedTuple):
-    """A call in which a client got a token for a lock."""
-
-    client: str
-    token: Any
-    lock: Any
-    is_reentrant: bool
-    span: Span
+# The usual names of a request for a lock. They only choose the example in an error.
+_REQUESTS = ("acquire", "lock", "take", "grant", "lease", "request", "want", "ask")
 
 
 class _Held(NamedTuple):
@@ -60,29 +41,42 @@ class _Held(NamedTuple):
         return f"token {shown(self.token)}{place}"
 
 
-# The (lock, order, token) that a node holds, or None; and all that it has held, oldest first.
-_Record = tuple[Any, tuple[Any, ...]]
+class _Record(NamedTuple):
+    """The tokens of one node, each as (lock, order, token).
+
+    Attributes:
+        held: The one that it holds, or None.
+        earlier: All that it has held, oldest first.
+        begins_with_zero: Whether its first token was 0, which then stands for no token. It is None
+            until the node has started.
+    """
+
+    held: Any = None
+    earlier: tuple[Any, ...] = ()
+    begins_with_zero: bool | None = None
 
 
 @explained
-def fencing_monotonic(
+def fencing_monotonic(  # noqa: PLR0913 - its two forms have different accessors
     scenario: ScenarioLike,
     *,
+    grant: GrantSelector | None = None,
     token: Accessor | None = None,
     lock: Accessor | None = None,
     reentrant: bool = False,
     order: Accessor | None = None,
     holds: Accessor | None = None,
-    of: type[Node] | None = None,
+    of: NodeClasses | None = None,
     **arguments: Any,
 ) -> Property:
     """State that fencing tokens increase: a later grant of a lock has a higher token.
 
-    By default this is checked on the calls of clients, which are scripts or nodes. A grant is later
-    if it was requested after the other was received.
+    This is checked on the operations of clients that `grant` selects. A grant is later if it was
+    requested after the other was received. If a client gives up a request and repeats it, the grant
+    begins with the first attempt.
 
-    With `order`, `holds` or `of`, it is checked on the fields of nodes, and each new token in a
-    node is a grant. A grant is later if it has a higher `order`, or else if it came second to the
+    With `order`, it is checked on the fields of the nodes that get the lock, and each new token in
+    a node is a grant. A grant is later if it has a higher `order`, or else if it came second to the
     same node.
 
     Two grants of which neither is later must have different tokens. It is vacuous unless a lock is
@@ -90,126 +84,220 @@ def fencing_monotonic(
 
     Args:
         scenario: The scenario, as for `always`.
-        token: The accessor for the token in the result of a call. A result is not a grant if the
-            function gives None or a bool, or if it lacks the named field. The default is for the
-            shipped locks, and also sets `lock` and `reentrant` for them. Over nodes, it reads a
-            node.
-        lock: The accessor for the name of the lock in a grant, if each lock counts on its own.
+        grant: The operation that gets the lock: a remote method, the class of a request or of the
+            operation of a `host.invoke`, a tuple of those, or a function of the operation. The
+            shipped locks need neither this nor `token`, `lock` and `reentrant`.
+        token: The accessor for the token in the result. By default that is its field `token`, or
+            else the result itself if it has an order, as numbers and tuples do. A result is not a
+            grant if this gives None or a bool, or if it lacks the named field. With `order`, it
+            reads a node.
+        lock: The accessor for the name of the lock, if each lock counts on its own. It reads the
+            result. If that lacks the named field, it reads the request.
         reentrant: Whether a client may get the token that it already has, until another client
             gets a higher one.
         order: The accessor for the place of a node's grant among all grants, such as the term, the
             log index or the revision in which it got the lock.
-        holds: The accessor for whether a node has a token. By default it has none while its token
-            is None or 0.
-        of: The class of the nodes to cover.
+        holds: With `order`, the accessor for whether a node has a token. By default it has none
+            while its token is None, or is 0 and was 0 at the start.
+        of: With `order`, the class of the nodes to cover, or a tuple of classes.
         arguments: Keyword arguments for the scenario.
+
+    Raises:
+        ScenarioError: When it is checked, if `holds` or `of` is given without `order`, or if a
+            request of `grant` is not in the clients' history.
     """
-    # A scenario keeps its own parameters of these names.
-    function = getattr(scenario, "function", scenario)
-    taken = signature(function).parameters if callable(function) else ()
-    own: dict[str, Any] = {"order": order, "holds": holds, "of": of}
-    arguments |= {name: own.pop(name) for name in [*own] if name in taken and own[name] is not None}
-    order, holds, of = map(own.get, ("order", "holds", "of"))
+    own = _without_parameters(scenario, arguments, grant=grant, order=order, holds=holds, of=of)
+    grant, order, holds, of = map(own.get, ("grant", "order", "holds", "of"))
     if not (order is None and holds is None and of is None):
+        if grant is not None:
+            raise ScenarioError(
+                "fencing_monotonic: grant= reads the clients' operations, but order=, holds= and "
+                "of= read the fields of nodes; pass only one kind"
+            )
         optional = {"lock": lock, "order": order, "holds": holds}
         given = {role: each for role, each in optional.items() if each is not None}
         return _of_nodes(scenario, arguments, of, {"token": token, **given}, reentrant)
-    check_accessor("fencing_monotonic", "token", token)
-    check_accessor("fencing_monotonic", "lock", lock)
-
-    def grants(world: World) -> Iterator[Grant]:
-        for span in world.history.spans():
-            result = span.call.result
-            is_refused = isinstance(result, Rejected | NoResult)
-            if span.returned is None or is_refused or type(span.call.operation) is CallAll:
-                continue
-            client = client_of_lane(span.call.client, world)
-            if token is None:
-                if is_shipped_grant(result):
-                    yield Grant(client, result.token, result.lock, True, span)
-                continue
-            number = read_result("fencing_monotonic", "token", token, result)
-            if number is not None and not isinstance(number, bool):
-                name = (
-                    None if lock is None else read_result("fencing_monotonic", "lock", lock, result)
-                )
-                yield Grant(client, number, name, reentrant, span)
-
-    def pairs(world: World) -> Iterator[tuple[Grant, Grant]]:
-        return ((a, b) for a, b in combinations(grants(world), 2) if a.lock == b.lock)
+    grants = Grants(grant, token, lock, reentrant)
 
     def fencing_monotonic(world: World) -> bool | str:
         """A later grant of a lock has a higher fencing token."""
-        _reject_hidden_grants(world, grants(world))
-        return next(filter(None, (token_violation(*each) for each in pairs(world))), True)
+        found = grants.of(world)
+        grants.reject_unclear(world, found)
+        for first, second in _of_one_lock(found):
+            if violation := token_violation(first, second):
+                grants.reject_other_locks(first, second)
+                return violation
+        return True
 
     def holders(world: World) -> list[tuple[str, str]]:
-        return [(shown(grant.lock), grant.client) for grant in grants(world)]
+        return [(shown(grant.lock), grant.client) for grant in grants.of(world)]
+
+    def has_second_grant(world: World) -> bool:
+        return any(_of_one_lock(grants.of(world)))
 
     CONTEST.put(fencing_monotonic, Contest(holders, _ONE_HOLDER, is_in_one_run=True))
-    READS_CALLS.put(fencing_monotonic, ReadsCalls({}))
-    lack = "no lock was granted twice"
-    if token is None:
-        lack += "; pass token= for a lock of your own"
-    lack += field_hint(token) + "; to read nodes instead of calls, pass order= or of="
-    witness = Witness(lambda world: any(pairs(world)), lack, name="second grants")
+    READS_CALLS.put(fencing_monotonic, ReadsCalls({}, grants=grants.kinds))
+    lack = "no lock was granted twice" + field_hint(token)
+    if grant is None:
+        lack += "; for a lock of your own, pass grant=, or order= to read nodes instead of calls"
+    elif token is None:
+        lack += "; pass token= if the result is neither a number nor has a field `token`"
+    witness = Witness(has_second_grant, lack, name="second grants")
     return make_property(fencing_monotonic, scenario, arguments, witness)
 
 
-def _reject_hidden_grants(world: World, grants: Iterator[Grant]) -> None:
-    """Raise if a client makes the request of one of the `grants` in an unbracketed `call_all`."""
-    hidden = [call.operation for call in world.history.calls if type(call.operation) is CallAll]
-    if not hidden:
-        return
-    requests = {type(grant.span.call.operation).__name__ for grant in grants}
-    for operation in hidden:
-        if operation.request in requests:
-            raise ScenarioError(str(unbracketed(operation)))
+def _without_parameters(
+    scenario: ScenarioLike, arguments: dict[str, Any], **given: Any
+) -> dict[str, Any]:
+    """Return `given`, but move those that are parameters of `scenario` to its `arguments`."""
+    function = getattr(scenario, "function", scenario)
+    taken = signature(function).parameters if callable(function) else ()
+    for name, value in list(given.items()):
+        if name in taken and value is not None:
+            arguments[name] = given.pop(name)
+    return given
+
+
+def _of_one_lock(grants: Sequence[Grant]) -> Iterator[tuple[Grant, Grant]]:
+    return (pair for pair in combinations(grants, 2) if pair[0].lock == pair[1].lock)
 
 
 def _of_nodes(
     scenario: ScenarioLike,
     arguments: Mapping[str, Any],
-    of: type[Node] | None,
+    of: NodeClasses | None,
     given: Mapping[str, Accessor | None],
     reentrant: bool,
 ) -> Property:
-    """Return `fencing_monotonic` over the fields of nodes, with the accessors `given` by role."""
+    """Return `fencing_monotonic` over the fields of nodes, with the accessors `given` by role.
+
+    Without an order, it can only be replayed.
+    """
     read = Subjects("fencing_monotonic", of, **given)
-    # With an order, the same token in the same place is the same grant.
-    may_repeat = reentrant or "order" in given
-
-    def with_grant(record: _Record, node: Any) -> _Record:
-        if not read.is_up(node):
-            return record
-        held, earlier = record
-        if not read.read("holds" if "holds" in given else "token", node):
-            return None, earlier
-        roles = "lock", "order", "token"
-        now = tuple([read.read(role, node) if role in given else None for role in roles])
-        last = [each for each in earlier if each[0] == now[0]][-1:]
-        is_known = now in (earlier if "order" in given else last)
-        # A grant that is recorded twice is a violation already, and more would only add states.
-        is_known = (is_known and may_repeat) or earlier.count(now) > 1
-        return now, earlier if is_known or now == held or now[2] is None else (*earlier, now)
-
-    past: Past[_Record] = read.past((None, ()), with_grant)
+    has_order = "order" in given
+    recorder = _Recorder(read, given, reentrant)
+    past: Past[_Record] = read.past(_Record(), recorder.with_grant)
 
     def pairs(world: World) -> Iterator[tuple[_Held, _Held]]:
         nodes = read.nodes(world)
-        held = (_Held(node.name, *each) for node in nodes for each in past.of(world, node)[1])
+        held = (_Held(node.name, *each) for node in nodes for each in past.of(world, node).earlier)
         return ((a, b) for a, b in combinations(held, 2) if a.lock == b.lock)
 
     def fencing_monotonic(world: World) -> bool | str:
         """A later grant of a lock has a higher fencing token."""
-        return next(filter(None, (_held_violation(*each) for each in pairs(world))), True)
+        for first, second in pairs(world):
+            if violation := _held_violation(first, second):
+                return violation
+            if has_order and first.order is None and first.node != second.node:
+                raise _without_order(first, second)
+        return True
 
     def holders(world: World) -> list[tuple[str, str]]:
         return [(shown(held.lock), held.node) for pair in pairs(world) for held in pair]
 
     CONTEST.put(fencing_monotonic, Contest(holders, _ONE_HOLDER, is_in_one_run=True))
     witness = Witness(lambda world: any(pairs(world)), "no lock was granted twice")
-    return make_property(fencing_monotonic, scenario, arguments, witness, past, read=read)
+    made = make_property(fencing_monotonic, scenario, arguments, witness, past, read=read)
+    if not has_order:
+        CHECK_ARGUMENTS.put(fencing_monotonic, partial(_reject_without_order, of, given, reentrant))
+    return made
+
+
+class _Recorder:
+    """Updates the `_Record` of a node, which `read` reads through the accessors for `roles`."""
+
+    def __init__(self, read: Subjects, roles: Collection[str], reentrant: bool) -> None:
+        self._read = read
+        self._roles = roles
+        self._has_order = "order" in roles
+        # With an order, the same token in the same place is the same grant.
+        self._may_repeat = reentrant or self._has_order
+
+    def has_token(self, node: Any) -> bool:
+        role = "holds" if "holds" in self._roles else "token"
+        return self._read.is_up(node) and bool(self._read.read(role, node))
+
+    def with_grant(self, record: _Record, node: Any) -> _Record:
+        read = self._read
+        if not read.is_up(node):
+            return record
+        may_be_zero = self._has_order and "holds" not in self._roles
+        is_zero = may_be_zero and _is_zero(read.read("token", node))
+        if record.begins_with_zero is None:
+            record = record._replace(begins_with_zero=is_zero)
+        if not (self.has_token(node) or (is_zero and not record.begins_with_zero)):
+            return record._replace(held=None)
+        earlier = record.earlier
+        roles = "lock", "order", "token"
+        now = tuple([read.read(role, node) if role in self._roles else None for role in roles])
+        last = [each for each in earlier if each[0] == now[0]][-1:]
+        is_known = now in (earlier if self._has_order else last)
+        # A grant that is recorded twice is a violation already, and more would only add states.
+        is_known = (is_known and self._may_repeat) or earlier.count(now) > 1
+        if is_known or now == record.held or now[2] is None:
+            return record._replace(held=now)
+        return record._replace(held=now, earlier=(*earlier, now))
+
+
+def _is_zero(token: Any) -> bool:
+    return type(token) in (int, float) and token == 0
+
+
+def _reject_without_order(
+    of: NodeClasses | None,
+    given: Mapping[str, Accessor | None],
+    reentrant: bool,
+    prop: Property,
+    classes: Sequence[Any],
+) -> None:
+    """Raise the error for `prop`, with its call rewritten for nodes of these `classes`."""
+    scenario = prop.scenario.function.__name__
+
+    def call(function: str, *first: str, **named: Any) -> str:
+        named |= prop.scenario.own_arguments
+        texts = [f"{name}={_source(value)}" for name, value in named.items() if value is not None]
+        return f"{function}({', '.join([scenario, *first, *texts])})"
+
+    by_grant = call(
+        "fencing_monotonic", f"grant={_likely_request(classes)}", reentrant=reentrant or None
+    )
+    if not any(role_of(kind).is_client or is_program(kind) for kind in classes):
+        by_grant += ", with client=True on the class of each node that asks"
+    by_order = call("fencing_monotonic", **given, of=of, order="revision")
+    raise ScenarioError(
+        f"{call('fencing_monotonic', **given, of=of)} sees only the changes of a field, so it can "
+        "miss a token that is granted twice, and the order of grants. Write one of these:\n"
+        f"  for the tokens that clients get: {by_grant}\n"
+        f"  for holders that know the term or revision of their grant: {by_order}\n"
+        f"  for a counter that must not fall: {call('monotonic', _source(given['token']), of=of)}"
+    )
+
+
+def _likely_request(classes: Sequence[Any]) -> str:
+    """Return the source text of the request to one of the node `classes` that may get the lock."""
+    requests = [request for kind in classes for request in kind.happysim_handlers.messages]
+    for word in _REQUESTS:
+        for request in sorted(requests, key=lambda request: request.__name__):
+            name = request.__name__.lower().removeprefix("try_")
+            if name.startswith(word) and not name.endswith("ed"):
+                return _source(request)
+    return "Lock.acquire"
+
+
+def _source(value: Any) -> str:
+    """Return `value` as the user may have written it."""
+    if isinstance(value, type) and issubclass(value, RemoteRequest):
+        return f"{value.happysim_owner.__name__}.{value.__name__}"
+    if isinstance(value, str) and '"' not in value:
+        return f'"{value}"'
+    return getattr(value, "__name__", repr(value)).replace("<lambda>", "lambda node: ...")
+
+
+def _without_order(first: _Held, second: _Held) -> ScenarioError:
+    return ScenarioError(
+        f"fencing_monotonic: {first} and {second} have no order; let token= and order= give "
+        "numbers or tuples, and pass holds= if a node has them only at times"
+    )
 
 
 def _held_violation(first: _Held, second: _Held) -> str:
@@ -224,10 +312,7 @@ def _held_violation(first: _Held, second: _Held) -> str:
         if first.token < second.token:
             return ""
     except TypeError:
-        raise ScenarioError(
-            f"fencing_monotonic: {first} and {second} have no order; let token= and order= give "
-            "numbers or tuples, and pass holds= if a node has them only at times"
-        ) from None
+        raise _without_order(first, second) from None
     if first == second:
         return f"{first.node} got token {shown(first.token)} twice"
     return f"{second.node} got {second} after {first.node} had got {first}"
@@ -255,58 +340,3 @@ def token_violation(first: Grant, second: Grant) -> str:
         f"{second.client} got token {shown(second.token)} after {first.client} had got "
         f"{shown(first.token)}"
     )
-
-
-def field_hint(token: Accessor | None) -> str:
-    """Return a suffix for a message about missing grants, if `token` is the name of a field.
-
-    A misspelled name cannot always be an error, because a denial may lack the field too.
-    """
-    if not isinstance(token, str):
-        return ""
-    return f"; check token={token!r}, because a result without that field counts as a denial"
-
-
-def lacks_field(path: str, result: Any) -> bool:
-    """Return whether `result` has no key or attribute with the first name of the dotted `path`."""
-    name = path.partition(".")[0]
-    return not (name in result if isinstance(result, Mapping) else hasattr(result, name))
-
-
-def read_result(
-    invariant: str, role: str, accessor: str | Callable[[Any], Any], result: Any
-) -> Any:
-    """Return the value of `accessor` in a call's `result`, or None if it has no such field."""
-    if isinstance(accessor, str) and lacks_field(accessor, result):
-        name = accessor.partition(".")[0]
-        if is_dataclass(result) and (role == "lock" or not _is_field_of_some_class(name)):
-            raise ScenarioError(
-                f"{invariant}({role}={accessor!r}): there is no such field; {_fields_text(result)}"
-            )
-        return None
-    try:
-        value = follow(accessor, result) if isinstance(accessor, str) else accessor(result)
-    except HappysimError:
-        raise
-    except exception_or_panic() as error:
-        raise ScenarioError(
-            f"{invariant}: {role}= raised {type(error).__name__} on {shown(result)}: "
-            f"{error}; {_fields_text(result)}; return None if a result is not a grant"
-        ) from error
-    check_value(invariant, role, value, f"a {type(result).__name__}")
-    return value
-
-
-def _fields_text(result: Any) -> str:
-    names = [each.name for each in fields(result)] if is_dataclass(result) else []
-    return f"the fields of {type(result).__name__} are {', '.join(names) or 'none'}"
-
-
-def _is_field_of_some_class(name: str) -> bool:
-    """Return whether any dataclass has the field `name`, so that a call's result may have it."""
-    waiting: list[type] = [object]
-    for kind in waiting:
-        if name in vars(kind).get("__dataclass_fields__", ()):
-            return True
-        waiting += type.__subclasses__(kind)
-    return False

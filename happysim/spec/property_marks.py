@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from happysim.model.note import Note
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.property import Property
+from happysim.worlds.world import World
 
 
 class ReadsCalls(NamedTuple):
     """What a checker of the history takes: `operations` by the name of a method, or a `model`'s.
 
-    `specification` is the instance of `model` that it checks against.
+    `specification` is the instance of `model` that it checks against. `grants` are the classes of
+    the requests for a lock, each of which must be in the history.
     """
 
     operations: Mapping[str, type]
     model: type | None = None
     specification: Any = None
+    grants: tuple[type, ...] = ()
 
 
 # A mark on a property that checks the calls of all clients.
@@ -31,4 +35,12 @@ IS_NEWS: FunctionMark[Callable[[Any, str], bool] | None] = FunctionMark(
 # A mark for diagrams: returns the frozen values that its accessors read from a node, by name.
 ACCESSED: FunctionMark[Callable[[Any], dict[str, Any]] | None] = FunctionMark(
     "happysim_accessed", default=None
+)
+# Raises if the property cannot be checked on nodes of the given classes. A replay skips it.
+CHECK_ARGUMENTS: FunctionMark[Callable[[Property, Sequence[Any]], None] | None] = FunctionMark(
+    "happysim_check_arguments", default=None
+)
+# Returns the doubts on the nodes of an initial state that the property leaves out.
+SKIPPED: FunctionMark[Callable[[World], Iterable[Note]] | None] = FunctionMark(
+    "happysim_skipped", default=None
 )

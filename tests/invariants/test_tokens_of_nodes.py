@@ -12,6 +12,7 @@ from happysim import (
     durable,
     message,
     on,
+    replay,
     simulated,
 )
 from happysim.invariants import fencing_monotonic
@@ -63,10 +64,8 @@ def service(kind):
     return World.of(kind("issuer"), Worker("a"), Worker("b", asks=1), faults=Faults(crashes=1))
 
 
-@pytest.mark.parametrize(
-    "accessors", [{"token": "token", "order": "place"}, {"token": "counter", "of": Issuer}]
-)
-def test_a_counter_that_a_crash_resets_is_found_and_late_replies_are_not_accused(accessors):
+def test_a_counter_that_a_crash_resets_is_found_and_late_replies_are_not_accused():
+    accessors = {"token": "token", "order": "place"}
     assert "token 1" in check(fencing_monotonic(service, **accessors, kind=Issuer)).reason
     verdict = check(fencing_monotonic(service, **accessors, kind=DurableIssuer))
     assert verdict.holds
@@ -129,12 +128,9 @@ CASES = [
     (ORDERED, [("x", 1, 5)], [("x", 1, 5)], "a and b both got token 5"),
     (ORDERED, [("x", 1, 5), ("x", 1, 4)], [], "a got token 4 in grant 1 after a had got token 5"),
     ({**ORDERED, "lock": "lock"}, [("x", 2, 4)], [("y", 1, 5)], ""),
-    ({}, [("x", 0, 1), ("x", 0, 3)], [("x", 0, 2)], ""),
-    ({}, [("x", 0, 3), NONE, ("x", 0, 1)], [], "a got token 1 after a had got token 3"),
-    ({}, [("x", 0, 1), NONE, ("x", 0, 1)], [], "a got token 1 twice"),
-    ({"reentrant": True}, [("x", 0, 1), NONE, ("x", 0, 1)], [], ""),
-    ({}, [("x", 0, 0)], [("x", 0, 0)], ""),
-    ({"holds": lambda node: bool(node.lock)}, [("x", 0, 0)], [("x", 0, 0)], "a and b both got"),
+    (ORDERED, [("x", 1, 0)], [("x", 2, 0)], "b got token 0 in grant 2 after a had got token 0"),
+    (ORDERED, [("x", 1, 0)], [("x", 2, 1)], ""),
+    ({**ORDERED, "holds": lambda node: bool(node.lock)}, [("x", 0, 0)], [("x", 0, 0)], "a and b"),
 ]
 
 
@@ -161,3 +157,33 @@ def test_the_token_has_to_be_named():
 def test_a_scenario_keeps_its_own_parameter_order():
     prop = fencing_monotonic(lambda order: World.of(*map(Holder, order)), order="ba")
     assert prop.scenario.arguments == (("order", "ba"),)
+
+
+def test_grants_without_an_order_are_an_error():
+    grants = {"a": [("x", None, 1)], "b": [("x", None, 2)]}
+    with pytest.raises(HappysimError, match="have no order"):
+        check(fencing_monotonic(holders, token="token", order="place", **grants))
+
+
+def test_a_dict_of_tokens_is_an_error():
+    grants = {"a": [("x", 1, {"x": 1})], "b": []}
+    with pytest.raises(HappysimError, match="state one invariant for each lock"):
+        check(fencing_monotonic(holders, token="token", order="place", **grants))
+
+
+@pytest.mark.parametrize("by", [None, simulated(runs=1, until=30)], ids=["search", "simulation"])
+def test_fields_without_an_order_are_an_error_that_rewrites_the_call(by):
+    prop = fencing_monotonic(service, token="counter", of=Issuer, kind=Issuer)
+    with pytest.raises(HappysimError) as raised:
+        check(prop, by=by)
+    text = str(raised.value)
+    assert "fencing_monotonic(service, grant=Ask, kind=Issuer), with client=True" in text
+    assert 'token="counter", of=Issuer, order="revision", kind=Issuer)' in text
+    assert 'monotonic(service, "counter", of=Issuer, kind=Issuer)' in text
+
+
+def test_a_run_that_broke_the_form_without_an_order_still_replays():
+    asks = "act a ask", "deliver a -> issuer Ask()"
+    schedule = (*asks, "crash issuer", "restart issuer", *asks)
+    prop = fencing_monotonic(service, token="counter", of=Issuer, kind=Issuer)
+    assert check(prop, by=replay(schedule)).reason == "issuer got token 1 twice"

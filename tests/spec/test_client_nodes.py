@@ -260,7 +260,7 @@ def test_fencing_rejects_a_grant_that_it_cannot_see_in_a_call_all():
         return World.of(Locks("a"), second("b"), twice, Broadcaster("d", request=request))
 
     def verdict(**arguments):
-        return check(fencing_monotonic(locks, token=lambda token: token, **arguments))
+        return check(fencing_monotonic(locks, grant=Locks.acquire, **arguments))
 
     assert verdict(second=Replica, request=Replica.write(1)).holds
     with pytest.raises(HappysimError, match="calls acquire with call_all"):

@@ -37,6 +37,7 @@ from happysim.spec.declarations.discovery import late_binding_of
 from happysim.spec.evidence_rule import nothing_to_check, vacuity_doubt
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from happysim.spec.property import Property, PropertyError, Sort
+from happysim.spec.property_marks import PARTS, SKIPPED
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
@@ -161,6 +162,7 @@ def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterato
             note = vacuous(f"{prop.name} is {lack}, so it shows no step", lack, prop.name)
             yield vacuity_doubt(note, prop, "ask for a state that only steps lead to")
         return
+    yield from _skipped_by(prop, starts)
     if after := ignored_later_state(prop):
         lack = f"it never reads `{after}`, the state after the step"
         yield vacuous_for(lack, "compare the two states, or use always")
@@ -181,6 +183,13 @@ def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterato
         if not absent:
             lack = "it reads no field of any node, so no step can change its result"
             yield vacuous_for(lack, "read the nodes through its argument, as in world[NAME].FIELD")
+
+
+def _skipped_by(prop: Property, starts: list[World]) -> Iterator[Note]:
+    for part in PARTS.of(prop.function) or (prop,):
+        skipped = SKIPPED.of(part.function)
+        if starts and skipped is not None:
+            yield from (note.about(prop.name) for note in skipped(starts[0]))
 
 
 def _is_true_of_all(goal: Property, starts: list[World]) -> bool:

@@ -17,7 +17,8 @@ from typing import Any, NamedTuple
 
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, shown
-from happysim.invariants.tokens import Grant, field_hint, lacks_field, token_violation
+from happysim.invariants.grants import Grant, field_hint, lacks_field
+from happysim.invariants.tokens import token_violation
 from happysim.spec.linearizability import Outcome, linearize
 from happysim.spec.objects import Read, Register, Write
 from happysim.spec.property_decorators import monitor

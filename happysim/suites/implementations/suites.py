@@ -13,8 +13,8 @@ from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.invariants import agreement, logs_agree, single_leader_per_term
 from happysim.invariants.accessors import Accessor, Accessors, check_accessor, shown
+from happysim.invariants.grants import read_result
 from happysim.invariants.quorums import Quorum, check_quorum, committed_on_quorum
-from happysim.invariants.tokens import read_result
 from happysim.model.adoption.connection import Member
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
