@@ -112,6 +112,8 @@ ORDERS = {
         "cap",
         "watchdog",
         "logged_imports outside_reads rejecting_sandbox virtual_system",
+        "value_summaries",
+        "named_places",
         "hidden_state type_calls signals",
     ],
     "programs": [

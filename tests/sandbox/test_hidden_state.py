@@ -39,7 +39,7 @@ from happysim import (
     uniform,
 )
 from happysim.clients import choose
-from happysim.sandbox.hidden_state import walk_of
+from happysim.sandbox.named_places import walk_of
 from happysim.sandbox.ownership import Ownership
 from happysim.spec.policy import Policy
 from tests.support.tables import slow_case

@@ -1,0 +1,284 @@
+"""Finds the globals, closure variables, defaults and class attributes that some code names."""
+
+from __future__ import annotations
+
+import dataclasses
+import gc
+import reprlib
+import sys
+from builtins import id  # A check for determinism replaces the builtin.
+from collections import deque
+from collections.abc import Callable, Container, Iterable, Iterator
+from contextlib import suppress
+from functools import lru_cache, partial
+from opcode import opmap
+from types import CodeType, FrameType, FunctionType, ModuleType
+from typing import Any
+
+from happysim.sandbox.annotations import is_annotation_code
+from happysim.sandbox.class_cache import cache_by_node_class
+from happysim.sandbox.cpython import ATOMS, imports_in, names_in, nested_code
+from happysim.sandbox.function_marks import HANDLES
+from happysim.sandbox.other_tools import namespace_of
+from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
+from happysim.sandbox.place_names import Place
+from happysim.sandbox.saved_values import Attribute, Global
+from happysim.sandbox.stacks import variables_of
+from happysim.sandbox.value_summaries import CODE, PARTS_MAX, is_followed, parts_of, summary_of
+
+# How many results of a cached function are compared with fresh ones.
+_RECHECKED_RESULTS = 8
+_CACHED = type(lru_cache(lambda: None))
+_CONTAINERS = (list, dict, set, deque, bytearray)
+# The standard modules whose objects are state that cannot be compared, such as queues and locks.
+_OF_OPAQUE_STATE = ("queue", "_queue", "threading", "_thread", "asyncio.queues", "asyncio.locks")
+# This module wraps a node's helper methods, and keeps their results in the wrappers' closures.
+_MEMOIZER = "happysim.step.field_steps"
+# Prefixes of class attributes that the user did not define.
+_RESERVED = ("__", "_abc_", "happysim_", "_happysim")
+# Attributes that decorators set on a function once.
+_OUR_ATTRIBUTES = {HANDLES.attribute, "__wrapped__"}
+# A dataclass's `__repr__` is wrapped by a recursion guard, which has a set of running calls.
+_WRAPPERS_OF_REPR = dataclasses.__file__, reprlib.__file__
+_OURS = "happysim."
+
+
+@dataclasses.dataclass
+class AttributeNames:
+    """The getter that detects attributes which are added to the class `kind`."""
+
+    kind: type
+
+    def __call__(self) -> list[Place]:
+        return [_class_attribute(self.kind, name) for name in _attributes(self.kind)]
+
+
+# For each variable: a function that reads its current value.
+_Places = dict[Place, Callable[[], Any]]
+
+
+@cache_by_node_class
+def walk_of(kind: type, ownership: Ownership) -> Walk:
+    """Return the finished walk from the class `kind`."""
+    walk = Walk(ownership)
+    walk.follow([kind])
+    return walk
+
+
+class Walk:
+    """Collects the globals, closure variables and class attributes that some code names.
+
+    It skips the classes and functions that are `known`.
+    """
+
+    def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
+        self.places: _Places = {}
+        self.visited: set[Any] = set()
+        self.unwatched: set[str] = set()
+        self._ownership = ownership
+        self._known = known
+
+    def follow_call(self, frame: FrameType, function: FunctionType | None) -> None:
+        """Follow the call in `frame`. Without its `function`, only the globals are known."""
+        code = frame.f_code
+        if function is None:
+            self.follow(_in_globals(code, frame.f_globals, self.places, self._ownership))
+            return
+        if function not in self._known:
+            self.visited.add(function)
+            self.follow(_named(function, self.places, self._ownership))
+        if code.co_argcount:  # A method can change its class through `self` or `cls`.
+            first = variables_of(frame).get(code.co_varnames[0])
+            self.follow([first if issubclass(type(first), type) else type(first)])
+
+    def follow(self, roots: Iterable[Any]) -> None:
+        """Follow `roots` through attributes and containers, and code through its names."""
+        ownership = self._ownership
+        pending = list(roots)
+        holders: dict[int, Any] = {}
+        while pending:
+            value = pending.pop()
+            if type(value) in ATOMS:
+                continue
+            if isinstance(value, (classmethod, staticmethod)):
+                pending.append(value.__func__)
+            elif isinstance(value, property):
+                pending += [value.fget, value.fset]
+            elif type(value) is _CACHED:
+                self._add_cache(value)
+                pending.append(value.__wrapped__)
+            elif isinstance(value, (type, FunctionType)):
+                pending += self._in_code(value)
+            elif id(value) not in holders and len(holders) < PARTS_MAX:
+                holders[id(value)] = value
+                parts = parts_of(value, ownership)
+                # `hasattr` would create that method on a `MagicMock`.
+                if parts is None and any("__next__" in vars(base) for base in type(value).__mro__):
+                    self.unwatched.add(f"an iterator of the class `{type(value).__name__}`")
+                elif parts is None and type(value).__module__ in _OF_OPAQUE_STATE:
+                    self.unwatched.add(f"an object of the class `{type(value).__name__}`")
+                pending += [type(value), *(parts or [])[:PARTS_MAX]]
+
+    def _add_cache(self, cached: Any) -> None:
+        """Add the results of the function `cached`. Caching is allowed, but mutating one is not."""
+        if is_followed(cached.__module__, self._ownership):
+            text = f"the cache of `{cached.__qualname__}`"
+            look = partial(_mutated_results, cached, self._ownership)
+            self.places[_part_of(cached, "cache", text)] = look
+            self.unwatched.add(text)  # Only some of its results are compared.
+
+    def _in_code(self, code: type | FunctionType) -> list[Any]:
+        """Add the places of a class or a function, and return the objects to visit."""
+        if code in self.visited or code in self._known:
+            return []
+        self.visited.add(code)
+        if not is_followed(code.__module__, self._ownership) or _is_stateless(code):
+            return []
+        if isinstance(code, type):
+            return _in_class(code, self.places)
+        if code.__globals__.get("__name__") == _MEMOIZER:
+            return [vars(code)["__wrapped__"]]
+        return _named(code, self.places, self._ownership)
+
+
+def _is_stateless(function: type | FunctionType) -> bool:
+    """Return whether `function` is stateless: happysim's (a test checks that) or generated."""
+    if isinstance(function, type):
+        return False
+    if is_annotation_code(function.__code__):
+        return True
+    file = function.__code__.co_filename
+    owner = owner_of_file(file)
+    # The constructor of a node is happysim's wrapper around a generated one.
+    is_generated = owner in (Owner.GENERATED, Owner.ENGINE) and function.__name__.startswith("__")
+    return is_generated or file in _WRAPPERS_OF_REPR or str(function.__module__).startswith(_OURS)
+
+
+def _in_class(kind: type, found: _Places) -> list[Any]:
+    """Add a getter for each class attribute of `kind` to `found`; return the objects to visit.
+
+    Those are its bases, its members, and the guards of its actions.
+    """
+    attributes = _attributes(kind)
+    for name in attributes:
+        found[_class_attribute(kind, name)] = Attribute(kind, name)
+    found[_part_of(kind, "__dict__", f"the attributes of {kind.__name__}")] = AttributeNames(kind)
+    values = [each for each in vars(kind).values() if type(each) in CODE]
+    values += attributes.values()
+    marked = [handles for each in values for handles in HANDLES.of(each)]
+    return [*kind.__mro__[1:], *values, *(part for _, parts in marked for part in parts)]
+
+
+def _class_attribute(kind: type, name: str) -> Place:
+    return _part_of(kind, name, f"{kind.__name__}.{name}")
+
+
+def _part_of(holder: Any, name: str, text: str) -> Place:
+    """Return the place `name` in `holder`, which is a class or a function."""
+    owner = f"{holder.__module__}.{holder.__qualname__}".rpartition(".")[0]
+    return Place(owner, f"{holder.__name__}.{name}", text)
+
+
+def _global(module: str, name: str) -> Place:
+    return Place(module, name, f"the global `{name}` of {module}")
+
+
+def _attributes(kind: type) -> dict[str, Any]:
+    return {
+        name: each
+        for name, each in vars(kind).items()
+        # `_member_map_` and its like are those of an enum.
+        if not (type(each) in CODE or name.startswith(_RESERVED) or name[0] == name[-1] == "_")
+    }
+
+
+def _in_globals(
+    code: CodeType, space: dict[str, Any], found: _Places, ownership: Ownership
+) -> list[Any]:
+    """Add the globals that `code` names to `found`, and return their values.
+
+    They are those in its own globals `space`, and in the user's modules that it names or imports.
+    """
+    names = names_in(code)
+    own = names & space.keys()
+    # A function that assigns to a global may be the first to do so.
+    if any(opmap["STORE_GLOBAL"] in part.co_code[::2] for part in nested_code(code)):
+        own = names
+    if "globals" in names:  # The name is usually one of its strings.
+        own |= space.keys() & {each for each in code.co_consts if type(each) is str}
+    values = []
+    spaces: list[tuple[dict[str, Any], Iterable[str]]] = [(space, own)]
+    spaces += [(inside, names & inside.keys()) for inside in _imported(code, space)]
+    seen: set[int] = set()
+    for inside, named in spaces:
+        module = str(inside.get("__name__"))
+        if inside is not space and not is_followed(module, ownership):
+            continue
+        for name in sorted(named):
+            value: Any = inside.get(name)
+            values.append(value)
+            found[_global(module, name)] = Global(inside, name)
+            if issubclass(type(value), ModuleType) and id(value) not in seen:
+                seen.add(id(value))
+                spaces.append((namespace_of(value), names & namespace_of(value).keys()))
+    if "decimal" in sys.modules and not names.isdisjoint(("getcontext", "setcontext")):
+        found[Place("decimal", "context", "the context of `decimal`")] = _decimal_context
+    return values
+
+
+def _imported(code: CodeType, space: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    """Yield the globals of the loaded modules that `code` imports."""
+    for name, _, level in imports_in(code):
+        package = str(space.get("__package__")).rsplit(".", level - 1)[0] if level else ""
+        module = sys.modules.get(f"{package}.{name}".strip("."))
+        if type(module) is ModuleType:
+            yield vars(module)
+
+
+def _named(function: FunctionType, found: _Places, ownership: Ownership) -> list[Any]:
+    """Add the non-local variables that `function` names to `found`, and return their values."""
+    where = function.__qualname__
+    module = str(function.__globals__.get("__name__"))
+    values = _in_globals(function.__code__, function.__globals__, found, ownership)
+    outer = f"{module}.{function.__code__.co_qualname}".rpartition(".<locals>")[0]
+    for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+        look = Attribute(cell, "cell_contents")
+        values.append(look())
+        found[Place(outer or module, name, f"`{name}` in the closure of {where}")] = look
+    if vars(function).keys() - _OUR_ATTRIBUTES:
+        place = _part_of(function, "__dict__", f"the attributes of {where}")
+        found[place] = partial(dict, vars(function))
+    defaults = [*(function.__defaults__ or ()), *(function.__kwdefaults__ or {}).values()]
+    if any(type(each) not in ATOMS for each in defaults):
+        place = _part_of(function, "__defaults__", f"a default argument of {where}")
+        found[place] = partial(list, defaults)
+        values += defaults
+    return values
+
+
+def _decimal_context() -> list[Any]:
+    """Return the settings of the current `decimal` context, except flags, which affect nothing."""
+    context = sys.modules["decimal"].getcontext()
+    names = ("prec", "rounding", "Emin", "Emax", "capitals", "clamp")
+    return [*(getattr(context, name) for name in names), *context.traps.values()]
+
+
+def _mutated_results(cached: Any, ownership: Ownership) -> list[Any]:
+    """Return the arguments for which the `functools.cache` function `cached` has a mutated result.
+
+    Only a few mutable results are checked, because each check calls the function again.
+    """
+    caches = [each for each in gc.get_referents(cached) if type(each) is dict]
+    keys = next((list(each) for each in caches if each is not vars(cached)), [])
+    found = []
+    for key in keys[:_RECHECKED_RESULTS]:
+        given = key if type(key) is tuple else (key,)
+        if cached.cache_parameters()["typed"] or any(type(each) is object for each in given):
+            continue  # it was called with keywords
+        with suppress(Exception):  # A call that fails now proves nothing.
+            kept = cached(*given)
+            if isinstance(kept, _CONTAINERS) or is_followed(type(kept).__module__, ownership):
+                own = cached.__wrapped__(*given)
+                if summary_of(kept, ownership) != summary_of(own, ownership):
+                    found.append(repr(key))
+    return found
