@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import sys
 import threading
-from builtins import id  # A check for determinism replaces the builtin.
 from collections.abc import Callable
 from functools import cache, partial
 from types import CodeType, FrameType
@@ -20,8 +19,12 @@ from happysim.sandbox.patching import PATCHES
 
 _T = TypeVar("_T")
 _MONITORING: Any = getattr(sys, "monitoring", None)
+# Whether happysim's own functions are slow too while they are observed.
+TRACES_ALL_CODE = _MONITORING is None
 # Python reserves the other ids for debuggers, coverage tools, profilers and optimizers.
 _TOOL_IDS = (3, 4)
+# Unique among live objects, like `id`, but it calls no audit hook.
+_address = object.__hash__
 _NOT_REPORTED = (Owner.ENGINE, Owner.PROTOCOL, Owner.PYTHON)
 
 
@@ -82,20 +85,20 @@ class CodeObserver:
             outer(frame, event, argument)
 
     def _on_call(self, frame: FrameType, event: str, argument: Any) -> None:
-        # The module comes first, because `f_code` and `id` both call the audit hooks.
+        # The module comes first, because `f_code` calls the audit hooks.
         module = frame.f_globals.get("__name__")
         if module in self._skipped_modules:
             return
         code = frame.f_code
-        if id(code) in self._reported:
+        if _address(code) in self._reported:
             return
         if owner_of_file(code.co_filename) not in _NOT_REPORTED:
             if self._report(frame):
-                self._reported[id(code)] = code
+                self._reported[_address(code)] = code
         elif frame.f_globals.get("__file__") == code.co_filename:
             self._skipped_modules.add(module)
         else:
-            self._reported[id(code)] = code
+            self._reported[_address(code)] = code
 
 
 @cache

@@ -35,7 +35,7 @@ class HandlerSandbox(RejectingSandbox):
         return result
 
     def run_unobserved(self, function: Callable[..., _T], *args: Any) -> _T:
-        """Like `run`, for a step that `runs_only_shipped_code`."""
+        """Like `run`, for a step that `runs_only_shipped_code`, or that is observed elsewhere."""
         return super().run(function, *args)
 
 

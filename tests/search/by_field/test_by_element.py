@@ -15,6 +15,7 @@ from happysim.errors import ProtocolError
 from happysim.kernel import by_field
 from happysim.kernel.switch import VARIABLE
 from happysim.model.actions import Action
+from happysim.sandbox.code_observer import TRACES_ALL_CODE
 from happysim.search.by_field import search
 from happysim.search.by_field.checks import FieldChecks
 from happysim.search.by_field.model import OneNodeModel
@@ -120,5 +121,7 @@ def test_code_runs_once_for_each_value_of_the_element_that_it_reads(
     report = explore(prop.scenario, prop, by=bfs())
     assert (report.worlds, report.steps) == (2**9, 9 * 2**8)
     # Two values of nine elements, and two more runs for every 61st state, to check determinism.
-    assert runs["enabled_rows"] <= 2 * 9 + 2 * (2**9 // 61)
+    # On Python 3.11 a miss also runs on plain values, for the observer of code.
+    per_miss = 2 if TRACES_ALL_CODE else 1
+    assert runs["enabled_rows"] <= per_miss * 2 * 9 + 2 * (2**9 // 61)
     assert runs["_passes"] == 2
