@@ -29,9 +29,11 @@ from happysim.sandbox.value_summaries import (
     CODE,
     PARTS_MAX,
     UsersCode,
+    is_large,
     parts_of,
     summary_of,
     users_code,
+    whole_summary_of,
 )
 
 _T = TypeVar("_T")
@@ -80,6 +82,8 @@ class HiddenState:
         guards_steps: Whether each new step is made by `guarded`, which is slow.
         unwatched: Names the state that handlers can reach but that is not compared, such as that
             of a library.
+        may_miss_calls: Whether handlers have a way to call functions that no code names, which
+            only an observer sees.
     """
 
     def __init__(
@@ -104,6 +108,8 @@ class HiddenState:
         self._before: list[tuple[_Watched, Any]] = []
         # The same variables, each with the functions or methods that it had at first.
         self._code_before: list[tuple[_Watched, list[object]]] = []
+        # Those that are too large for that summary, each with a whole one.
+        self._large_before: list[tuple[_Watched, list[Any]]] = []
         # The classes and functions whose places are among those.
         self._visited: set[Any] = set()
         # The functions that handlers have called, and the code that is nested in them, by address.
@@ -117,6 +123,7 @@ class HiddenState:
         self._earlier_change: Change | None = None
         walks = {kind: walk_of(kind, ownership) for kind in kinds}
         self._add(walks)
+        self.may_miss_calls = any(walk.has_lookups for walk in walks.values())
 
     def observer_of(self, kind: type) -> CodeObserver:
         """Return the observer under which the handlers of the node class `kind` must run."""
@@ -130,6 +137,7 @@ class HiddenState:
         walk = Walk(self._ownership, self._visited)
         walk.follow(roots)
         self._add({kind: walk})
+        self.may_miss_calls |= walk.has_lookups
 
     def _on_call(self, kind: type, frame: FrameType) -> bool:
         """Watch the variables of the function that begins in `frame`, in a handler of `kind`.
@@ -194,14 +202,20 @@ class HiddenState:
             if self._of_threads and id(variable.look()) in self._of_threads:
                 self.unwatched.add(variable.place.text)
             else:
-                self._before.append((variable, self._summary_of(variable.look)))
-                self._code_before.append((variable, _code_in(variable.look)))
+                self._record(variable)
         if self._undo is not None:
             self._undo += self._saved(new.values())
         self._watched |= new
         for walk in walks.values():
             self._visited |= walk.visited
             self.unwatched |= walk.unwatched
+
+    def _record(self, variable: _Watched) -> None:
+        look = variable.look
+        self._before.append((variable, self._summary_of(look)))
+        self._code_before.append((variable, _code_in(look)))
+        if not isinstance(look, AttributeNames) and is_large(look(), self._ownership):
+            self._large_before.append((variable, whole_summary_of(look(), self._ownership)))
 
     def _summary_of(self, look: Callable[[], Any]) -> Any:
         if isinstance(look, AttributeNames):
@@ -215,9 +229,18 @@ class HiddenState:
     def _is_allowed(self, place: Place) -> bool:
         return any(is_named_by(place, name, self._places) for name in self._allowed)
 
-    def changed(self) -> Change | None:
-        """Return the first change since the places were recorded, if there is one."""
-        return self._change_among(self._before) or self._earlier_change
+    def changed(self, *, is_quick: bool = False) -> Change | None:
+        """Return the first change since the places were recorded, if there is one.
+
+        If it `is_quick`, only the first part of a large value is compared.
+        """
+        change = self._change_among(self._before) or self._earlier_change
+        if change or is_quick:
+            return change
+        for (kind, place, look), before in self._large_before:
+            if whole_summary_of(look(), self._ownership) != before:
+                return Change(kind, place, shortest_name(place, self._places))
+        return None
 
     def replaced_code(self) -> Iterator[str]:
         """Yield the description of each variable or class that has other functions than at first.
@@ -273,12 +296,12 @@ class HiddenState:
 
     def guarded(self, step: Callable[..., _T], *args: Any) -> _T:
         """Return `step(*args)`. If that changes hidden state, undo it and raise an error."""
-        if self.changed():  # This step is not to blame. The end of the search reports the change.
+        if self.changed(is_quick=True):  # This step is not to blame. The gate reports the change.
             return step(*args)
         try:
             return step(*args)
         finally:
-            if change := self.changed():
+            if change := self.changed(is_quick=True):
                 self.restore()
                 raise UndoneChange(*hidden_state_error(change).args)
 

@@ -22,6 +22,7 @@ from happysim.sandbox.function_marks import HANDLES
 from happysim.sandbox.other_tools import namespace_of
 from happysim.sandbox.ownership import Owner, Ownership, owner_of_file
 from happysim.sandbox.place_names import Place
+from happysim.sandbox.rejecting_sandbox import is_free_module
 from happysim.sandbox.saved_values import Attribute, Global
 from happysim.sandbox.stacks import variables_of
 from happysim.sandbox.value_summaries import CODE, PARTS_MAX, is_followed, parts_of, summary_of
@@ -32,6 +33,10 @@ _CACHED = type(lru_cache(lambda: None))
 _CONTAINERS = (list, dict, set, deque, bytearray)
 # The standard modules whose objects are state that cannot be compared, such as queues and locks.
 _OF_OPAQUE_STATE = ("queue", "_queue", "threading", "_thread", "asyncio.queues", "asyncio.locks")
+# With these names, code can look up a function that it does not name.
+_LOOKUPS = frozenset(
+    {"__import__", "__subclasses__", "eval", "exec", "globals", "import_module", "modules"}
+)
 # This module wraps a node's helper methods, and keeps their results in the wrappers' closures.
 _MEMOIZER = "happysim.step.field_steps"
 # Prefixes of class attributes that the user did not define.
@@ -68,13 +73,15 @@ def walk_of(kind: type, ownership: Ownership) -> Walk:
 class Walk:
     """Collects the globals, closure variables and class attributes that some code names.
 
-    It skips the classes and functions that are `known`.
+    It skips the classes and functions that are `known`. It `has_lookups` if that code may get a
+    function by a computed name, or from an object that cannot be inspected.
     """
 
     def __init__(self, ownership: Ownership, known: Container[Any] = ()) -> None:
         self.places: _Places = {}
         self.visited: set[Any] = set()
         self.unwatched: set[str] = set()
+        self.has_lookups = False
         self._ownership = ownership
         self._known = known
 
@@ -117,6 +124,8 @@ class Walk:
                     self.unwatched.add(f"an iterator of the class `{type(value).__name__}`")
                 elif parts is None and type(value).__module__ in _OF_OPAQUE_STATE:
                     self.unwatched.add(f"an object of the class `{type(value).__name__}`")
+                if parts is None and _may_hold_functions(value, ownership):
+                    self.has_lookups = True
                 pending += [type(value), *(parts or [])[:PARTS_MAX]]
 
     def _add_cache(self, cached: Any) -> None:
@@ -138,7 +147,33 @@ class Walk:
             return _in_class(code, self.places)
         if code.__globals__.get("__name__") == _MEMOIZER:
             return [vars(code)["__wrapped__"]]
-        return _named(code, self.places, self._ownership)
+        values = _named(code, self.places, self._ownership)
+        if _looks_up_functions(code, values, self._ownership):
+            self.has_lookups = True
+        return values
+
+
+def _may_hold_functions(opaque: object, ownership: Ownership) -> bool:
+    """Return whether the object `opaque` may hold the user's functions, as an event bus does."""
+    module = type(opaque).__module__
+    if module == "weakref":
+        return True
+    return ownership.of_module(module) is Owner.LIBRARY and not is_free_module(module)
+
+
+def _looks_up_functions(function: FunctionType, named: list[Any], ownership: Ownership) -> bool:
+    """Return whether `function`, which names the values `named`, may call an unnamed function."""
+    code = function.__code__
+    if code.co_qualname.startswith("singledispatch."):
+        return True
+    if owner_of_file(code.co_filename) is Owner.PROTOCOL:
+        return False
+    names = names_in(code)
+    if not _LOOKUPS.isdisjoint(names):
+        return True
+    modules = (value for value in named if type(value) is ModuleType)
+    has_module = any(is_followed(module.__name__, ownership) for module in modules)
+    return has_module and ("getattr" in names or "vars" in names)
 
 
 def _is_stateless(function: type | FunctionType) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 import logging
-from builtins import hash  # A check for determinism replaces these builtins.
+from builtins import hash, id  # A check for determinism replaces these builtins.
 from collections import ChainMap, UserDict, UserList, deque
 from collections.abc import Callable, Collection
 from contextvars import ContextVar
@@ -27,9 +27,11 @@ from typing import Any, NamedTuple
 from happysim.sandbox.cpython import ATOMS, attributes_of, slots_of
 from happysim.sandbox.ownership import Owner, Ownership
 
-# Only the first part of a larger value is inspected, so that the check stays fast.
+# A quick summary has only the first part of a larger value, because it is made often.
 PARTS_MAX = 2000
 _DEPTH_MAX = 6
+# A whole summary repeats a flat value of up to so many parts wherever it occurs.
+_SMALL_PARTS_MAX = 16
 CODE = frozenset({FunctionType, ModuleType, type, property, classmethod, staticmethod})
 _COLLECTIONS = (list, tuple, set, frozenset, deque)
 # Standard classes whose attributes are all of their state.
@@ -70,31 +72,77 @@ def _fields(value: Any, kind: type) -> list[Any]:
 
 
 def summary_of(value: Any, ownership: Ownership) -> Any:
-    """Return a summary of the first part of `value`."""
-    return _summary(value, [PARTS_MAX], ownership)
+    """Return a quick summary of `value`, which lacks the rest of one that `is_large`."""
+    return _QuickSummary(ownership).of(value)
 
 
-def _summary(value: Any, left: list[int], ownership: Ownership, depth: int = 0) -> Any:
-    """Summarize `value`. `left[0]` counts down the objects that may still be visited."""
+def is_large(value: Any, ownership: Ownership) -> bool:
+    """Return whether `value` is too large or too deep for `summary_of`, or has a cycle."""
+    summary = _QuickSummary(ownership)
+    summary.of(value)
+    return summary.is_partial
+
+
+def whole_summary_of(value: Any, ownership: Ownership) -> list[Any]:
+    """Return a summary of all that `value` holds, at any depth."""
+    marks: list[Any] = []
+    pending = [value]
+    # By address, with the object, so that the address is not reused.
+    seen: dict[int, Any] = {}
+    for part in pending:
+        if type(part) in ATOMS:
+            marks.append(part)
+            continue
+        if id(part) in seen:
+            marks.append(type(part))
+            continue
+        mark, parts = _opened(part, ownership)
+        marks.append((mark, len(parts)))
+        if not ATOMS.issuperset(map(type, parts)):
+            seen[id(part)] = part
+            pending += parts
+            continue
+        marks.append(parts)
+        # An equal copy may take the place of a small value that is shared, such as a constant.
+        if len(parts) > _SMALL_PARTS_MAX:
+            seen[id(part)] = part
+    return marks
+
+
+class _QuickSummary:
+    """Summarizes the first `PARTS_MAX` objects of one value. It `is_partial` if there are more."""
+
+    def __init__(self, ownership: Ownership) -> None:
+        self.is_partial = False
+        self._ownership = ownership
+        self._left = PARTS_MAX
+
+    def of(self, value: Any, depth: int = 0) -> Any:
+        """Return the summary of `value`, which is at this `depth`."""
+        if type(value) in ATOMS:
+            return value
+        self._left -= 1
+        if self._left < 0 or depth > _DEPTH_MAX:
+            self.is_partial = True
+            return type(value)
+        mark, parts = _opened(value, self._ownership)
+        if len(parts) > self._left:
+            self.is_partial = True
+        return mark, len(parts), [self.of(part, depth + 1) for part in parts[: self._left]]
+
+
+def _opened(value: Any, ownership: Ownership) -> tuple[Any, list[Any]]:
+    """Return a summary of `value` without the objects that it holds, and those objects."""
     kind = type(value)
-    if kind in ATOMS:
-        return value
-    left[0] -= 1
-    if left[0] < 0 or depth > _DEPTH_MAX:
-        return kind
     if kind in CODE or isinstance(value, type):
-        return users_code(value, ownership) or kind
+        return users_code(value, ownership) or kind, []
     if kind in (count, cycle):
-        return repr(value)
+        return repr(value), []
     if hasattr(kind, "getstate"):  # as `random.Random` has
-        return hash(value.getstate())
+        return hash(value.getstate()), []
     if kind is bytearray or hasattr(kind, "tobytes"):  # as arrays have
-        return hash(bytes(value))
-    parts = parts_of(value, ownership)
-    if parts is None:
-        return kind
-    marks = [_summary(each, left, ownership, depth + 1) for each in parts[: max(left[0], 0)]]
-    return kind, len(parts), marks
+        return hash(bytes(value)), []
+    return kind, parts_of(value, ownership) or []
 
 
 def users_code(value: Any, ownership: Ownership) -> UsersCode | None:

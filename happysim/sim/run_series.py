@@ -248,6 +248,7 @@ class RunSeries:
         _, world = start_of(scenario, knobs.seed)
         record_hidden_state(scenario, world.tables, self.properties, self.hidden_state)
         self.hidden_state = world.tables.hidden_state
+        may_miss_calls = self.hidden_state is not None and self.hidden_state.may_miss_calls
         covered = RunCoverage() if self.bounds.coverage else None
         sometimes, programs = sometimes_of(scenario), in_form(world).tables.programs
         observer = None if sometimes is None else RunObserver(sometimes)
@@ -269,7 +270,7 @@ class RunSeries:
                 trace=covered is not None,
                 is_limited=True,
                 observer=observer,
-                observes_code=number == 0,
+                observes_code=number == 0 or may_miss_calls,
             )
             doubts = self._doubts_on_history(simulation, tables)
         if programs and self._log.ends_at_violation:
@@ -286,7 +287,9 @@ class RunSeries:
         if lies_in(world.tables) > lies_before:
             seen = faults_among(simulation.struck).union(seen or (), [LIES])
         note_states(each.state_text() for each in simulation.nodes)
-        check_hidden_state(scenario, world.tables)
+        # A large global may take longer than a run to compare, and a change to it usually lasts.
+        is_milestone = (number + 1).bit_count() == 1 or number + 1 == self.policy.runs
+        check_hidden_state(scenario, world.tables, is_quick=not is_milestone)
         if programs:
             programs.audit()
         if covered is not None:

@@ -1,6 +1,7 @@
 """The guard against hidden state watches each function that a handler is seen to call."""
 
 import cProfile
+import functools
 import logging
 import sys
 from dataclasses import dataclass
@@ -14,6 +15,7 @@ from happysim import (
     Node,
     Script,
     World,
+    action,
     adopt,
     always,
     bfs,
@@ -26,6 +28,7 @@ from happysim import (
     state_sets,
     uniform,
 )
+from happysim.sim import run_series
 from happysim.suites.clients import send_requests
 from tests.support.tables import slow_case
 
@@ -130,6 +133,17 @@ WAYS = {
         "def take(name): return A_TABLE and HOLDERS.add(name)",
         call="take(self.name)",
     ),
+    "the end of a long list": Way(
+        definitions="SLOTS = [0] * 5000", call="SLOTS.__setitem__(4000, 1)", named="SLOTS"
+    ),
+    "the last of many rows": Way(
+        definitions="ROWS = {n: [] for n in range(3000)}", call="ROWS[2999].append(1)", named="ROWS"
+    ),
+    "a deep value": Way(
+        definitions="TREE = [[[[[[[[[[]]]]]]]]]]",
+        call="TREE[0][0][0][0][0][0][0][0][0].append(1)",
+        named="TREE",
+    ),
 }
 
 
@@ -169,6 +183,56 @@ def test_no_way_to_a_global_is_missed(way, planted):
 def test_each_strategy_observes(by, planted):
     with rejects():
         check(planted(WAYS["singledispatch"]), by=by)
+
+
+def test_a_simulation_compares_all_of_a_large_value(planted):
+    with rejects("SLOTS"):
+        check(planted(WAYS["the end of a long list"]), by=simulated(runs=3))
+
+
+def test_a_large_value_with_a_cycle_may_get_an_equal_part(planted):
+    table = "TABLE = [[n, float('nan')] for n in range(3000)]\nTABLE.append(TABLE)"
+    way = Way(definitions=table, call="not TABLE.__setitem__(2999, list(TABLE[2999]))")
+    assert check(planted(way), by=bfs()).holds
+
+
+@pytest.mark.parametrize("way", ["singledispatch", "a weak reference", "a computed name"])
+def test_each_simulated_run_is_observed_if_the_code_looks_functions_up(way, planted, monkeypatch):
+    observed = []
+    run_once = run_series.run_once
+
+    def recording(*arguments, **options):
+        observed.append(options.get("observes_code"))
+        return run_once(*arguments, **options)
+
+    monkeypatch.setattr(run_series, "run_once", recording)
+    never_called = WAYS[way]._replace(call=f"(self.name or {WAYS[way].call})")
+    check(planted(never_called), by=simulated(runs=3, workers=1))
+    assert observed[:3] == [True, True, True]
+
+
+def test_a_late_call_among_the_cached_elements_of_one_node_is_observed():
+    late = []
+
+    @functools.singledispatch
+    def note(value): ...
+
+    @note.register(int)
+    def note_number(value):
+        late.append(value)
+
+    class Counters(Node):
+        counts: list[int]
+
+        @action(over=range(3), when=lambda self, at: self.counts[at] < 9)
+        def add(self, host, at):
+            self.counts[at] += 1
+            if at == 1 and self.counts[0] == 6 and self.counts[1] == 7:
+                note(at)
+
+    prop = always(lambda: World.of(Counters("a", counts=[0] * 3)))(lambda world: True)
+    with pytest.raises(DeterminismError, match="`late` in the closure"):
+        check(prop, by=bfs())
 
 
 @pytest.mark.slow

@@ -112,15 +112,16 @@ def _reject_sharing(
         )
 
 
-def check_hidden_state(scenario: Scenario, tables: Tables) -> None:
+def check_hidden_state(scenario: Scenario, tables: Tables, *, is_quick: bool = False) -> None:
     """Raise `DeterminismError` if handlers have changed state outside their fields.
 
     The error is cached, because the change persists and a later check may see no further change.
+    `is_quick` is as for `HiddenState.changed`.
     """
     hidden = tables.hidden_state
     if hidden is None:
         return
-    changed = hidden.changed()
+    changed = hidden.changed(is_quick=is_quick)
     if changed:
         _CHANGES[scenario.function] = hidden.kinds, changed
     kinds, changed = _CHANGES.get(scenario.function, ((), None))
