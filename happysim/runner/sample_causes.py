@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from happysim.model.note import Note
 from happysim.search.exhaustive.outlook import unbounded_sends
+from happysim.search.stages.follow_up_limits import UNFINISHED
 from happysim.search.state_sets.sizes import is_of_calls
 from happysim.spec.bounded_proof import NO_PROOF, bounded_proof_of
 from happysim.spec.budget import Budget, Outlook
@@ -75,6 +77,8 @@ def _for_growth(growth: str, resend: str, sort: Sort) -> MissingProof:
 
 def _obstacle(verdict: Unknown, report: Report) -> str:
     """Return why no budget would give a proof, however small the model is, or ""."""
+    if isinstance(verdict.reason, Note) and verdict.reason.detail == UNFINISHED:
+        return verdict.reason.brief
     stop = stop_in(verdict.reason)
     if stop is not None and stop.obstacle:
         return stop.obstacle

@@ -33,10 +33,12 @@ from happysim.search.programs.exact_sleeps import with_exact_sleeps
 from happysim.search.programs.horizon_verdicts import within_horizon
 from happysim.search.programs.sampling import with_samples
 from happysim.search.property_checker import bound
+from happysim.search.runs.work import SECOND
 from happysim.search.stages.initial_states import initial_violations
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.guided import as_asked
 from happysim.search.vacuity.notes import passing_in
+from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.required import with_more_work, with_work_required
 from happysim.search.vacuity.witnesses import Witnesses, needs_own_search
 from happysim.search.validation import validate
@@ -60,6 +62,8 @@ from happysim.worlds.world_parts import HistoryNotKept, IgnoredNotUsedUp
 
 # The limit of a separate search for witnesses. Most are only a few steps from the start.
 _WITNESS_STATES_MAX = 100_000
+# The work of the runs that then look for the others.
+_WITNESS_WORK = 2 * SECOND
 
 
 @dataclass(frozen=True)
@@ -328,13 +332,34 @@ def _with_separate_witnesses(
     proved = [prop for prop in proved if needs_own_search(prop, scenario, bounds, plain)]
     if not proved:
         return report
-    witnesses = Witnesses(scenario, proved, plain)
-    job = under_timing(scenario, Job([*witnesses.companions], plain), plain.by)
-    found = run_job(scenario, job, None)
-    undecided = [each for each in witnesses.companions if found[each].unknown]
+    witnesses = Witnesses(scenario, proved, plain, is_separate=True)
+    found, searched = _search_for_witnesses(scenario, [*witnesses.companions], plain)
+    if found.stopped in ("interrupt", "memory"):
+        return gate.without_proofs(report).stopped_by(found.stopped)
     verdicts = {**report.verdicts, **{each: found[each] for each in witnesses.companions}}
-    report = witnesses.applied(replace(report, verdicts=verdicts), undecided)
+    report = witnesses.applied(replace(report, verdicts=verdicts), searched)
     return replace(report, warnings=(*dict.fromkeys(report.warnings),))
+
+
+def _search_for_witnesses(
+    scenario: Scenario, companions: list[Property], bounds: Bounds
+) -> tuple[Report, str]:
+    """Search for `companions` within `bounds`, and then with runs for those that are deeper.
+
+    Also return the text that says which states were searched, or "" if all were.
+    """
+    from happysim.search.strategies.short import short_runs, step_price  # noqa: PLC0415 - slow
+
+    found = run_job(scenario, under_timing(scenario, Job(companions, bounds), bounds.by), None)
+    deeper = [companion for companion in companions if found[companion].unknown]
+    if found.stopped != "worlds" or not deeper:
+        return found, ""
+    runs = short_runs(1, _WITNESS_WORK, Reached())
+    steps_max = _WITNESS_WORK // step_price(scenario)
+    job = Job(deeper, replace(bounds, by=runs, max_worlds=steps_max))
+    sample = run_job(scenario, under_timing(scenario, job, runs), None)
+    found = replace(found, verdicts={**found.verdicts, **sample.verdicts}, stopped=sample.stopped)
+    return found, f" in the first {_WITNESS_STATES_MAX:,} states or in a sample of runs"
 
 
 def _without_warnings_on_faults(report: Report) -> Report:

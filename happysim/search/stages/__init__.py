@@ -10,5 +10,5 @@ The other modules each do one part of a stage:
 - before the search: `option_checks`, `initial_states` and `stopped_clocks`;
 - around it: `external_nodes`;
 - in its report: `option_notes`, `coverage`, `fault_limits` and `stop_cause`;
-- after it: `beyond_bound`, `past_exceptions` and `hangs`.
+- after it: `beyond_bound`, `past_exceptions`, `hangs` and `follow_up_limits`.
 """

@@ -5,25 +5,20 @@ checked again without the bound, but still under `assuming`: by a small breadth-
 finds the shallowest bugs with any seed, and then by random runs. The same runs show which handlers
 the bound excludes.
 
-The sample has its own cache of steps, and its size is counted in work (`runs/work.py`). The clock
-ends it only at the user's time limit, or if the code hangs or is far slower than its price.
+The sample has its own cache of steps, and its size is counted in work (`runs/work.py`). If it
+cannot end, the verdict is not a proof; see `follow_up_limits.py`.
 """
 
 from __future__ import annotations
 
-import math
-import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from happysim.content.garbage_collection import rare_collection
-from happysim.errors import HandlerDiffers, HappysimError
-from happysim.model.external_control import children_stopped
+from happysim.errors import HandlerDiffers, HappysimError, NoClock, ProtocolError
+from happysim.model.choice import Choice
 from happysim.model.note import BEYOND_BOUND, Note, NoteKind, as_notes, doubt, hint, info
-from happysim.sandbox.cap import Cap
-from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
 from happysim.search.checked_search import for_replay
 from happysim.search.convergence.endings import with_continuation
 from happysim.search.engines import Subject, subject_of
@@ -33,6 +28,7 @@ from happysim.search.liveness.dispatch import jobs_for
 from happysim.search.outside_bound import CutOff
 from happysim.search.runs import work as prices
 from happysim.search.schedule import follow_under
+from happysim.search.stages.follow_up_limits import LimitReached, limited, unfinished
 from happysim.search.stages.past_exceptions import without_proofs
 from happysim.search.strategies.short import ShortBfs, short_runs, step_price
 from happysim.search.timing.early_timers import with_timer_note
@@ -46,23 +42,14 @@ from happysim.spec.report import Report
 from happysim.spec.run_rules import RunKind, RunRules
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import advice
-from happysim.spec.verdict import Broken, Holds, Verdict
-
-_T = TypeVar("_T")
+from happysim.spec.verdict import Broken, Course, Holds, Verdict
 
 # The work of the breadth-first search, and how much deeper than the proof it goes. A model that is
 # narrow enough to get there, such as a counter, needs no runs.
 _WORK_OF_BFS, _DEPTH_BEYOND = prices.SECOND // 6, 100
 # A small bound has a cheap proof and hides the most, so the runs get the same work after any proof.
 _WORK_OF_RUNS = 2 * prices.SECOND
-# The limit on one call of the user's code, in seconds.
-_CALL_SECONDS = 2.0
-# The cap on the whole sample, in CPU seconds. It also gets as long as the proof took.
-_SECONDS_MAX = 30.0
-
-
-class _Stopped(Exception):
-    """The sample has reached its limit of time or memory."""
+_TITLE = "the sample beyond the bound"
 
 
 def with_cut_off_violations(report: Report, bounds: Bounds) -> Report:
@@ -73,16 +60,18 @@ def with_cut_off_violations(report: Report, bounds: Bounds) -> Report:
         return report
     warnings = [note for note in notes if note not in cut_offs]
     verdicts = dict(report.verdicts)
-    # The search that saw them has ignored the timing. The runs of the sample obey it.
+    # The search that saw them has ignored the timing, so their runs may be impossible.
     is_timed = subject_of(report.scenario) is Subject.TIMED_NODES
-    for note in [] if is_timed else cut_offs:
+    replayed = _replayed_in_time if is_timed else _replayed
+    for note in cut_offs:
         if note.detail.steps is None:
-            unexplored = Note(NoteKind.UNEXPLORED, note.text, subject=note.subject)
-            warnings.append(doubt(unexplored, "widen `within` to get the run to that state"))
+            if not is_timed:
+                unexplored = Note(NoteKind.UNEXPLORED, note.text, subject=note.subject)
+                warnings.append(doubt(unexplored, "widen `within` to get the run to that state"))
             continue
         for prop in report.verdicts:
             if prop.name == note.subject and not (verdicts[prop].broken or prop.must_break):
-                broken = _replayed(prop, note.detail, report.scenario, bounds)
+                broken = replayed(prop, note.detail, report.scenario, bounds)
                 verdicts[prop] = verdicts[prop] if broken is None else broken
     return replace(report, verdicts=verdicts, warnings=tuple(warnings))
 
@@ -107,6 +96,36 @@ def _replayed(prop: Property, cut_off: CutOff, scenario: Scenario, bounds: Bound
     return _as_verdict(broken, prop, scenario, bounds)
 
 
+def _replayed_in_time(
+    prop: Property, cut_off: CutOff, scenario: Scenario, bounds: Bounds
+) -> Broken | None:
+    """Return the timed run that is closest to the steps of `cut_off`, if that violates `prop`."""
+    from happysim.search.timing.plans import Follower, timed_like  # noqa: PLC0415 - slow
+
+    assert cut_off.steps is not None
+    start = scenario.worlds[cut_off.start]
+    rules = RunRules(RunKind.TIMED, bounds.assumption)
+    steps = [choice for text in cut_off.steps if (choice := Choice.parse(text)) is not None]
+    try:
+        schedule = timed_like(Follower(start, prop, rules), steps)
+        run = follow_under(rules.unconstrained(), start, schedule, prop)
+    except PropertyError:
+        return None
+    if not schedule or run.wrong is None or run.wrong in (scenario.errors or ()):
+        return None
+    schedule = schedule[: len(run.schedule)]
+    broken = Broken(
+        prop,
+        run.wrong,
+        schedule,
+        cut_off.start,
+        within=rules.constraint,
+        course=Course(schedule[-1].at or 0),
+        run_kind=rules.kind,
+    )
+    return _as_verdict(broken, prop, scenario, bounds)
+
+
 def _as_verdict(broken: Broken, prop: Property, scenario: Scenario, bounds: Bounds) -> Broken:
     """Return `broken`, which was found beyond `bounds`, as the verdict on `prop`."""
     bound = "`within`" if bounds.max_depth is None else "`within` or `max_depth`"
@@ -123,16 +142,12 @@ def note_beyond_bound(bound: str, scenario: Scenario) -> Note:
 
 
 def with_sample_beyond_bound(
-    report: Report,
-    properties: Sequence[Property],
-    bounds: Bounds,
-    seconds_used: float,
-    reached: Reached,
+    report: Report, properties: Sequence[Property], bounds: Bounds, reached: Reached
 ) -> Report:
     """Return `report` with a counterexample for each of `properties` that fails beyond `within`.
 
-    `bounds` are those of its search, which has taken `seconds_used`. After Ctrl-C the verdicts
-    stand, and the report says that it was interrupted. The runs are recorded in `reached`.
+    `bounds` are those of its search. After Ctrl-C the verdicts stand, and the report says that it
+    was interrupted. The runs are recorded in `reached`.
     """
     if report.stopped == "interrupt":
         return report
@@ -140,7 +155,7 @@ def with_sample_beyond_bound(
     can = capabilities(bounds.by)
     if not proved or can.has_schedule or can.sample_beyond_bound is not None:
         return report
-    sample = _Sample(report, bounds, seconds_used)
+    sample = _Sample(report, bounds)
     try:
         sample.run(proved, reached)
     except KeyboardInterrupt:
@@ -156,11 +171,7 @@ def with_sample_beyond_bound(
 
 
 def with_evidence_of_bound(
-    report: Report,
-    properties: Sequence[Property],
-    bounds: Bounds,
-    seconds_used: float,
-    reached: Reached,
+    report: Report, properties: Sequence[Property], bounds: Bounds, reached: Reached
 ) -> Report:
     """Return `report` with the handlers that run only beyond `bounds`; see `users_bound.py`."""
     passes = bounded_passes(report, properties)
@@ -169,14 +180,13 @@ def with_evidence_of_bound(
         return report
     compare = partial(with_excluded_handlers, report, passes, bounds, reached)
     try:
-        return _Sample(report, bounds, seconds_used).guarded(compare)
+        return limited(compare, report, bounds)
     except KeyboardInterrupt:
         return replace(report, stopped="interrupt")
     except HandlerDiffers:
         raise
-    except (HappysimError, _Stopped) as error:
-        why = _first_line(str(error))
-        note = info(f"it was not determined which handlers the bound excludes: {why}")
+    except (HappysimError, LimitReached) as error:
+        note = _gap_note(error, "the search for handlers that the bound excludes")
         return report.with_notes(notes_for(report, passes, [note]))
 
 
@@ -198,12 +208,10 @@ class _Sample:
         gaps: By property, a note on why it has not had its whole sample.
     """
 
-    def __init__(self, report: Report, bounds: Bounds, seconds_used: float) -> None:
-        seconds_left = (bounds.seconds or 0) - seconds_used if bounds.has_time_limit else math.inf
+    def __init__(self, report: Report, bounds: Bounds) -> None:
         self.failures: dict[Property, Broken] = {}
         self.gaps: dict[Property, Note] = {}
         self._report, self._bounds = report, bounds
-        self._deadline = time.perf_counter() + seconds_left
         self._constraint = bounds.assumption
         # The user's properties that need more of the sample, each by its copy for the sample.
         self._open: dict[Property, Property] = {}
@@ -213,7 +221,7 @@ class _Sample:
         self._open = {prop: prop for prop in properties}
         try:
             with rare_collection(OBJECTS_PER_COLLECTION):
-                self.guarded(partial(self._search, properties, reached))
+                limited(partial(self._search, properties, reached), self._report, self._bounds)
         except KeyboardInterrupt:
             raise
         except BaseException as error:
@@ -288,29 +296,12 @@ class _Sample:
         self.failures[next(own, raised.of)] = raised
         self._open.clear()
 
-    def guarded(self, function: Callable[[], _T]) -> _T:
-        """Call `function`, and raise `_Stopped` if it hangs, or runs out of time or memory."""
-        seconds = self._deadline - time.perf_counter()
-        if seconds <= 0:
-            raise _Stopped("no time was left")
-        limit = None if seconds == math.inf else seconds
-        cap = Cap(_SECONDS_MAX + self._report.seconds)
-        watchdog = Watchdog(limit, self._bounds.memory_mib, _CALL_SECONDS, cap)
-        try:
-            with suspended_watchdog(), children_stopped(), watchdog, interruptible():
-                return function()
-        except KeyboardInterrupt:
-            if watchdog.ended is None:
-                raise
-        if watchdog.ended == "memory":
-            raise _Stopped("it ran out of memory")
-        raise _Stopped("it ran out of time, or a call did not return")
 
-
-def _gap_note(error: BaseException) -> Note:
-    why = str(error) if isinstance(error, _Stopped) else f"of {type(error).__name__}: {error}"
-    return info(f"the sample beyond the bound ended early, because {_first_line(why)}")
-
-
-def _first_line(text: str) -> str:
-    return text.splitlines()[0].removesuffix(":")
+def _gap_note(error: BaseException, search: str = _TITLE) -> Note:
+    """Return the note that `error` has ended the `search`. It may prevent a proof."""
+    if isinstance(error, LimitReached):
+        return unfinished(search, error)
+    note = unfinished(search, f"{type(error).__name__}: {error}")
+    # The bound may be there because a property is undefined beyond it. A handler's runs are real.
+    is_of_handler = isinstance(error, ProtocolError | HandlerDiffers)
+    return note if is_of_handler and not isinstance(error, NoClock) else info(note.text)

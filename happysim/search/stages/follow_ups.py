@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 
+from happysim.model.note import sampled
+from happysim.search.stages.follow_up_limits import UNFINISHED
 from happysim.search.stages.users_may_stop import endless_action_notes
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.vacuity.reached import Reached
 from happysim.spec.history_readers import calls_read_by, history_readers
+from happysim.spec.property import Property
 from happysim.spec.report import OwnNote, Report
+from happysim.spec.verdict import Unknown, Verdict
 
 
 def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
@@ -19,16 +22,11 @@ def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
         return report
     from happysim.search.stages import beyond_bound  # noqa: PLC0415 - slow
 
-    began = time.perf_counter() - search.watchdog.lasted
     reached = Reached()
     if bounds.has_size_bound:
         report = beyond_bound.with_cut_off_violations(report, bounds)
-        used = search.watchdog.lasted
-        report = beyond_bound.with_sample_beyond_bound(
-            report, search.properties, bounds, used, reached
-        )
-    used = time.perf_counter() - began
-    return beyond_bound.with_evidence_of_bound(report, search.properties, bounds, used, reached)
+        report = beyond_bound.with_sample_beyond_bound(report, search.properties, bounds, reached)
+    return beyond_bound.with_evidence_of_bound(report, search.properties, bounds, reached)
 
 
 def checked_for_history(report: Report, search: EndedSearch, may_probe: bool) -> Report:
@@ -48,7 +46,10 @@ def checked_for_history(report: Report, search: EndedSearch, may_probe: bool) ->
 
 
 def with_notes_from_runs(report: Report, search: EndedSearch) -> Report:
-    """Look for a goal that needs an endless action, and for a write that a client retries."""
+    """Look for a goal that needs an endless action, and for a write that a client retries.
+
+    This is the last of the samples, so it also withdraws each proof whose samples have not ended.
+    """
     notes: list[OwnNote] = []
     try:
         notes += endless_action_notes(report, search.bounds)
@@ -58,4 +59,19 @@ def with_notes_from_runs(report: Report, search: EndedSearch) -> Report:
             notes += retried_writes.retry_notes(report, search.bounds, search.watchdog.lasted)
     except KeyboardInterrupt:
         report = replace(report, stopped="interrupt")
-    return report.with_notes(notes)
+    report = report.with_notes(notes)
+    verdicts = {prop: _without_unchecked_proof(report, prop) for prop in report.verdicts}
+    return replace(report, verdicts=verdicts)
+
+
+def _without_unchecked_proof(report: Report, prop: Property) -> Verdict:
+    """Return the verdict on `prop`, as a sample if a search that its proof needs is unfinished."""
+    verdict = report[prop]
+    if not verdict.holds or verdict.schedule is not None:
+        return verdict
+    for note in (*verdict.notes, *report.notes_on(prop)):
+        if note.detail == UNFINISHED:
+            reason = sampled(f"no violation was found, but {note}", note.brief, detail=UNFINISHED)
+            others = tuple(other for other in verdict.notes if other is not note)
+            return Unknown(prop, reason, notes=others)
+    return verdict

@@ -12,7 +12,8 @@ from typing import Any
 
 from happysim.model.note import Note
 from happysim.model.waiting.methods import methods_named
-from happysim.search.stages.probes import ProbeFailed, can_probe, deadline_of, probed
+from happysim.search.stages.follow_up_limits import unfinished
+from happysim.search.stages.probes import ProbeFailed, can_probe, probed
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.vacuity.sources import is_users
 from happysim.spec.history_readers import HistoryReader
@@ -45,8 +46,9 @@ def doubts_on_history(
     if needs_probe and can_probe(report, search.bounds) and _may_have_doubts(readers, tables):
         try:
             return notes + _probed(readers, report, search)
-        except ProbeFailed:
-            pass  # The steps of this process are then the best evidence.
+        except ProbeFailed as error:  # The steps of this process are then the best evidence.
+            note = unfinished("the search for calls that the history lacks", error)
+            notes += [note.about(reader.name) for reader in passing]
     if may_raise_key_errors(passing, tables):
         notes += sorted(unclear_key_errors(passing, tables.histories.calls()))
     # A write that a history lacks can also break it.
@@ -79,5 +81,5 @@ def _probed(readers: Sequence[HistoryReader], report: Report, search: EndedSearc
 
     probe = Property(Sort.LINEARIZABLE, scenario, look_at_calls, readers[0].name)
     with logging_simulation(scenario.tables):  # Under a timing, some runs are simulated.
-        probed(probe, report, search.bounds, deadline_of(search.bounds, search.watchdog.lasted))
+        probed(probe, report, search.bounds)
         return sorted(key_errors) + missed_calls(readers, scenario.tables)

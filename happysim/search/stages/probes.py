@@ -5,14 +5,12 @@ It runs in this process with a fixed seed, so it does not depend on the workers 
 
 from __future__ import annotations
 
-import math
-import time
+from functools import partial
 
 from happysim.errors import HandlerDiffers, HappysimError
-from happysim.model.external_control import children_stopped
-from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
 from happysim.search.jobs import run_job, search, under_timing
 from happysim.search.liveness.dispatch import jobs_for
+from happysim.search.stages.follow_up_limits import LimitReached, limited
 from happysim.search.strategies.short import short_runs, step_price
 from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.sample import SAMPLE_WORK
@@ -24,9 +22,6 @@ from happysim.spec.verdict import Verdict
 
 # A simulation repeats at most so many of its runs.
 _SIMULATED_RUNS = 8
-# In wall-clock seconds: the limit on one call of the user's code, and the least on the sample.
-_CALL_SECONDS = 10.0
-_SECONDS_MIN = 10.0
 
 
 class ProbeFailed(Exception):
@@ -45,32 +40,16 @@ def can_probe(report: Report, bounds: Bounds) -> bool:
     return not (tables.has_programs or tables.externals)
 
 
-def deadline_of(bounds: Bounds, seconds_used: float) -> float:
-    """Return the `time.perf_counter` at which `bounds` end, after a search of `seconds_used`."""
-    if not bounds.has_time_limit:
-        return math.inf
-    return time.perf_counter() + (bounds.seconds or 0) - seconds_used
-
-
-def probed(probe: Property, report: Report, bounds: Bounds, deadline: float) -> Verdict | None:
+def probed(probe: Property, report: Report, bounds: Bounds) -> Verdict | None:
     """Return the verdict on `probe`, if any, of a few runs like those of `report` and `bounds`.
 
     Raises `ProbeFailed`.
     """
-    seconds = min(_SECONDS_MIN + report.seconds, deadline - time.perf_counter())
-    if seconds <= 0:
-        raise ProbeFailed("no time was left")
-    watchdog = Watchdog(seconds, bounds.memory_mib, _CALL_SECONDS)
     try:
-        with suspended_watchdog(), children_stopped(), watchdog, interruptible():
-            return _sample(probe, bounds)
-    except KeyboardInterrupt:
-        if watchdog.ended is None:
-            raise
-        raise ProbeFailed("the time or the memory ran out") from None
+        return limited(partial(_sample, probe, bounds), report, bounds)
     except HandlerDiffers:
         raise
-    except HappysimError as error:  # Its runs may go deeper than the main search.
+    except (HappysimError, LimitReached) as error:  # Its runs may go deeper than the main search.
         raise ProbeFailed(str(error).partition("\n")[0]) from error
 
 

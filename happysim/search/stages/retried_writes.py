@@ -18,7 +18,7 @@ from happysim.model.commands import CommandRequest
 from happysim.model.note import Note, assumption, info
 from happysim.model.waiting.methods import methods_named
 from happysim.sandbox.cpython import closure_of, names_in, nested_code
-from happysim.search.stages.probes import ProbeFailed, can_probe, deadline_of, probed
+from happysim.search.stages.probes import ProbeFailed, can_probe, probed
 from happysim.search.vacuity.sources import is_users
 from happysim.spec.constraint import both
 from happysim.spec.history_readers import calls_read_by
@@ -41,7 +41,7 @@ _GIVING_UP = frozenset({"TimedOut", "TimeoutError", "ConnectionError", "OSError"
 def retry_notes(report: Report, bounds: Bounds, seconds_used: float) -> Iterator[OwnNote]:
     """Yield a note on each pass whose history may have a write more than once.
 
-    The search has taken `seconds_used` of the time in `bounds`, and the sample gets the rest.
+    The search has taken `seconds_used` of the time in `bounds`.
     """
     passing = [
         (prop, calls.specification)
@@ -52,9 +52,12 @@ def retry_notes(report: Report, bounds: Bounds, seconds_used: float) -> Iterator
     ]
     if not passing or not _applies(report, bounds):
         return
-    deadline = deadline_of(bounds, seconds_used)
+    is_late = bounds.has_time_limit and seconds_used >= (bounds.seconds or 0)
     for prop, model in passing:
-        for note in _notes(prop, model, report, bounds, deadline):
+        if is_late:  # Its notes change no verdict, so they must not outlast the time limit.
+            yield prop, _not_checked("no time was left")
+            continue
+        for note in _notes(prop, model, report, bounds):
             yield prop, note
 
 
@@ -94,9 +97,11 @@ def _has_timeout(function: FunctionType) -> bool:
     return any(type(names) is tuple and "timeout" in names for names in constants)
 
 
-def _notes(
-    prop: Property, model: SequentialObject, report: Report, bounds: Bounds, deadline: float
-) -> list[Note]:
+def _not_checked(why: str) -> Note:
+    return info(f"whether a client retries a write was not checked: {why}")
+
+
+def _notes(prop: Property, model: SequentialObject, report: Report, bounds: Bounds) -> list[Note]:
     """Return the notes on `prop`. An error or a limit gives one that says what is unknown."""
     # The client of each retry that was seen, by the reason that reports it.
     retries: dict[str, str] = {}
@@ -116,9 +121,9 @@ def _notes(
     # A simulation evaluates a property of this sort only at the end of a run.
     probe = Property(Sort.LINEARIZABLE, scenario, has_no_retry, prop.name)
     try:
-        found = probed(probe, report, _without_crashed_clients(bounds, scenario.tables), deadline)
+        found = probed(probe, report, _without_crashed_clients(bounds, scenario.tables))
     except ProbeFailed as why:
-        return [info(f"whether a client retries a write was not checked: {why}")]
+        return [_not_checked(str(why))]
     if not isinstance(found, Broken) or found.reason not in retries:
         return []
     client = retries[found.reason]

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 
 from happysim.errors import HandlerDiffers, HappysimError
-from happysim.model.external_control import children_stopped
-from happysim.model.note import Note, doubt, info, unexplored
-from happysim.sandbox.watchdog import Watchdog, interruptible, suspended_watchdog
+from happysim.model.note import Note, doubt, unexplored
+from happysim.search.stages.follow_up_limits import LimitReached, limited, unfinished
 from happysim.spec.liveness.fairness import unfair, weakly_fair
 from happysim.spec.policy import capabilities
 from happysim.spec.property import Property
@@ -25,11 +25,7 @@ from happysim.worlds.world_parts import HistoryNotKept
 # Its work, in the units of `StuckSearch`. That is a few hundred probes.
 _WORK = 50_000
 _SEED = 1
-# Its share of a time limit, which the main search may have used up, and its least seconds then.
-_SHARE = 1 / 25
-_SECONDS_MIN = 2.0
-# A call that lasts for so many seconds ends it.
-_CALL_SECONDS = 10.0
+_TITLE = "the search for an endless action"
 
 
 def endless_action_notes(report: Report, bounds: Bounds) -> Iterator[OwnNote]:
@@ -59,30 +55,17 @@ def _applies(report: Report, bounds: Bounds) -> bool:
 
 
 def _guarded_notes(prop: Property, report: Report, bounds: Bounds) -> list[Note]:
-    """Return the notes on `prop`. An error or a limit gives one that says what is unknown."""
-    if bounds.budget is not None and bounds.budget.is_capped:
-        return [_not_checked("the time ran out")]
-    seconds = None
-    if bounds.seconds is not None and bounds.has_time_limit:
-        seconds = max(_SECONDS_MIN, _SHARE * bounds.seconds, bounds.seconds - report.seconds)
-    watchdog = Watchdog(seconds, bounds.memory_mib, _CALL_SECONDS)
+    """Return the notes on `prop`. An error or a limit gives one that prevents a proof."""
+    # Code that is too slow for a budget would only reach the cap again.
+    if bounds.budget is not None and bounds.budget.is_capped and not report[prop].holds:
+        return [unfinished(_TITLE, "the time ran out")]
     try:
-        with suspended_watchdog(), children_stopped(), watchdog, interruptible():
-            names = _needed_actions(prop, report, bounds)
-        return [_doubt_about(names)] if names else []
-    except KeyboardInterrupt:
-        if watchdog.ended is None:
-            raise
-        why = "the time or the memory ran out"
+        names = limited(partial(_needed_actions, prop, report, bounds), report, bounds)
     except HandlerDiffers:
         raise
-    except HappysimError as error:  # Its runs may leave the bounds of the main search.
-        why = str(error).partition("\n")[0]
-    return [_not_checked(why)]
-
-
-def _not_checked(why: str) -> Note:
-    return info(f"whether it needs an endless action was not checked: {why}")
+    except (HappysimError, LimitReached) as error:  # Its runs may leave the main search's bounds.
+        return [unfinished(_TITLE, error)]
+    return [_doubt_about(names)] if names else []
 
 
 def _needed_actions(prop: Property, report: Report, bounds: Bounds) -> list[str]:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.errors import ScenarioError
-from happysim.model.note import Note, info
+from happysim.model.note import Note
 from happysim.model.program_node import members_of
 from happysim.sandbox.watchdog import limit_reached
 from happysim.search.checked_search import FilteredProgress
@@ -44,10 +44,18 @@ class Witnesses:
     """Detects vacuous passes, by searching for a state in which each property checks something.
 
     Each such condition (`Witness`) becomes a hidden `reachable` property, a *companion*. The caller
-    of a search never sees these, only a note or a doubt if one is not reached.
+    of a search never sees these, only a note or a doubt if one is not reached. A search that
+    `is_separate` follows a proof, which has looked for the witnesses that the properties declare.
     """
 
-    def __init__(self, scenario: Scenario, properties: Sequence[Property], bounds: Bounds) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        properties: Sequence[Property],
+        bounds: Bounds,
+        *,
+        is_separate: bool = False,
+    ) -> None:
         can, by = capabilities(bounds.by), bounds.by
         self._is_constrained = bounds.within is not None
         self._max_depth = bounds.max_depth
@@ -59,7 +67,10 @@ class Witnesses:
             (prop, witness, _companions(prop, witness))
             for prop in owners
             if not prop.must_break
-            for witness in (*_declared(prop, bounds), *_inferred(prop, scenario, bounds))
+            for witness in (
+                *(() if is_separate else _declared(prop, bounds)),
+                *_inferred(prop, scenario, bounds),
+            )
         ]
         for _, witness, (companion, *_) in self._checks:
             IS_REQUIRED.put(companion.function, bool(witness.name))
@@ -75,11 +86,11 @@ class Witnesses:
         is_notified = self.companions and hasattr(progress, "found")
         return FilteredProgress(progress, self.companions.__contains__) if is_notified else progress
 
-    def applied(self, report: Report, undecided: Collection[Property] = ()) -> Report:
+    def applied(self, report: Report, searched: str = "") -> Report:
         """Return `report` without the hidden `reachable` properties that test for vacuity.
 
-        Add a note for each that the search should have reached, and did not. One that is
-        `undecided`, although the report is complete, only gets a remark.
+        Add a note for each that the search should have reached, and did not. If only a part
+        of the states was `searched` for them, that text says which.
         """
         if not self.companions:
             return report
@@ -89,11 +100,11 @@ class Witnesses:
             not report.complete and any(each.broken for each in verdicts.values())
         )
         has_raised = any(p.sort is Sort.NO_RAISE and v.broken for p, v in verdicts.items())
-        scope = None if has_raised else self._scope(report)
+        scope = None if has_raised else searched or self._scope(report)
         expected = [
             companion
             for prop, witness, (companion, *conditions) in self._checks
-            if not (is_cut_short or report[prop].broken or companion in undecided)
+            if not (is_cut_short or report[prop].broken)
             if scope is not None or not witness.is_inferred
             if all(report[each].holds for each in conditions)
         ]
@@ -104,11 +115,6 @@ class Witnesses:
         in_order = dict.fromkeys(expected).keys()
         lacks = evidence_notes(Facts(witnesses=reached), Facts(witnesses=in_order), scope or "")
         warnings = [self._as_doubt(lack, report) for lack in lacks]
-        warnings += [
-            info(f"it was not determined whether {prop.name} is vacuous", "", prop.name)
-            for prop, _, (companion, *conditions) in self._checks
-            if not report[companion].holds and any(e in undecided for e in (companion, *conditions))
-        ]
         found = (*dict.fromkeys(warnings), *report.warnings)
         if (evidence := report.evidence) and is_of_suite(report.scenario):
             # Runs are counted by a few of their states, but a companion is checked in all.

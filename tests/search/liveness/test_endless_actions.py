@@ -24,6 +24,9 @@ from happysim import (
     uniform,
     weakly_fair,
 )
+from happysim.search.stages import users_may_stop
+from happysim.search.stages.follow_up_limits import LimitReached
+from happysim.testing import verify
 from tests.support.kernels import one_kernel
 from tests.support.tables import slow_case
 
@@ -127,7 +130,7 @@ def follows(*rules, **options):
 def advice_on(prop, **options):
     verdict = check(prop, max_worlds=60, **options)
     assert not verdict.broken
-    assert not any("was not checked:" in note for note in verdict.notes)
+    assert not any("ended early" in note for note in verdict.notes)
     answers = [note.answer for note in verdict.notes if "coming" in note]
     assert not (answers and verdict.holds)
     return "".join(answer.removeprefix("add ").partition(" to fair=")[0] for answer in answers)
@@ -205,3 +208,14 @@ def test_a_proof_names_it():
     prop = declare(lambda world: world["t"].quarter == 0)
     assert check(prop).withheld.exhaustive
     assert advice_on(prop) == "unfair('push')"
+
+
+def test_there_is_no_proof_if_this_search_cannot_end(monkeypatch):
+    def run_out_of_memory(*arguments):
+        raise LimitReached("it ran out of memory")
+
+    prop = follows().over(shop, office=Thrice, drops=0)
+    assert check(prop).holds
+    monkeypatch.setattr(users_may_stop, "limited", run_out_of_memory)
+    assert check(prop).is_sampled
+    verify(prop)

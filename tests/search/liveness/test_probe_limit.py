@@ -146,4 +146,4 @@ def test_no_further_sample_follows_a_search_that_the_cap_has_cut(monkeypatch):
     monkeypatch.setattr(budget.hard_cap, "readings", lambda: (budget.work / 100, 0.0))
     report = explore(prop.scenario, prop, by=portfolio(workers=1), budget=budget)
     assert budget.is_capped
-    assert any("endless action was not checked" in note for note in report[prop].notes)
+    assert any("endless action ended early" in note for note in report[prop].notes)

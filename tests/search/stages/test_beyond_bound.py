@@ -32,8 +32,8 @@ from happysim import (
     step_always,
 )
 from happysim.model.choice import Choice
-from happysim.notes import NoteKind
-from happysim.search.stages import beyond_bound
+from happysim.search.stages import beyond_bound, follow_up_limits
+from happysim.search.vacuity.reached import Reached
 from properties.support.sizes import sized
 from tests.support.tables import slow_case
 
@@ -141,22 +141,32 @@ def test_a_monitor_is_checked() -> None:
 
 
 @pytest.mark.slow
+class Ticker(Node):
+    count: int = 0
+
+    def on_start(self, host):
+        host.set_timer("tick", seconds=1 if host.name == "a" else 2)
+
+    @on.timer("tick")
+    def tick(self, host):
+        self.count += 1
+        self.on_start(host)
+
+
+@bounded(within=at_most_two)
+def tickers() -> World:
+    return World.of(Ticker("a"), Ticker("b"), timing=Timing())
+
+
+def test_a_timed_violation_at_the_edge_needs_no_sample(monkeypatch) -> None:
+    monkeypatch.setattr(beyond_bound, "_needs_sample", lambda *_: False)
+    verdict = check(always(tickers)(lambda w: w["a"].count < 3), by=bfs())
+    assert verdict.broken
+    assert shrink(verdict).schedule[-1].at == 3 * 10**9
+    assert check(always(tickers)(lambda w: w["b"].count < 3 or w["a"].count > 0), by=bfs()).holds
+
+
 def test_a_timed_run_obeys_the_timing() -> None:
-    class Ticker(Node):
-        count: int = 0
-
-        def on_start(self, host):
-            host.set_timer("tick", seconds=1 if host.name == "a" else 2)
-
-        @on.timer("tick")
-        def tick(self, host):
-            self.count += 1
-            self.on_start(host)
-
-    @bounded(within=at_most_two)
-    def tickers() -> World:
-        return World.of(Ticker("a"), Ticker("b"), timing=Timing())
-
     assert steps_beyond(below_six.over(tickers))
     # Without the timing, b could fire alone.
     assert check(always(tickers)(lambda w: w["b"].count < 6 or w["a"].count > 0)).holds
@@ -237,11 +247,11 @@ def loops(node: Any) -> None:
     [slow_case(loops), lambda node: setattr(node, "count", object())],
     ids=["hang", "happysim error"],
 )
-def test_a_hang_or_an_error_only_ends_the_sample(what: Any, monkeypatch) -> None:
-    monkeypatch.setattr(beyond_bound, "_SECONDS_MAX", 0.3)
+def test_a_hang_or_an_error_prevents_a_proof(what: Any, monkeypatch) -> None:
+    monkeypatch.setattr(follow_up_limits, "_SECONDS_MAX", 0.3)
     verdict = check(at_five(what))
-    assert verdict.holds
-    assert [note.kind for note in verdict.notes if "ended early" in note] == [NoteKind.INFO]
+    assert verdict.is_sampled
+    assert "the sample beyond the bound ended early" in verdict.reason
 
 
 def test_a_property_that_raises_does_not_hide_another() -> None:
@@ -252,14 +262,13 @@ def test_a_property_that_raises_does_not_hide_another() -> None:
     assert "ZeroDivisionError" in report[raises].notes[0]
 
 
-def test_the_sample_ends_at_the_time_limit(monkeypatch) -> None:
-    monkeypatch.setattr(beyond_bound, "_SECONDS_MAX", 1e6)
-    monkeypatch.setattr(beyond_bound, "_CALL_SECONDS", 1e6)
-    # The proof has all the time that it needs, and seems to leave a tenth of a second.
-    monkeypatch.setattr(beyond_bound.Watchdog, "lasted", 1e6 - 0.1)
-    verdict = check(at_five(loops), seconds=1e6)
-    assert verdict.holds
-    assert any("ended early" in note for note in verdict.notes)
+def test_the_sample_is_made_although_the_proof_has_used_up_the_time() -> None:
+    report = explore(counters, below_six, beyond_bound=False)
+    bounds = replace(below_six.scenario.bounds, by=bfs(), seconds=1e6)
+    late = replace(report, seconds=1e6)
+    assert beyond_bound.with_sample_beyond_bound(late, [below_six], bounds, Reached())[
+        below_six
+    ].broken
 
 
 def test_ctrl_c_keeps_the_verdict_and_is_reported() -> None:

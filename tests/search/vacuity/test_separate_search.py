@@ -45,3 +45,12 @@ def test_under_symmetry(function):
 def test_with_a_checkpoint(tmp_path):
     assert verdict_on(few_leaders, 2, by=bfs(checkpoint=tmp_path / "one")).holds
     assert verdict_on(few_leaders, 5, by=bfs(checkpoint=tmp_path / "other")).doubts
+
+
+def test_runs_go_on_if_the_separate_search_is_too_large(monkeypatch):
+    monkeypatch.setattr("happysim.search.jobs._WITNESS_STATES_MAX", 2)
+    monkeypatch.setattr("happysim.search.jobs._WITNESS_WORK", 20_000)
+    symmetric = [("a", "b")]
+    assert verdict_on(few_leaders, 2, symmetric=symmetric).holds
+    (doubt,) = verdict_on(few_leaders, 5, symmetric=symmetric).doubts
+    assert "in the first 2 states or in a sample of runs" in doubt

@@ -100,6 +100,7 @@ class Hanging(Ticker):
 
 
 @pytest.mark.slow
-def test_a_hang_beyond_the_bound_leaves_the_verdict():
+def test_a_hang_beyond_the_bound_prevents_a_proof(monkeypatch):
+    monkeypatch.setattr("happysim.search.stages.follow_up_limits._CALL_SECONDS", 1.0)
     verdict = checked(Hanging, within=at_most(ticks=2))
-    assert any("was not determined" in note for note in verdict.notes)
+    assert "the bound excludes ended early" in verdict.reason
