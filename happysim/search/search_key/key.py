@@ -165,6 +165,8 @@ def _add_settings(walk: CodeWalk) -> None:
 
 def _add_files(walk: CodeWalk) -> tuple[str, ...]:
     """Add the files behind all that was reached, and return those of the user."""
+    if walk.extensions:
+        raise CannotKey(f"the compiled module {min(walk.extensions)} may have state of its own")
     reached = [module for module in walk.modules if not module.startswith("happysim.")]
     modules = sorted(code_files.with_imports(reached))
     own = {module: code_files.file_of(module) for module in modules if code_files.is_users(module)}
@@ -176,8 +178,6 @@ def _add_files(walk: CodeWalk) -> tuple[str, ...]:
     digests = " ".join(map(code_files.digest_of, setup))
     walk.values.digests["a conftest.py or __init__.py"] = digest(digests)
     _add_libraries(walk, modules)
-    if walk.extensions:
-        _add_named_files(walk)
     return *own.values(), *setup
 
 
@@ -188,10 +188,3 @@ def _add_libraries(walk: CodeWalk, modules: Iterable[str]) -> None:
         walk.values.digests[package_part(package)] = installed.files_digest(package)
     if packages - {"pytest", "_pytest"}:  # Each rewritten `assert` reaches pytest.
         walk.values.digests["an installed package"] = digest(ascii(installed.distributions()))
-
-
-def _add_named_files(walk: CodeWalk) -> None:
-    """Add the files that any string names, because compiled code would read them unobserved."""
-    files = sorted(filter(os.path.isfile, walk.values.strings))
-    stamps = [(file, code_files.stamp_of(file)) for file in files]
-    walk.values.digests["a file that its code names"] = digest(ascii(stamps))

@@ -271,6 +271,13 @@ def test_a_function_from_cython_need_not_name_its_module():
         assert module is compiled
 
 
+def test_code_that_can_reach_a_compiled_library_has_no_key():
+    pytest.importorskip("markupsafe._speedups")
+    design = "from markupsafe import _speedups\ndef step(): return _speedups._escape_inner('<')"
+    with pytest.raises(CannotKey, match=r"compiled module markupsafe\._speedups"):
+        key_of_design(design)
+
+
 def test_a_saved_key_has_no_values_and_its_damage_is_noticed():
     key = key_of_design("PASSWORD = 'swordfish'\ndef step(): return len(PASSWORD)")
     text = json.dumps(key.to_json())
