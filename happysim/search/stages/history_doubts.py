@@ -16,6 +16,7 @@ from happysim.search.stages.follow_up_limits import unfinished
 from happysim.search.stages.probes import ProbeFailed, can_probe, probed
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.vacuity.sources import is_users
+from happysim.search.vacuity.unread_keys import unread_key_doubts
 from happysim.spec.history_readers import HistoryReader
 from happysim.spec.missed_calls import logging_simulation, missed_calls
 from happysim.spec.property import Property, Sort
@@ -42,6 +43,9 @@ def doubts_on_history(
     notes = list(declared_exceptions(passing, tables))
     if report.is_simulated:
         return notes
+    if report.complete:
+        proved = [prop for prop in search.properties if report[prop].holds and not prop.must_break]
+        notes += unread_key_doubts(proved, tables)
     needs_probe = may_probe and bool(passing) and not report.complete
     if needs_probe and can_probe(report, search.bounds) and _may_have_doubts(readers, tables):
         try:

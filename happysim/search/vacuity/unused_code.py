@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from happysim.model.note import Note
 from happysim.search.vacuity.absent_classes import absent_class_doubt, absent_classes, classes_in
+from happysim.search.vacuity.idle_fault_options import idle_option_doubts
 from happysim.search.vacuity.idle_handlers import idle_handlers
 from happysim.search.vacuity.notes import passing_in, starts_of
 from happysim.search.vacuity.other_scenarios import OtherScenarios, Search
@@ -20,12 +21,15 @@ from happysim.worlds.world import World
 def unused_code_doubts(
     report: Report, properties: Sequence[Property], bounds: Bounds, search: Search
 ) -> Iterator[Note]:
-    """Yield the doubts about idle handlers, and about absent classes that `properties` read."""
+    """Yield the doubts about idle options and handlers, and about absent classes."""
     passing = passing_in(report, properties)
     if not passing or is_of_suite(report.scenario):
         return
     starts = starts_of(report)
-    if not starts or starts[0].tables.has_programs:
+    if not starts:
+        return
+    yield from idle_option_doubts(report, starts[0])
+    if starts[0].tables.has_programs:
         return
     idle = []
     if _has_seen_all_runs(report, passing, bounds, starts[0]):
