@@ -37,6 +37,7 @@ from happysim.search.runs.work import SECOND
 from happysim.search.stages.initial_states import initial_violations
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.guided import as_asked
+from happysim.search.strategies.short import short_runs, step_price
 from happysim.search.vacuity.notes import passing_in
 from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.required import with_more_work, with_work_required
@@ -348,8 +349,6 @@ def _search_for_witnesses(
 
     Also return the text that says which states were searched, or "" if all were.
     """
-    from happysim.search.strategies.short import short_runs, step_price  # noqa: PLC0415 - slow
-
     found = run_job(scenario, under_timing(scenario, Job(companions, bounds), bounds.by), None)
     deeper = [companion for companion in companions if found[companion].unknown]
     if found.stopped != "worlds" or not deeper:

@@ -102,5 +102,6 @@ class Hanging(Ticker):
 @pytest.mark.slow
 def test_a_hang_beyond_the_bound_prevents_a_proof(monkeypatch):
     monkeypatch.setattr("happysim.search.stages.follow_up_limits._CALL_SECONDS", 1.0)
-    verdict = checked(Hanging, within=at_most(ticks=2))
+    prop = always(tickers, kind=Hanging)(has_no_negative_term)
+    verdict = check(prop, within=at_most(ticks=2))
     assert "the bound excludes ended early" in verdict.reason
