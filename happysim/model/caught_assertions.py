@@ -67,12 +67,12 @@ def fate_of(error: AssertionError, ownership: Ownership) -> Fate:
     if catcher.f_back is not None and package_of(catcher.f_back) == "pydantic":
         fate = Fate.EXPECTED
     elif owner is Owner.USER:
-        fate = _fate_in(source_of(catcher.f_code.co_filename), line)
+        fate = fate_in(source_of(catcher.f_code.co_filename), line)
     elif package in ("_pytest", "unittest"):
         fate = Fate.EXPECTED
     elif owner is Owner.ENGINE or package in ("asyncio", "concurrent"):
         fate = Fate.STORED
-    elif _fate_in(source_of(catcher.f_code.co_filename), line) is Fate.EXPECTED:
+    elif fate_in(source_of(catcher.f_code.co_filename), line) is Fate.EXPECTED:
         fate = Fate.EXPECTED
     else:
         fate = Fate.CAUGHT
@@ -82,8 +82,11 @@ def fate_of(error: AssertionError, ownership: Ownership) -> Fate:
 
 
 @lru_cache(maxsize=256)
-def _fate_in(source: str, line: int) -> Fate:
-    """Return what the innermost `try` or `with` around `line` does with a failed assertion."""
+def fate_in(source: str, line: int, expects: re.Pattern[str] = _EXPECTS) -> Fate:
+    """Return what the innermost `try` or `with` around `line` does with an error.
+
+    `expects` matches the code that expects that error, by default a failed assertion.
+    """
     for node in reversed(nodes_in(source)):
         if isinstance(node, ast.Try | ast.TryStar):
             kinds = [ast.unparse(each.type) if each.type else "Exception" for each in node.handlers]
@@ -95,7 +98,7 @@ def _fate_in(source: str, line: int) -> Fate:
         if not is_inside:
             continue
         for kind in kinds:
-            if _EXPECTS.search(kind):
+            if expects.search(kind):
                 return Fate.EXPECTED
             if _CATCHES_ALL.search(kind):
                 return Fate.CAUGHT

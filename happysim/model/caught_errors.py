@@ -1,4 +1,4 @@
-"""Finds the errors of happysim, and the failed assertions, that a handler or a script has caught.
+"""Finds the errors of happysim, failed assertions and typos that a handler or a script has caught.
 
 Each such exception is added to the `ErrorLog` of the running step when it is created, so a step
 without one costs nothing. When the step ends, the first entry of the exception's traceback is the
@@ -18,7 +18,14 @@ from types import FrameType, FunctionType, ModuleType
 from typing import Any, NamedTuple, Protocol, TypeVar, cast
 
 from happysim.errors import DiskFull, HappysimError
-from happysim.model.caught_assertions import ASSERTION_WATCHERS, CAUGHT_ADVICE, Fate, fate_of
+from happysim.model.caught_assertions import (
+    ASSERTION_WATCHERS,
+    CAUGHT_ADVICE,
+    Fate,
+    fate_of,
+    watch_assertions,
+)
+from happysim.model.caught_name_errors import TYPO_ADVICE, is_hidden_typo, watch_name_errors
 from happysim.model.raised import Tolerated
 from happysim.model.site import Site
 from happysim.sandbox import error_marks
@@ -86,6 +93,12 @@ HappysimError.on_creation = log_error
 ASSERTION_WATCHERS.append(log_error)
 
 
+def watch_caught_errors() -> None:
+    """From now on, also log the failed assertions and the `NameError`s of each step."""
+    watch_assertions()
+    watch_name_errors(log_error)
+
+
 def logged(log: ErrorLog, entry: LoggedError) -> ErrorLog:
     """Return `log` with `entry`. End the step if it seems to retry an error forever."""
     if len(log) % _RETRIES_MAX == _RETRIES_MAX - 1:
@@ -142,12 +155,13 @@ def caught_errors(log: ErrorLog, site: Site | None) -> Iterator[BaseException]:
         if not _is_hidden(entry):
             continue
         raise_if_internal(error)
-        if isinstance(error, AssertionError):
+        if isinstance(error, AssertionError | NameError):
             if site is None or Tolerated.CAUGHT_ASSERTIONS in site.tolerated:
                 continue
-            if fate_of(error, _OWNERSHIP) is Fate.EXPECTED:
+            if isinstance(error, AssertionError) and fate_of(error, _OWNERSHIP) is Fate.EXPECTED:
                 continue
-            error_marks.ADVICE.put(error, CAUGHT_ADVICE)
+            advice = TYPO_ADVICE if isinstance(error, NameError) else CAUGHT_ADVICE
+            error_marks.ADVICE.put(error, advice)
             if entry.where:
                 error_marks.WHERE.put(error, entry.where)
         yield error
@@ -160,6 +174,8 @@ def _is_hidden(entry: LoggedError) -> bool:
         return False
     if isinstance(entry.error, DiskFull):  # That is meant to be caught.
         return False
+    if isinstance(entry.error, NameError):
+        return is_hidden_typo(entry.error, _OWNERSHIP)
     if entry.is_returned:
         return True
     catcher = trace.tb_frame

@@ -189,7 +189,7 @@ def hidden_error(host: Host, where: str, kind: type[Node]) -> BaseException | No
     if is_program(kind):  # Its event loop keeps track of what it catches.
         return None
     for error in caught_errors(log, host._site):
-        if isinstance(error, HappysimError | AssertionError) or is_unfit_request(error):
+        if isinstance(error, HappysimError | AssertionError | NameError) or is_unfit_request(error):
             return error
         raise_if_misuse(where, error, kind)
     return None

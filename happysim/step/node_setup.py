@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeVar
 from happysim.content.freeze import Frozen, thaw_attributes
 from happysim.model.adoption.adopted import assumed_of
 from happysim.model.adoption.adopted_sharing import lost_at_restart
-from happysim.model.caught_assertions import watch_assertions
+from happysim.model.caught_errors import watch_caught_errors
 from happysim.model.faults import Faults
 from happysim.model.node import Node, may_share_values
 from happysim.model.program_node import is_program
@@ -69,7 +69,7 @@ class NodeSetup(SiteOwner):
         check_class(self.kind)
         # Intercept clocks, randomness and I/O, even if the class has imported such a function.
         watch()
-        watch_assertions()
+        watch_caught_errors()
         watch_wrong_calls(self.kind)
         rebind_from(self.kind)
         self._compares_constants = bool(compared_by(self.kind))

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import DeterminismError, HappysimError, ProtocolError, is_error
-from happysim.model.caught_assertions import watch_assertions
+from happysim.model.caught_errors import watch_caught_errors
 from happysim.model.message import freeze_message
 from happysim.model.script import (
     CHOOSE,
@@ -97,7 +97,7 @@ class ScriptProcess:
 
     def __post_init__(self) -> None:
         watch()
-        watch_assertions()
+        watch_caught_errors()
         rebind_from(self.script.function)
         self._steps: dict[tuple[Frozen, ...], Step] = {}
         # The latest generator and its responses, for the first run and for the determinism check.

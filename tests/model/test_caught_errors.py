@@ -597,3 +597,49 @@ def test_an_expected_assertion_is_no_violation():
             attempt(host)
 
     assert not verdict_on(plain_node(expecting, fail)).broken
+
+
+class Misspells(Node):
+    def on_start(self, host):
+        host.set_timer("go", seconds=1)
+
+    @on.timer("go")
+    def go(self, host):
+        with suppress(Exception):
+            hots.send("s", Ping())  # noqa: F821 - the bug
+
+
+class MisspellsAfterWaiting(Node):
+    async def on_start(self, host):
+        try:
+            await host.call("s", Server.get())
+            hots.send("s", Ping())  # noqa: F821 - the bug
+        except Exception:
+            return
+
+
+class ExpectsNameErrors(Node):
+    async def on_start(self, host):
+        try:
+            if self.name == "other":
+                unset = 1
+            await host.call("s", Server.get())
+            if self.name == "other":
+                host.send("s", Ping(unset))
+            raise NameError("no such user")
+        except Exception:
+            with suppress(NameError):
+                unicode  # noqa: B018, F821
+
+
+@pytest.mark.parametrize("by", ENGINES, ids=str)
+@pytest.mark.parametrize("kind", [Misspells, MisspellsAfterWaiting])
+def test_a_catch_all_does_not_hide_a_misspelled_global(kind, by):
+    verdict = verdict_on(kind("a"), by=by)
+    assert verdict.broken
+    assert "'hots' is not defined" in verdict.reason
+
+
+@pytest.mark.parametrize("by", ENGINES, ids=str)
+def test_a_name_error_may_be_expected_or_raised_on_purpose(by):
+    assert not verdict_on(ExpectsNameErrors("a"), by=by).broken
