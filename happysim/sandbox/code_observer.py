@@ -39,10 +39,12 @@ class CodeObserver:
     """Calls `report` with the frame of each function of the user or a library, before it runs.
 
     Once `report` has returned True, it gets no further frame of that code. `after_run` is called
-    after each `run` that has returned.
+    after each `run` that has returned. Unless it `is_needed_throughout`, a simulation may stop
+    using it after the first calls.
     """
 
     def __init__(self, report: Callable[[FrameType], bool], after_run: Callable[[], None]) -> None:
+        self.is_needed_throughout = False
         self._report = report
         self._after_run = after_run
         # By address, with the code, so that the address is not reused.

@@ -130,6 +130,7 @@ class HiddenState:
         if self._observers.get(kind) is None:
             report = partial(sandboxed, None, self._on_call, kind)
             self._observers[kind] = CodeObserver(report, self._count_call)
+            self._observers[kind].is_needed_throughout = self.may_miss_calls
         return self._observers[kind]
 
     def watch(self, kind: type, roots: Iterable[object]) -> None:

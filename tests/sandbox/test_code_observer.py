@@ -235,6 +235,35 @@ def test_a_late_call_among_the_cached_elements_of_one_node_is_observed():
         check(prop, by=bfs())
 
 
+def test_a_simulation_observes_a_function_that_is_looked_up_late():
+    late = []
+
+    @functools.singledispatch
+    def note(value): ...
+
+    @note.register(int)
+    def note_number(value):
+        late.append(value)
+
+    class Ticker(Node):
+        ticks: int = 0
+
+        def on_start(self, host):
+            host.set_timer("tick", seconds=0.0001)
+
+        @on.timer("tick")
+        def tick(self, host):
+            self.ticks += 1
+            if self.ticks < 2100:
+                self.on_start(host)
+            else:
+                note(self.ticks)
+
+    prop = always(lambda: World.of(Ticker("a")))(lambda world: True)
+    with pytest.raises(DeterminismError, match="`late` in the closure"):
+        check(prop, by=simulated(runs=1))
+
+
 @pytest.mark.slow
 def test_a_margin_observes(planted):
     with rejects():

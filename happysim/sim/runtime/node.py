@@ -146,7 +146,7 @@ class LiveNode:
         # What it announced in a handler that was cut short, until `LivePasts` has seen that.
         self.sent_in: Announced | None = None
         self.calls = 0
-        # If set, it sees the code that the first `_OBSERVED_CALLS` handlers run.
+        # If set, it sees the code that the first `_OBSERVED_CALLS` handlers run, or all of them.
         self.code_observer: CodeObserver | None = None
         self._audit_at = 1
         self._livelock_detector = LivelockDetector()
@@ -333,7 +333,7 @@ class LiveNode:
     def _observed(self, handler: Callable[..., Any], *arguments: Any) -> Any:
         observer = self.code_observer
         assert observer is not None
-        if self.calls >= _OBSERVED_CALLS:
+        if self.calls >= _OBSERVED_CALLS and not observer.is_needed_throughout:
             self.code_observer = None
         return observer.run(handler, *arguments)
 
