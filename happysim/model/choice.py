@@ -138,6 +138,7 @@ class Choice:
         drop c1 -> lock Acquire()                 a message is lost
         duplicate c1 -> lock Acquire()            a message is duplicated
         crash n1, crash n1 losing 1               a node crashes, losing unsynced writes
+        crash n1 losing writes to log             it loses those, and keeps later ones
         restart n1                                a node restarts
         partition n1 | n2 n3, heal                the network splits, or heals
         cut n1 -> n2, mend n1 -> n2               a link fails in one direction, or heals

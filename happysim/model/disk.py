@@ -7,10 +7,12 @@ The model:
 2. The writes of a handler up to its next sync, or to its end, are one write. It touches the records
    that it changes, in order: fields as declared, and a list from its front. `host.sync()` confirms
    all writes so far, unless the node crashes there (`crash_point.py`).
-3. *Loss*: a crash loses a suffix of the unsynced writes.
-4. *A torn write*: the first lost write is applied up to the record that was being written. If that
-   record is a list element, it is present but damaged. Any other record fits in a sector and is
-   written beside the old one, so it is written atomically.
+3. *Loss*: a crash loses any of the unsynced writes, but keeps none that changes a field of an
+   earlier lost one. So each field is a log, and fields that no write connects are separate files.
+   If the writes are `IN_ORDER`, it loses a suffix of them.
+4. *A torn write*: the first write of a lost suffix is applied up to the record that was being
+   written. If that record is a list element, it is present but damaged. Any other record fits in a
+   sector and is written beside the old one, so it is written atomically.
 5. *A lying sync*: a crash also loses the last synced write, and everything after it.
 6. *Bit rot*: a record's value changes. *A misdirected write*: a record of the last sync has
    overwritten another element of its list. That element is damaged, and reads as the misdirected
@@ -43,6 +45,10 @@ from happysim.model.note import assumption
 TORN, DAMAGED = "torn", "damaged"
 # The most syncs that a lying disk can roll back.
 LIES_KEPT = 3
+# The value of `Faults.unsynced_loss` for a disk that is a single log.
+IN_ORDER = "in order"
+# The most `Losses` that a disk tracks. Their number is exponential in its independent fields.
+LOSSES_MAX = 256
 STALE_LIMIT = assumption("a stale disk goes back only one sync")
 
 
@@ -69,18 +75,43 @@ class Image(NamedTuple):
     bad_records: tuple[BadRecord, ...] = ()
 
 
+class Loss(NamedTuple):
+    """The `image` that is left if some unsynced writes are lost, and the indexes of their `fields`.
+
+    A later write to one of those fields is lost as well.
+    """
+
+    image: Image
+    fields: frozenset[int]
+
+
+# The ways to lose unsynced writes. Unlike the list of writes, this is finite if the values are.
+Losses = frozenset[Loss]
+NO_LOSSES: Losses = frozenset()
+# The value of a field on a disk, and its bad records.
+_Version = tuple[Frozen, tuple[BadRecord, ...]]
+
+
 class DiskFault(NamedTuple):
-    """A disk fault during a crash or a restart. `budget` is the field of `Faults` that it uses."""
+    """A disk fault during a crash or a restart. `budget` is the field of `Faults` that it uses.
+
+    A crash that loses no suffix of the writes has `reverts`: the name of each field that goes back,
+    and by how many of its distinct values.
+    """
 
     budget: str
     losing: int = 0
     address: str = ""
     other: str = ""
     backup: int = 0
+    reverts: tuple[tuple[str, int], ...] = ()
 
     @property
     def text(self) -> str:
         """The text that follows the node's name in a choice."""
+        if self.reverts:
+            fields = [name if back == 1 else f"{name} ({back} back)" for name, back in self.reverts]
+            return f"losing writes to {', '.join(fields)}"
         if self.budget == "crashes":
             return f"losing {self.losing}" if self.losing else ""
         return {
@@ -223,6 +254,54 @@ def unsynced_after(
     return tuple(image for image in older if image != now)
 
 
+def losses_after(names: Sequence[str], losses: Losses, before: Image, now: Image) -> Losses | None:
+    """Return the `losses` of a disk after an unsynced write, or None if there are too many.
+
+    The write took the disk, with the durable fields `names`, from `before` to `now`.
+    """
+    indexes = range(len(names))
+    written = frozenset(at for at in indexes if before.values[at] != now.values[at])
+    if not written:
+        return losses
+    ways = {before: {written}}
+    for image, fields in losses:
+        ways.setdefault(image, set()).add(fields | written)
+        if not fields & written:
+            ways.setdefault(_with_fields(names, image, now, written), set()).add(fields)
+    # Of two ways to one image, that with fewer lost fields can lead to all that the other can.
+    ways.pop(now, None)
+    found = frozenset(
+        Loss(image, fields)
+        for image, sets in ways.items()
+        for fields in sets
+        if not any(other < fields for other in sets)
+    )
+    return found if len(found) <= LOSSES_MAX else None
+
+
+def _with_fields(
+    names: Sequence[str], image: Image, source: Image, fields: Collection[int]
+) -> Image:
+    """Return `image` with the records that `source` has for the fields with these indexes."""
+    values = [source.values[at] if at in fields else old for at, old in enumerate(image.values)]
+    kept = [bad for bad in image.bad_records if _position(names, bad.address)[0] not in fields]
+    taken = [bad for bad in source.bad_records if _position(names, bad.address)[0] in fields]
+    return Image(tuple(values), _in_order(names, kept + taken))
+
+
+def _version(names: Sequence[str], image: Image, at: int) -> _Version:
+    """Return what `image` holds for the field with the index `at`."""
+    bad_records = [bad for bad in image.bad_records if _position(names, bad.address)[0] == at]
+    return image.values[at], tuple(bad_records)
+
+
+def _versions(
+    names: Sequence[str], unsynced: Sequence[Image], now: Image, at: int
+) -> dict[_Version, Image]:
+    """Map each distinct version of the field `at`, newest first, to an image that has it."""
+    return {_version(names, image, at): image for image in (now, *reversed(unsynced))}
+
+
 def synced_after(
     known: tuple[Image, ...], synced: Sequence[Image], keeps: int
 ) -> tuple[Image, ...]:
@@ -243,6 +322,25 @@ def synced_after_restart(
 
 
 # -- faults --------------------------------------------------------------------------------------
+
+
+def reorderings(
+    names: Sequence[str], unsynced: Sequence[Image], losses: Losses, now: Image
+) -> list[DiskFault]:
+    """Return a crash for each of `losses` that is not the loss of a suffix of the writes.
+
+    The arguments are as for `tears`.
+    """
+    images = {loss.image for loss in losses}.difference(unsynced)
+    if not images:
+        return []
+    versions = [list(_versions(names, unsynced, now, at)) for at in range(len(names))]
+    faults = []
+    for image in images:
+        backs = [known.index(_version(names, image, at)) for at, known in enumerate(versions)]
+        reverts = [(name, back) for name, back in zip(names, backs, strict=True) if back]
+        faults.append(DiskFault("crashes", reverts=tuple(reverts)))
+    return sorted(faults)
 
 
 def tears(names: Sequence[str], unsynced: tuple[Image, ...], now: Image) -> Iterator[DiskFault]:
@@ -282,7 +380,12 @@ def crashed(
     if fault.budget == "tears":
         newer = unsynced[1 - fault.losing] if fault.losing > 1 else now
         return _torn(names, unsynced[-fault.losing], newer, fault.address)
-    return unsynced[-fault.losing] if fault.losing else now
+    image = unsynced[-fault.losing] if fault.losing else now
+    for name, back in fault.reverts:
+        at = names.index(name)
+        older = list(_versions(names, unsynced, now, at).values())[back]
+        image = _with_fields(names, image, older, (at,))
+    return image
 
 
 def _torn(names: Sequence[str], older: Image, newer: Image, address: str) -> Image:

@@ -26,9 +26,11 @@ _LISTED = re.compile(r"(.+) \(links: (none|[^ ]+ -> [^ ]+(?:, [^ ]+ -> [^ ]+)*)\
 _DISK_MODES = {
     text: (mode, text == texts[0]) for mode, texts in steps.DISK_MODES.items() for text in texts
 }
+_REVERT = r"[^ ,]+(?: \([1-9]\d* back\))?"
+_REVERTS = rf"{_REVERT}(?:, {_REVERT})*"
 # The patterns of `DiskFault.text`, by budget.
 _AT_CRASH = {
-    "crashes": r"losing (?P<losing>\d+)",
+    "crashes": rf"losing (?:(?P<losing>\d+)|writes to (?P<reverts>{_REVERTS}))",
     "tears": r"losing (?P<losing>\d+) tearing (?P<address>.+)",
     "lies": r"losing (?P<losing>\d+) synced",
 }
@@ -41,7 +43,7 @@ _AT_RESTART = {
 }
 CRASH_POINT = re.compile(
     r"at (?:sync (?P<sync>[1-9]\d*)|return)"
-    r"(?: (?P<disk>losing \d+(?: tearing \S+| synced)?))?"
+    rf"(?: (?P<disk>losing \d+(?: tearing \S+| synced)?|losing writes to {_REVERTS}))?"
     r"(?: (?P<how>without|severing) send (?P<unsent>[1-9]\d*(?:, [1-9]\d*)*))?"
 )
 
@@ -128,12 +130,18 @@ def _disk_fault(text: str, patterns: dict[str, str]) -> DiskFault | None:
             parts = match.groupdict()
             return DiskFault(
                 budget,
-                losing=int(parts.get("losing", 0)),
+                losing=int(parts.get("losing") or 0),
                 address=parts.get("address", ""),
                 other=parts.get("other", ""),
                 backup=int(parts.get("backup", 0)),
+                reverts=_reverts(parts.get("reverts") or ""),
             )
     raise ValueError(f"{text!r} is not a disk fault")
+
+
+def _reverts(text: str) -> tuple[tuple[str, int], ...]:
+    found = re.findall(r"([^ ,]+)(?: \((\d+) back\))?", text)
+    return tuple((name, int(back or 1)) for name, back in found)
 
 
 def _echo(source: str, target: str, state: str) -> tuple[str, str, bool]:

@@ -6,13 +6,13 @@ import math
 from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Any
+from typing import Any, Literal
 
 from happysim.content.as_code import print_as_code
 from happysim.content.wrong_calls import explained_with
 from happysim.errors import ScenarioError
 from happysim.model.choice import BUDGET_OF, BUDGETS, Kind
-from happysim.model.disk import LIES_KEPT, Atlas
+from happysim.model.disk import IN_ORDER, LIES_KEPT, Atlas
 
 unlimited = math.inf
 """A budget of `Faults` that never runs out."""
@@ -85,8 +85,9 @@ class Faults:
         crashable: The names of the nodes that can crash. The default is all nodes.
         splits: The partitions to try, each given by the names on one side, as in
             `(("n1",), ("n1", "n2"))`. The default is every way to split the nodes in two.
-        unsynced_loss: If True, a crash can lose any suffix of the durable writes since the last
-            `Host.sync`. A handler's writes up to each sync count as one write.
+        unsynced_loss: If True, a crash can lose any of the durable writes since the last
+            `Host.sync`, but those to one field stay in order. With `"in order"`, it loses a suffix
+            of them, as in a single log. A handler's writes up to each sync count as one write.
         wipes: Restarts with an empty disk.
         stales: Disk rollbacks: restarts with the disk as it was before its last sync. To go back
             further, use `restores`.
@@ -140,7 +141,7 @@ class Faults:
     down_max: float = unlimited
     crashable: tuple[str, ...] = ()
     splits: tuple[tuple[str, ...], ...] = ()
-    unsynced_loss: bool = False
+    unsynced_loss: bool | Literal["in order"] = False
     wipes: float = 0
     stales: float = 0
     tears: float = 0
@@ -180,6 +181,10 @@ class Faults:
                     f"Faults({name}={getattr(self, name)!r}): this fault occurs only during "
                     f"{base}; give {base}= too"
                 )
+        if self.unsynced_loss not in (False, True, IN_ORDER):
+            raise ScenarioError(
+                f'Faults(unsynced_loss={self.unsynced_loss!r}): write True, False or "{IN_ORDER}"'
+            )
         if not isinstance(self.atlas, Atlas | None):
             raise ScenarioError(f"Faults(atlas={self.atlas!r}): write atlas=Atlas(quorum=2)")
         _check_names("crashable", self.crashable)
@@ -247,7 +252,7 @@ class Faults:
 
         True if a crash may lose unsynced writes, in whole or in part.
         """
-        return self.unsynced_loss or self.tears > 0
+        return bool(self.unsynced_loss) or self.tears > 0
 
     @cached_property
     def spoil_disks(self) -> bool:

@@ -369,7 +369,7 @@ def _sort_of_fault(choice: Choice) -> str:
     if isinstance(fault, Reset):
         return fault.peer
     if isinstance(fault, Crash | Restart) and fault.disk:
-        return fault.disk.budget
+        return "reverts" if fault.disk.reverts else fault.disk.budget
     return "upgrades" if isinstance(fault, Upgrade) else ""
 
 
@@ -383,4 +383,5 @@ def _numbers_of_fault(choice: Choice) -> list[int]:
     assert isinstance(fault, Crash | Restart)
     assert fault.disk is not None
     places = _NUMBER.findall(f"{fault.disk.address} {fault.disk.other}")
-    return [fault.disk.losing, fault.disk.backup, *map(int, places)]
+    backs = [back for _, back in fault.disk.reverts]
+    return [fault.disk.losing, fault.disk.backup, *map(int, places), *backs]

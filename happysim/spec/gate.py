@@ -115,7 +115,7 @@ def objection_to(covered: Covered) -> str:
     audit(covered.scenario, covered.tables, covered.evaluators)
     if covered.has_raised:
         return HANDLER_RAISED
-    if gap := covered.tables.gap or _untried_faults(covered):
+    if gap := covered.tables.gap or covered.tables.crash_gap or _untried_faults(covered):
         return gap
     if not covered.has_start:
         return NO_START

@@ -120,6 +120,8 @@ def _syncs_first(disk: NodeDisk, outcome: Outcome, exact: bool) -> bool:
     faults, syncs = disk.faults, outcome.progress.syncs
     if len(syncs) != 1 or exact or faults.partial_sends:
         return False
+    if outcome.progress.before.losses:  # This write may outlast an earlier one.
+        return False
     if faults.spoil_disks and (faults.tracks_writes or faults.images_kept):
         return False
     fields, *effects = syncs[0]

@@ -15,7 +15,7 @@ from happysim.content.freeze import Frozen
 from happysim.errors import BadArgument, HappysimError, NoReceiver
 from happysim.model.assertions.text import exception_text
 from happysim.model.caught_errors import caught_errors
-from happysim.model.disk import BadRecord, DiskFault, Image, Sync
+from happysim.model.disk import NO_LOSSES, BadRecord, DiskFault, Image, Losses, Sync
 from happysim.model.faults import DISK_BUDGETS
 from happysim.model.host import Host
 from happysim.model.node import Node
@@ -77,7 +77,8 @@ class NodeState(NamedTuple):
     `version` is the number of the upgrade that the node runs, or 0 for its original class. `full`
     is set if its disk is full. `past` has the value of each history variable (`Past`), and appears
     in no text or digest. `network` belongs to the tables: it is a `CausalClock` on `causal()`, and
-    the `Pairs` of the process on `tcp()`.
+    the `Pairs` of the process on `tcp()`. `losses` has the ways to lose unsynced writes, if those
+    may be reordered, and appears in no text either.
     """
 
     status: str
@@ -91,6 +92,7 @@ class NodeState(NamedTuple):
     past: tuple[Frozen, ...] = ()
     backups: tuple[Image, ...] = ()
     network: Any = None
+    losses: Losses = NO_LOSSES
 
 
 class Version(NamedTuple):

@@ -12,11 +12,16 @@ from operator import or_
 
 from happysim.content.freeze import Frozen
 from happysim.model.disk import (
+    IN_ORDER,
+    NO_LOSSES,
     Atlas,
     DiskFault,
     Image,
+    Losses,
     crashed,
     lies,
+    losses_after,
+    reorderings,
     restarted,
     restarts,
     still_bad,
@@ -27,6 +32,7 @@ from happysim.model.disk import (
 )
 from happysim.model.faults import Faults
 from happysim.model.node import Node
+from happysim.model.program_node import is_program
 from happysim.model.site import Site
 from happysim.step.local_step import AT_RESTART, DOWN, NodeState
 
@@ -49,6 +55,13 @@ class NodeDisk:
         self.keeps_backups = bool(faults.restores) and site.name in (
             faults.crashable or (site.name,)
         )
+        # Whether it has several logs. The fields of a program belong to the engine.
+        self.has_several_logs = (
+            len(self.names) > 1 and faults.unsynced_loss != IN_ORDER and not is_program(kind)
+        )
+        self.reorders = self.has_several_logs and bool(faults.unsynced_loss)
+        # Whether some state has had too many `Losses` to keep.
+        self.has_omitted_losses = False
         # If no fault needs earlier images, the disk is just the current values of the fields.
         self.is_plain = not (
             faults.tracks_writes or faults.images_kept or faults.damages or faults.restores
@@ -86,6 +99,7 @@ class NodeDisk:
         faults, before = self.faults, self.image(state)
         now = self._image_after(before, fields)
         unsynced: tuple[Image, ...] = ()
+        losses = NO_LOSSES
         known = state.synced
         if faults.tracks_writes or faults.images_kept or self.keeps_backups:
             images = [self._image_after(before, each) for each in synced]
@@ -93,11 +107,25 @@ class NodeDisk:
                 state = self._backed_up(state, *images, now)
             if faults.tracks_writes:
                 unsynced = unsynced_after(state.unsynced, before, images, now)
+            if self.reorders and images:
+                losses = self._losses_after(NO_LOSSES, images[-1], now)
+            elif self.reorders:
+                losses = self._losses_after(state.losses, before, now)
             if faults.images_kept:
                 known = synced_after(known, images, faults.images_kept)
         return state._replace(
-            fields=fields, unsynced=unsynced, bad_records=now.bad_records, synced=known
+            fields=fields,
+            unsynced=unsynced,
+            bad_records=now.bad_records,
+            synced=known,
+            losses=losses,
         )
+
+    def _losses_after(self, losses: Losses, before: Image, now: Image) -> Losses:
+        after = losses_after(self.names, losses, before, now)
+        if after is None:
+            self.has_omitted_losses = True
+        return after or NO_LOSSES
 
     def undone(self, fields: tuple[Frozen, ...], synced: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
         """Return `fields` reset to the earlier `synced`, except for the ghost fields."""
@@ -109,6 +137,8 @@ class NodeDisk:
         faults = self.faults
         lost = len(state.unsynced) if faults.unsynced_loss else 0
         yield from (DiskFault("crashes", losing) for losing in range(lost + 1))
+        if state.losses:
+            yield from reorderings(self.names, state.unsynced, state.losses, self.image(state))
         if faults.tears:
             # A torn record was never confirmed, so no quorum counts on its copy.
             yield from tears(self.names, state.unsynced, self.image(state))
@@ -166,7 +196,9 @@ class NodeDisk:
             for is_durable, is_ghost, now, made in columns
         )
         state = self._backed_up(state, image)
-        return state._replace(fields=fields, unsynced=(), bad_records=image.bad_records)
+        return state._replace(
+            fields=fields, unsynced=(), bad_records=image.bad_records, losses=NO_LOSSES
+        )
 
     def ghosts(self, fields: tuple[Frozen, ...]) -> tuple[Frozen, ...]:
         """Return the ghost ones of `fields`."""

@@ -48,6 +48,7 @@ def result_of(
             state.past,
             (),  # backups
             state.network,
+            state.losses,
         )
         after = _new(NodeState, parts)
     else:

@@ -56,7 +56,8 @@ def _draw_crashes(dice: Dice, model: Model) -> None:
         faults["partial_sends"] = "1"
     if model.has("disk"):
         if dice.chance(0.5):
-            faults["unsynced_loss"] = "True"
+            # No further draw decides this, so that each seed keeps its other parts.
+            faults["unsynced_loss"] = '"in order"' if "partial_sends" in faults else "True"
         faults.update(dict.fromkeys(dice.some(_DISK_FAULTS, 0, 2), "1"))
     if model.has("upgrade"):
         faults["upgrades"] = '(("a", NewPeer),)'

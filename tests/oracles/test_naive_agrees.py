@@ -125,7 +125,9 @@ def some_faults(draw: Any, theme: str) -> Faults:
         down_max=draw(st.sampled_from([unlimited, 1])),
         crashable=draw(st.sampled_from([(), ("n1",)])),
         splits=draw(st.sampled_from([(), (("n1",),), (("n1",), ("n2",))])),
-        unsynced_loss=theme == "disk" or draw(st.booleans()),
+        unsynced_loss=draw(st.sampled_from([True, True, "in order"]))
+        if theme == "disk"
+        else draw(st.booleans()),
         fills=draw(st.sampled_from([0, 1, 1, 2]) if theme == "disk" else few),
         frees=draw(st.sampled_from([None, None, 0, 1])),
     )
@@ -273,6 +275,21 @@ IDLE = (Tabled("n1", ()), Tabled("n2", ()))
 ONE_DOWN = Case(IDLE, Faults(crashes=2, down_max=1), unordered(), (1, 1, 1, 1), False)
 
 
+# Two fields that are written apart and together, and that return to earlier values.
+APART = (
+    Rule("act", 0, (("keep", 1), ("go", 1))),
+    Rule("act", 1, (("append", 1), ("go", 2))),
+    Rule("act too", 1, (("append", 2), ("sync",), ("go", 3))),
+    Rule("act", 2, (("keep", 0), ("go", 0))),
+    Rule("act too", 2, (("keep", 0), ("append", 0), ("go", 0))),
+)
+
+
+def separate_writes(loss: Any) -> Case:
+    faults = Faults(crashes=1, restarts=0, crashable=("n1",), unsynced_loss=loss)
+    return Case((Tabled("n1", APART), Tabled("n2", ())), faults, unordered(), (1, 1, 1, 1), False)
+
+
 def torn_handlers(network: Any, **faults: Any) -> Case:
     """Return a case with crash points in a restart, an action and a delivery."""
     twice = ("keep", 1), ("sync",), ("tell all", Red(0)), ("keep", 2), ("sync",), ("go", 1)
@@ -296,6 +313,8 @@ def torn_handlers(network: Any, **faults: Any) -> Case:
 @example(RELEASED)
 @example(FULL)
 @example(ONE_DOWN)
+@example(separate_writes(True))
+@example(separate_writes("in order"))
 @example(torn_handlers(unordered(), down_max=1))
 @example(torn_handlers(unordered(), unsynced_loss=True, partial_sends=1, partitions=1))
 @example(torn_handlers(ordered(), unsynced_loss=True))

@@ -123,6 +123,7 @@ class Checkpointer:
             "wakes": True,
             "globals": True,
             "last_level": True,
+            "exact_faults": True,
             "all_crashes": self.all_crashes,
             "constrained": sorted(self.tables.constrained),
             "quiescent": self.checker.quiescent_worlds,
@@ -239,6 +240,9 @@ class Checkpoint:
                 # In a checkpoint without `globals`, an adopted object holds copies of them.
                 self._compare(to)
                 raise LacksSteps("the identity of objects from globals") from None
+            if "exact_faults" not in self.head and _reorders_writes(to.tables):
+                self._compare(to)
+                raise LacksSteps("the crashes that lose writes out of order") from None
             if "all_crashes" in self.head:
                 raise
             # Without `all_crashes`, an adopted object's monotonic clock may show the time of day.
@@ -262,6 +266,12 @@ class Checkpoint:
 def _is_deeper(ours: int | None, theirs: int | None) -> bool:
     """Return whether the limit on depth `ours` allows more than `theirs`. None is no limit."""
     return theirs is not None and (ours is None or ours > theirs)
+
+
+def _reorders_writes(tables: Tables) -> bool:
+    """Return whether a node has had unsynced writes that a crash may lose in any order."""
+    states = (state for numbering in tables.states for state in numbering.values)
+    return any(isinstance(state, NodeState) and state.losses for state in states)
 
 
 def _holds_globals(tables: Tables) -> bool:

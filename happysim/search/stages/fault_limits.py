@@ -144,11 +144,6 @@ def _some_never_pause(run: _Pass) -> bool:
     return run.is_timed and bool(run.faults.pauses) and spares_nodes
 
 
-def _writes_keep_their_order(run: _Pass) -> bool:
-    has_two_fields = any(sum(node.kind.happysim_durable) > 1 for node in run.nodes)
-    return run.is_of_nodes and run.faults.tracks_writes and has_two_fields
-
-
 def _unplanned(run: _Pass) -> list[str]:
     """Return the declared budgets for which a simulation of nodes has no fault."""
     if not (run.is_simulated and run.is_of_nodes):
@@ -235,7 +230,6 @@ _LIMITS = (
         lambda run: run.planned("Echo") and run.is_ordered, "Echo does nothing on ordered links"
     ),
     _Limit(_some_never_pause, "only crashable nodes pause"),
-    _Limit(_writes_keep_their_order, "unsynced writes reach the disk in order"),
     _Limit(lambda run: run.faults.tears and run.is_of_nodes, "only list elements are torn"),
     _Limit(
         lambda run: run.faults.lies and run.is_of_nodes and not run.faults.restores,

@@ -44,7 +44,7 @@ class _DiskBehaviourFault(OfNode):
 
 @dataclass(frozen=True)
 class LoseUnsynced(_DiskBehaviourFault):
-    """While active, a crash of the node loses a random suffix of the writes since its last sync.
+    """While active, a crash of the node loses some of the writes since its last sync, at random.
 
     This fault does not crash the node itself. In a search this fault is `Faults(crashes=1,
     unsynced_loss=True)`. A simulation that is recorded, or run by `check`, needs the same

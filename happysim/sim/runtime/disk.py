@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from copy import copy
 from dataclasses import dataclass
+from itertools import pairwise
 from operator import is_
 from typing import Any, get_args, get_origin
 
@@ -22,10 +23,13 @@ from happysim.errors import ScenarioError
 from happysim.model.crash_point import RETURN
 from happysim.model.disk import (
     LIES_KEPT,
+    NO_LOSSES,
     DiskFault,
     Image,
     crashed,
     lies,
+    losses_after,
+    reorderings,
     restarted,
     restarts,
     still_bad,
@@ -47,7 +51,7 @@ class Disk:
     """The behaviour of disks for a whole run: `Simulation(world, disks=Disk(loses_unsynced=True))`.
 
     Attributes:
-        loses_unsynced: Whether a crash may lose any suffix of the writes since the last sync.
+        loses_unsynced: Whether a crash may lose writes since the last sync, as `Faults` describes.
         tears: Whether the first write that a crash loses may be partly written (a torn write).
         sync_seconds: How long a sync takes, or a `(low, high)` range to draw from. The node is busy
             meanwhile, and the messages that it sends after the sync leave later.
@@ -96,6 +100,10 @@ class LiveDisk:
         self._lied = 0
         # An ordered set, so that a write costs the same however long the node has not synced.
         self._unsynced: dict[Image, None] = {}
+        # The `Losses` at the first of `_writes`, which has an image for each write since. They are
+        # brought up to date only for a crash, to keep writes cheap.
+        self._losses = NO_LOSSES
+        self._writes: list[Image] = []
         self._synced: tuple[Image, ...] = ()
         self._keeps_backups = bool(process.faults.restores)
         # An ordered set of all images so far, if they are kept.
@@ -125,6 +133,8 @@ class LiveDisk:
         values = tuple(f for f, keep in zip(state.fields, durable, strict=True) if keep)
         self._now = Image(values, state.bad_records)
         self._unsynced = dict.fromkeys(state.unsynced)
+        self._losses = state.losses
+        self._writes = [self._now]
         self._synced = state.synced or (self._now,)
         self._backups = dict.fromkeys(state.backups)
         self._back_up(self._now)
@@ -199,6 +209,7 @@ class LiveDisk:
         """
         made = copy(self)
         made._unsynced = self._unsynced.copy()
+        made._writes = self._writes.copy()
         made._keeps_backups = False  # It shares them with this disk.
         made._write_until(sync)
         return made
@@ -217,6 +228,7 @@ class LiveDisk:
         self._back_up(*pending, now)
         if pending:
             self._unsynced = dict.fromkeys(unsynced_after((), before, pending, now))
+            self._forget_losses(pending[-1])
             known = self._synced
             self._synced = synced_after(known, pending, self._keeps)
             if not self.lying:
@@ -227,7 +239,19 @@ class LiveDisk:
         else:  # `unsynced_after`, in place.
             self._unsynced[before] = None
             self._unsynced.pop(now, None)
+        if self._process.disk.has_several_logs:
+            self._writes.append(now)
         self._now = now
+
+    def _forget_losses(self, safe: Image) -> None:
+        self._losses = NO_LOSSES
+        self._writes = [safe]
+
+    def _reorderings(self) -> list[DiskFault]:
+        for before, now in pairwise(self._writes):
+            self._losses = losses_after(self._names, self._losses, before, now) or NO_LOSSES
+        del self._writes[:-1]
+        return reorderings(self._names, tuple(self._unsynced), self._losses, self._now)
 
     def _read(self) -> Image:
         node = self._values
@@ -251,6 +275,11 @@ class LiveDisk:
         return self._read() != self._pending[-1]
 
     @property
+    def may_reorder(self) -> bool:
+        """Whether a crash may keep the running handler's write, and lose an earlier one."""
+        return bool(self.losing and self._unsynced and self._process.disk.has_several_logs)
+
+    @property
     def has_lied(self) -> bool:
         """Whether a sync may have been lost, so that the next crash can lose synced writes."""
         return bool(self.lying or self._lied)
@@ -268,7 +297,7 @@ class LiveDisk:
     def crashes(self) -> list[DiskFault]:
         """Return the disk faults that a crash can cause, given the writes and syncs so far."""
         lost = [DiskFault("crashes", number + 1) for number in range(len(self._unsynced))]
-        return [*lost, *self._tears(), *lies(self._synced)]
+        return [*lost, *self._reorderings(), *self._tears(), *lies(self._synced)]
 
     def _tears(self) -> list[DiskFault]:
         return list(tears(self._names, tuple(self._unsynced), self._now))
@@ -292,12 +321,16 @@ class LiveDisk:
             self._put(image)
         self._synced = synced_after(self._synced, [self._now], self._keeps)
         self._unsynced, self._pending, self._lied = {}, [], 0
+        self._forget_losses(self._now)
         return fault
 
     def _drawn_crash(self) -> DiskFault | None:
         lied = min(self._lied, len(self._synced) - 1)
         if lied:
             return DiskFault("lies", 1 + self.random.below(lied))
+        # If writes can be reordered, reorder them half of the time.
+        if self.losing and (reordered := self._reorderings()) and self.random.below(2):
+            return self.random.choice(reordered)
         losing = self.random.below(len(self._unsynced) + 1) if self.losing else 0
         if self.tearing:
             torn = [each for each in self._tears() if each.losing == losing or not self.losing]
@@ -338,6 +371,7 @@ class LiveDisk:
         self._now = restarted(self._names, synced, self._now, made, fault, self.backups)
         self._back_up(self._now)
         self._synced = synced_after_restart(synced, self._now, fault)
+        self._forget_losses(self._now)
         self._put(self._now)
 
 

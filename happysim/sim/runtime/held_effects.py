@@ -88,6 +88,8 @@ class HeldEffects:
             return True
         if len(syncs) != 1:
             return bool(syncs)
+        if disk.may_reorder:
+            return True
         acts_first = any(sort != TIMER for sort, _, _ in self._calls[: syncs[0]])
         wrote_ghost = any(each != self._read_ghosts() for each in self._ghosts)
         return acts_first or wrote_ghost or disk.tearing > 0 or disk.wrote_since_sync

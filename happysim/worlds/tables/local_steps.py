@@ -26,7 +26,7 @@ from happysim.model.crash_point import (
     count_omissions,
     some_omissions,
 )
-from happysim.model.disk import DiskFault
+from happysim.model.disk import LOSSES_MAX, DiskFault
 from happysim.model.external_control import raise_if_external
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery
@@ -81,6 +81,10 @@ _DELIVER, _INVOKE, _CRASH = Kind.DELIVER, Kind.INVOKE, Kind.CRASH
 MANY_STATES, _MISSES_PER_CHECK = 1000, 512
 # A model in one node gets `NumberedSteps` once the steps of this many states have been listed.
 ONE_NODE_STATES = 64
+_TOO_MANY_LOSSES = sampled(
+    f"a crash can lose unsynced writes in more than {LOSSES_MAX} ways, and only some were tried; "
+    'for a proof, sync more often, or write unsynced_loss="in order" if they go to one log'
+)
 
 
 class LocalSteps:
@@ -234,6 +238,13 @@ class LocalSteps:
         If there is one, no property can be reported to hold.
         """
         return joined(kind.happysim_gap() for kind in self._program_kinds())
+
+    @property
+    def crash_gap(self) -> str:
+        """The reason why the disks that a crash can leave are only a sample, or "" if none is."""
+        versions = (version for node in self.nodes for version in (node, *node.upgrades))
+        has_omitted = any(version.disk.has_omitted_losses for version in versions)
+        return _TOO_MANY_LOSSES if has_omitted else ""
 
     @property
     def has_waiting_handlers(self) -> bool:

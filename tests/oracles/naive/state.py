@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter, deque
+from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass, field, is_dataclass
 from enum import Enum
+from itertools import pairwise, product
 from typing import Any, NamedTuple
 
 from happysim.content.freeze import thaw
@@ -98,17 +100,59 @@ class Disk(NamedTuple):
     values: dict[str, Any]
 
 
-class Local:
-    """A snapshot of one node. It must not be modified."""
+def subsets_of(log: tuple[Disk, ...]) -> Iterator[tuple[Disk, frozenset[str]]]:
+    """Yield the disk after each possible subset of the writes of `log`, and the lost fields."""
+    writes = [
+        {
+            name: new.values[name]
+            for name in new.values
+            if content(new.values[name]) != content(old.values[name])
+        }
+        for old, new in pairwise(log)
+    ]
+    for keeps in product([True, False], repeat=len(writes)) if writes else ():
+        values = dict(log[0].values)
+        lost: set[str] = set()
+        for write, is_kept in zip(writes, keeps, strict=True):
+            if not is_kept:
+                lost.update(write)
+            elif lost.isdisjoint(write):
+                values.update(write)
+            else:
+                break
+        else:
+            yield Disk(tuple(map(content, values.values())), values), frozenset(lost)
 
-    __slots__ = ("disk", "full", "key", "node", "status", "timers")
+
+class Local:
+    """A snapshot of one node. It must not be modified.
+
+    If its writes may be reordered, `log` has its disk at the last sync and after each write since.
+    """
+
+    __slots__ = ("disk", "full", "key", "log", "node", "status", "timers")
 
     def __init__(
-        self, node: Node, status: str, timers: frozenset[str], disk: list[Disk], full: bool = False
+        self,
+        node: Node,
+        status: str,
+        timers: frozenset[str],
+        disk: list[Disk],
+        full: bool = False,
+        log: tuple[Disk, ...] = (),
     ) -> None:
         self.node, self.status, self.timers, self.disk, self.full = node, status, timers, disk, full
         values = tuple([content(value) for value in vars(node).values()])
-        self.key = (status, values, timers, tuple([version.content for version in disk]), full)
+        self.log = log
+        ways = {(version.content, lost) for version, lost in subsets_of(log) if lost}
+        # Logs are alike if they can leave the same disks, also after any further writes.
+        future = frozenset(
+            (left, lost)
+            for left, lost in ways
+            if left != log[-1].content and not any(left == a and b < lost for a, b in ways)
+        )
+        versions = tuple([version.content for version in disk])
+        self.key = (status, values, timers, versions, full, future)
 
 
 class View:

@@ -27,6 +27,7 @@ from tests.oracles.naive.state import (
     State,
     content,
     copied,
+    subsets_of,
 )
 
 # -- running a handler -----------------------------------------------------------------------------
@@ -155,7 +156,8 @@ def runs(
             status = ""
         if status:
             disk = disk_after(state, before, node, [durable(each) for each in saved])
-            yield Local(node, status, frozenset(host.timers), disk, before.full), host
+            log = log_after(state, before, node, saved)
+            yield Local(node, status, frozenset(host.timers), disk, before.full, log), host
         else:
             yield None
         # Count like an odometer: advance the last choice that has another option.
@@ -175,7 +177,9 @@ def syncing(
         if before.full:
             raise DiskFull
         versions = disk_after(state, before, node, [durable(each) for each in saved])
-        host.syncs.append(([*host.sent], [*host.records], versions or [durable(node)]))
+        log = log_after(state, before, node, saved)
+        now = Local(node, UP, frozenset(), versions, log=log)
+        host.syncs.append(([*host.sent], [*host.records], disks_of(now)))
         saved.append(clone(node))
 
     return sync
@@ -187,6 +191,21 @@ def disk_after(state: State, before: Local, node: Node, synced: list[Disk]) -> l
         return []
     older, now = synced[-1:] or before.disk, durable(node)
     return [*(version for version in older if version.content != now.content), now]
+
+
+def log_after(state: State, before: Local, node: Node, synced: list[Node]) -> tuple[Disk, ...]:
+    """Return the `Local.log` of `node`, whose handler began in `before` and has `synced` these."""
+    now = durable(node)
+    if state.setup.faults.unsynced_loss is not True or len(now.values) < 2:
+        return ()
+    log = (durable(synced[-1]),) if synced else before.log or (durable(before.node),)
+    return log if log[-1].content == now.content else (*log, now)
+
+
+def disks_of(local: Local) -> list[Disk]:
+    """Return each distinct disk that a crash of `local` can leave."""
+    versions = [*local.disk, durable(local.node), *(disk for disk, _ in subsets_of(local.log))]
+    return list({version.content: version for version in versions}.values())
 
 
 # -- successors ------------------------------------------------------------------------------------
@@ -435,10 +454,10 @@ def crashes_and_restarts(state: State) -> Iterator[Successor]:
             continue
         crashable = not faults.crashable or name in faults.crashable
         if local.status == UP and crashable and down < faults.down_max and state.can_pay("crashes"):
-            for version in local.disk or [durable(local.node)]:
+            for version in disks_of(local):
                 yield False, paid(crashed(state, name, version), "crashes")
         if local.status == FAILING:
-            for version in local.disk or [durable(local.node)]:
+            for version in disks_of(local):
                 yield False, crashed(state, name, version)
         if local.full and state.can_pay("frees"):
             yield False, paid(filled(state, name, False), "frees")
@@ -508,10 +527,10 @@ def wrecks(state: State, name: str, after: Local, host: NaiveHost) -> Iterator[W
     """Yield the crashes inside one run, except those that an earlier or later crash repeats."""
     before: Local = state.local(name)
     is_ordered, faults = state.setup.network == "ordered", state.setup.faults
-    at_first = [each.content for each in before.disk or [durable(before.node)]]
+    at_first = [each.content for each in disks_of(before)]
     is_exact, is_delivery = state.setup.all_crashes, host._packet is not None
     consumes = is_exact and (before.status != UP or (is_delivery and not is_ordered))
-    whole = host.sent, host.records, after.disk or [durable(after.node)]
+    whole = host.sent, host.records, disks_of(after)
     stops = [
         ([each for each in sent if not (is_ordered and each.target == name)], records, versions)
         for sent, records, versions in (*host.syncs, whole)
@@ -570,5 +589,5 @@ def wrecked(state: State, name: str, flight: tuple[Packet, ...], wreck: Wreck) -
 def filled(state: State, name: str, full: bool) -> State:
     """Return the state in which the disk of `name` is `full`, or has room again."""
     was: Local = state.local(name)
-    now = Local(was.node, was.status, was.timers, was.disk, full)
+    now = Local(was.node, was.status, was.timers, was.disk, full, was.log)
     return changed(state, name, now, state.flight)

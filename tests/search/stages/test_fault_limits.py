@@ -181,10 +181,7 @@ def test_a_misdirected_write_hides_a_hole_in_the_log():
     assert passes_with("only the last write", always(journals, misdirects=1)(has_no_hole))
 
 
-@pytest.mark.parametrize(
-    ("fault", "text"), [({"unsynced_loss": True}, "in order"), ({"tears": 1}, "list elements")]
-)
-def test_a_commit_flag_without_a_sync_before_it_passes(fault, text):
+def test_a_dict_is_never_torn():
     class Saver(Node):
         data: dict[str, int] = durable({})
         is_committed: bool = durable(False)
@@ -194,10 +191,9 @@ def test_a_commit_flag_without_a_sync_before_it_passes(fault, text):
             self.is_committed = bool(self.data)
             self.data = {"x": 1, "y": 1}
 
-    world = World.of(Saver("s"), faults=Faults(crashes=1, **fault))
+    world = World.of(Saver("s"), faults=Faults(crashes=1, tears=1))
     prop = always(world)(lambda world: len(world["s"].data) == 2 or not world["s"].is_committed)
-    assert passes_with(text, prop)
-    assert not passes_with("in order", always(journals, **fault)(lambda world: True))
+    assert passes_with("list elements", prop)
 
 
 class OldFormat(Node):

@@ -203,7 +203,7 @@ class _Churn:
             calm=_CALM * pace,
             core="all",
             link=lambda _: link,
-            disks=Disk(loses_unsynced=faults.unsynced_loss) if self.crashes else None,
+            disks=Disk(loses_unsynced=bool(faults.unsynced_loss)) if self.crashes else None,
             arguments=tuple(sorted(arguments.items())),
             description=", ".join(words),
         )
