@@ -95,6 +95,8 @@ class MultiPaxosNode(MultiPaxosState):
         """Start as a follower, and replay the chosen entries after a restart."""
         self.call_roll(host)
         self.check_quorums((host.name, *self.others(host)))
+        # A ballot that was only heard of is not synced, so a crash may keep a later entry alone.
+        self.ballot = max([self.ballot, *(entry.ballot for entry in self.log if entry)])
         self.state = self.machine.initial
         learning.replay_log(self)
         self.set_election_timer(host)

@@ -44,6 +44,7 @@ from happysim.protocols.multi_paxos import (
     Role,
     learning,
 )
+from happysim.suites.protocols.multi_paxos.invariants import votes_are_promised
 from properties.multi_paxos.safety import cluster, elect, first_leader, gap
 from properties.support.log_clients import ask, client
 from properties.support.sizes import sized
@@ -515,3 +516,16 @@ def test_a_leader_that_can_send_but_not_receive_steps_down(progress_seconds: flo
     deaf = leader(simulation.world)
     simulation.cut([(name, str(deaf)) for name in names if name != deaf], "deaf")
     assert simulation.run_until(is_served, within=sized(6, 20)) == (progress_seconds is not None)
+
+
+def test_a_restart_recovers_the_promise_of_an_entry_that_outlasted_it() -> None:
+    faults = Faults(crashes=1, unsynced_loss=True)
+    asking = client("c1", ("n1", Write(1)))
+    world = elect(cluster(3, asking, heartbeats=True, faults=faults), "n1", "n2")
+    world = ask(world, "c1").follow("fire n1 heartbeat", "deliver n1 -> n3 Heartbeat")
+    [accept] = {str(step) for step in world.choices() if str(step).endswith("writes to ballot")}
+    world = world.after(accept)
+    assert world["n3"].ballot < world["n3"].log[0].ballot
+    assert votes_are_promised(world) is True
+    restarted = world.after("restart n3")["n3"]
+    assert restarted.ballot == restarted.log[0].ballot

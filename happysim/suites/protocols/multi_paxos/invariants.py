@@ -133,10 +133,10 @@ def chosen_in_one_ballot(world: World) -> bool | str:
 
 
 def votes_are_promised(world: World) -> bool | str:
-    """A server has promised a ballot at least as high as that of each entry in its log."""
+    """A live server has promised a ballot at least as high as that of each entry in its log."""
     for server in servers_of(world):
         highest = max((entry.ballot for entry in server.log if entry), default=None)
-        if highest is not None and highest > server.ballot:
+        if server.is_up and highest is not None and highest > server.ballot:
             return f"{server.name} has an entry of {shown(highest)}, but has not promised it"
     return True
 
