@@ -7,6 +7,7 @@ import sys
 import threading
 from collections.abc import Generator, Iterator
 from dataclasses import replace
+from importlib import import_module
 
 import pytest
 from _pytest import pytester
@@ -19,6 +20,7 @@ from happysim.front.plugin.ci import CI_VARIABLES
 from happysim.front.plugin.keys import NEVER_CHECKED
 from happysim.front.policy_options import load_policies
 from happysim.model.assertions import text as assertion_text
+from happysim.model.program_form import FINER_OPTIONS
 from happysim.search.stages import beyond_bound
 from happysim.trace import pass_doubts
 from happysim.trace.divergence.other_hash_seeds import doubt_about
@@ -55,6 +57,18 @@ load_policies()
 pass_doubts.doubt_about = lambda trace, *rest: doubt_about(
     replace(trace, hash_seeds=min(trace.hash_seeds, 1)), *rest
 )
+
+# Programs get `cuts=0` and `preemptions=0` as if those were written out, because most tests are
+# about something else, and count states. The fixture `finer_steps` gives them the real defaults.
+_PROGRAM_MODULE = import_module("happysim.programs.program")
+_PROGRAM_MODULE.FINER_OPTIONS = ()
+
+
+@pytest.fixture
+def finer_steps(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let the programs that a test creates meet a preemption and a partial read by default."""
+    monkeypatch.setattr(_PROGRAM_MODULE, "FINER_OPTIONS", FINER_OPTIONS)
+
 
 # With the default threshold, garbage collection takes a tenth of the test time.
 gc.set_threshold(500_000)

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import NamedTuple
+
 # For a search.
 SEARCHED = "searched"
 # For a search in which daemons go on after the other programs have ended.
@@ -14,3 +19,26 @@ ON_LINKS = "on links"
 ONE_NODE = "one node"
 # For the simulations in traces of earlier releases, which ordered equal events by their hashes.
 BY_HASH = "in time, by hash"
+
+# The options of `program` that are 0 in the first search and 1 in a second, if they are left out.
+CUTS = "cuts"
+PREEMPTIONS = "preemptions"
+FINER_OPTIONS = (CUTS, PREEMPTIONS)
+# Those that are 1, while the scenario of a second search makes its worlds.
+FINER_STEPS: ContextVar[tuple[str, ...]] = ContextVar("FINER_STEPS", default=())
+
+
+class Untried(NamedTuple):
+    """The `detail` of the note that a run could have used `option`, which the user has left out."""
+
+    option: str
+
+
+@contextmanager
+def finer_steps(options: tuple[str, ...]) -> Iterator[None]:
+    """Give 1 for each of `options` to the programs that leave it out, and now join a world."""
+    token = FINER_STEPS.set(options)
+    try:
+        yield
+    finally:
+        FINER_STEPS.reset(token)

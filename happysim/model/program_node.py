@@ -92,6 +92,10 @@ class ProgramNode:
         """Return how far the daemons of a search have got since the other programs ended."""
         return RunPhase.AWAITING
 
+    def happysim_is_between_lines(self) -> bool:
+        """Return whether a thread is in the preemption that its program gets by default."""
+        return False
+
     def happysim_neglected(self) -> tuple[Note, ...]:
         """Return the doubts that apply if its daemons never read their failed tasks."""
         return ()

@@ -10,6 +10,7 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from happysim.model.faults import Faults
+from happysim.model.program_form import FINER_STEPS
 from happysim.model.raised import Tolerated
 from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_IF_ENDLESS, TOLERATED
 from happysim.model.submission import Submission
@@ -80,6 +81,9 @@ class ProgramConfig:
     # Whether `main` is a plain function, which runs on a thread of its own.
     is_plain: bool = False
     preemptions: int = 0
+    # Those of `FINER_OPTIONS` that the user has left out, and those that its world then sets to 1.
+    left_out: frozenset[str] = frozenset()
+    finer_options: tuple[str, ...] = ()
     cancellable: tuple[str, ...] = ()
     droppable: tuple[str, ...] = ()
     reorders_timers: bool = True
@@ -166,7 +170,14 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
     shared["tolerated"] = configs[0].tolerated | TOLERATED.get()
     shared["raises_if_endless"] = configs[0].raises_if_endless or RAISES_IF_ENDLESS.get()
     allows = world.pop("allows", frozenset())
-    return [replace(each, **shared, **world, allows=each.allows | allows) for each in configs]
+    made = [replace(each, **shared, **world, allows=each.allows | allows) for each in configs]
+    return [_with_finer_steps(config) for config in made]
+
+
+def _with_finer_steps(config: ProgramConfig) -> ProgramConfig:
+    options = FINER_STEPS.get()
+    ones: dict[str, Any] = dict.fromkeys(config.left_out.intersection(options), 1)
+    return replace(config, finer_options=options, **ones) if options else config
 
 
 def seconds(time_us: float) -> str:

@@ -18,6 +18,7 @@ from typing import Any, TypeVar
 from happysim.content.freeze import freeze, thaw
 from happysim.errors import FreezeError, ProtocolError
 from happysim.model.host import check_immutable, seconds_pair
+from happysim.model.program_form import CUTS, FINER_OPTIONS, PREEMPTIONS
 from happysim.model.waivers import accepts_a_doubt
 from happysim.programs.config import EVERYWHERE, US_PER_S, WINDOW, ProgramConfig, RealClocks
 from happysim.programs.heap.fingerprint_rules import register_all_rules
@@ -45,13 +46,13 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     latency: float | tuple[float, float] = (0.0, 0.1),
     slow: float | Mapping[str, float] = 0.0,
     cancels: int = 0,
-    cuts: int = 0,
+    cuts: int | None = None,
     overlaps: float = 1,
     window: int = WINDOW,
     folder: str | os.PathLike[str] | None = None,
     daemon: bool = False,
     horizon: int = DEFAULT_HORIZON,
-    preemptions: int = 0,
+    preemptions: int | None = None,
     cancellable: Sequence[str] = (),
     droppable: Sequence[str] = (),
     reorder_timers: bool = True,
@@ -108,7 +109,8 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
             I/O. Either one number, or a mapping by function name such as `{"charge": 0.5}`.
         cancels: How many times in one run a task may be cancelled, either while it waits or between
             its wake-up and its next turn. The verdict says if no task was cancelled.
-        cuts: How many TCP segments in one run may reach the program in two parts.
+        cuts: How many TCP segments in one run may reach the program in two parts. By default a
+            search tries 0 and then 1.
         overlaps: How many more events may arrive between the callbacks that one event triggers. 0
             is several times faster, and `unlimited` tries every interleaving.
         window: The number of unread bytes at which a writer's `drain()` starts to wait.
@@ -120,7 +122,9 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         horizon: For a daemon, how many timers may fire after the other programs have ended. The
             largest value in a world applies to all its daemons together. A run that it cuts has not
             ended, and `Holds` then names it as a bound.
-        preemptions: How many times in one run a thread may be preempted between two lines.
+        preemptions: How many times in one run a thread may be preempted between two lines. By
+            default a search tries 0 and then 1, and checks no invariant while a thread is
+            preempted.
         cancellable: The names of the tasks or coroutine functions that `cancels` applies to. The
             default is the tasks that your code created, those in which a server or a task group
             runs your coroutine, and the requests of an ASGI app. That excludes the main task, a
@@ -149,6 +153,10 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     target = _imported(target, where) if isinstance(target, str) else target
     main = _main_of(target, arguments, where)
     _reject_green_threads(where)
+    given = {CUTS: cuts, PREEMPTIONS: preemptions}
+    left_out = frozenset(option for option in FINER_OPTIONS if given[option] is None)
+    cuts = 0 if cuts is None else cuts
+    preemptions = 0 if preemptions is None else preemptions
     counts = {"cancels": cancels, "cuts": cuts, "overlaps": overlaps, "window": window}
     counts |= {"preemptions": preemptions, "horizon": horizon}
     for option, value in counts.items():
@@ -195,6 +203,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
         is_plain=not inspect.iscoroutinefunction(main),
         horizon=Horizon(horizon),
         preemptions=preemptions,
+        left_out=left_out,
         cancellable=tuple(cancellable),
         droppable=tuple(droppable),
         reorders_timers=reorder_timers,

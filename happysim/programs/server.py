@@ -145,7 +145,9 @@ def server(
             + (", or SQL as one string" if kind is Postgres else "")
         )
     try:
-        made = program(name, _no_code, latency=latency, daemon=True, overlaps=0)
+        made = program(
+            name, _no_code, latency=latency, daemon=True, overlaps=0, cuts=0, preemptions=0
+        )
     except ProtocolError as error:
         raise ProtocolError(f"{kind.function}: {error}") from None
     guard_drivers(kind)

@@ -61,7 +61,8 @@ def _sampled(verdict: Unknown, report: Report, budget: Budget, passes: bool) -> 
     may_be_finite = is_stopped and not is_endless and budget.keeps_growing is False
     occurred = "".join(f"; {each}" for each in (_fault_text(faults), _handler_text(report)) if each)
     reason = verdict.reason
-    missing: MissingProof | None = missing_proof_of(verdict, report, budget)
+    known = (note.detail for note in verdict.notes if isinstance(note.detail, MissingProof))
+    missing: MissingProof | None = next(known, None) or missing_proof_of(verdict, report, budget)
     if not passes or is_of_suite(report.scenario):  # A user cannot change the scenario of a suite.
         missing = None
     if (stop := stop_in(reason)) is not None:

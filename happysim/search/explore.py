@@ -4,6 +4,7 @@
 2. Run the search strategy, under a watchdog for time and memory.
 3. Complete its report with notes, such as that a pass may be vacuous.
 4. If a handler has raised, search for the violations that its exception may have hidden.
+   If nothing has failed, search programs again with one preemption and one partial read.
 5. Let the gate withhold each proof that has a doubt.
 
 The details of each stage are in `stages/`.
@@ -22,6 +23,7 @@ from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import lost_bounds, validated_bounds, with_history_variables
 from happysim.search.stages.checkpoints import saving_checkpoints, with_checkpoint
 from happysim.search.stages.exceptions import ExceptionStage
+from happysim.search.stages.finer_steps import with_finer_steps_tried
 from happysim.search.stages.follow_ups import (
     checked_for_history,
     sampled_beyond_bound,
@@ -100,7 +102,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         assuming: An assumption: states for which it returns False are taken to be impossible.
         beyond_bound: Whether a failure beyond `within` counts. A sample of runs looks for one after
             a `Holds`, and the report's counts and `seconds` do not include it. False also omits
-            the sample that names the endless actions behind a liveness pass.
+            the sample that names the endless actions behind a liveness pass, and the search of
+            programs with the preemption and the partial read that they get by default.
         past_exceptions: Whether an exception is followed by a smaller search for violations on the
             runs that avoid it, and on those in which it crashes its node.
     """
@@ -146,6 +149,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     # A program that can never terminate violates that property too.
     if endless := endless_run(report, bounds, _search_again):
         report = replace(report, verdicts={**report.verdicts, **endless})
+    if beyond_bound:
+        report = with_finer_steps_tried(report, bounds, progress, _search_again)
     report = with_checkpoint(report, destinations)
 
     # 5. No proof stands beside a doubt.

@@ -40,6 +40,7 @@ from happysim.spec.assertions.helper_calls import explain_with_calls
 from happysim.spec.declarations.call_sites import guarded_truth
 from happysim.spec.declarations.records import USE_OBSERVERS, Declaration, declare_property
 from happysim.spec.declared_bounds import stacked, under
+from happysim.spec.finer_scenario import FinerScenario, is_between_lines
 from happysim.spec.identity.failed_check import with_check
 from happysim.spec.identity.observation import observe
 from happysim.spec.judging.errors import (
@@ -164,11 +165,19 @@ class Property(Traits):
         if self._prepared_in is not _THIS_PROCESS:
             self.prepare()
             _notify_observers(self)
+        if type(self.scenario) is FinerScenario and self._is_hidden(arguments):
+            return FOUND if self.sort is Sort.EVENTUALLY or self.is_condition else GO_ON
         try:
             answer = self.sandbox.run(function, *arguments)
         except BaseException as error:
             return self.meaning_of_error(error, function, arguments)
         return self.meaning(answer, function, arguments)
+
+    def _is_hidden(self, arguments: Sequence[Any]) -> bool:
+        """Return whether a state in `arguments` neither violates this property nor meets a goal."""
+        if self.sort.is_of_clients or self.sort is Sort.MONITOR:
+            return False
+        return any(is_between_lines(self.scenario, world) for world in arguments)
 
     def meaning(
         self, answer: Any, function: Callable[..., Any], arguments: Sequence[Any]

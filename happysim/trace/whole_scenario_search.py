@@ -20,6 +20,7 @@ from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.strategies.uniform import uniform
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec import gate
+from happysim.spec.finer_scenario import finer_options, with_finer_steps
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
@@ -314,6 +315,7 @@ def explore_briefly(
     scenario = Scenario(given.function, given.arguments, errors=given.errors, form=form)
     scenario = replace(scenario, call_seconds=given.call_seconds)
     scenario = replace(scenario, raises_if_endless=given.raises_if_endless)
+    scenario = with_finer_steps(scenario, finer_options(given))
     asked = {replace(p, scenario=scenario, case_of=p.case_of or p): p for p in properties}
     if alone := capabilities(policy).in_one_process:
         policy = alone()  # The search is too short for workers to pay off.

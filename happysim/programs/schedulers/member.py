@@ -51,6 +51,9 @@ class Member(ProgramNode, Node):
         """Return the current local state of this program."""
         return self._cache.known[self.own]
 
+    def happysim_is_between_lines(self) -> bool:
+        return self.happysim_local().is_between_lines
+
     def happysim_neglected(self) -> tuple[Note, ...]:
         return self.happysim_local().neglected
 

@@ -37,6 +37,7 @@ from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.schedulers.search.with_servers import ServerSearch, faults_with_servers
 from happysim.programs.servers.server_cache import ServerCache
 from happysim.programs.servers.server_view import ServerView
+from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.views.program_view import ProgramView
 from happysim.sandbox.forking import THREAD_CLEANERS
 
@@ -148,9 +149,15 @@ class Program(ProgramNode, Node):
     def happysim_phase(self) -> RunPhase:
         return self._search.phase_of(self.state)
 
+    def happysim_locals(self) -> Sequence[LocalState]:
+        """Return the current local states of the programs, once they have started."""
+        return self._search.known[self.state].state.programs if self.state else ()
+
+    def happysim_is_between_lines(self) -> bool:
+        return any(local.is_between_lines for local in self.happysim_locals())
+
     def happysim_neglected(self) -> tuple[Note, ...]:
-        programs = self._search.known[self.state].state.programs if self.state else ()
-        return tuple(note for local in programs for note in local.neglected)
+        return tuple(note for local in self.happysim_locals() for note in local.neglected)
 
     def happysim_cycle(self) -> Iterator[tuple[Frozen, ...]]:
         return map(self._fields, self._search.cycle_of(self.state))

@@ -68,6 +68,8 @@ class LocalState:
     twins: tuple[tuple[int, int], ...] = ()
     # The error to report if no further event happens. A server may wait forever.
     deadlock: Exception | None = None
+    # See `ThreadScheduler.is_between_lines`.
+    is_between_lines: bool = False
     # For each failed task that it holds unread: the doubt that applies if it does so forever.
     held: tuple[Note, ...] = ()
     # Those of a program that need not end, unless it waits for the task in `gather` or `wait`.

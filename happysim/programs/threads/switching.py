@@ -26,6 +26,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import assumption
+from happysim.model.program_form import PREEMPTIONS, Untried
 from happysim.model.uncaught import Fate
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
@@ -53,9 +54,14 @@ from happysim.sandbox.rejecting_sandbox import is_free
 
 # The two options of the choice whether a thread is preempted before a line. Traces save them.
 NEXT_LINE, PREEMPTED = "next line", "preempted"
+# The brief form of the note on a program whose threads switch only at calls.
+NO_PREEMPTION = "no preemption between lines"
 # A thread that is preempted this many times in a row may be polling, so time may pass. The same
 # goes for one that runs a line this many times, if lines are traced.
 _POLLING_AFTER = 16
+# The same for a line, unless the user has asked for preemptions. The search without them has ended,
+# so most loops only compute, and must not take so much time that a timeout fires.
+_SPINNING_AFTER = 10_000
 # Lines in the rest of the standard library are not traced, because its caches change which run.
 _CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
 _CACHED_PROPERTY = "functools", "cached_property.__get__"
@@ -108,6 +114,9 @@ class ThreadScheduler:
         # How often the running thread has run each line since it was resumed. The key has the `id`
         # of the code, whose hash takes longer the more lines it has.
         self._lines = Counter[tuple[int, int]]()
+        # Whether a second search has given the program its preemption.
+        self._is_by_default = PREEMPTIONS in loop.config.left_out
+        self._repeats_max = _SPINNING_AFTER if self._is_by_default else _POLLING_AFTER
         least, most = loop.config.latency
         self._delay = least // 2, most // 2
         # Whether a thread that is notified may go on at once.
@@ -121,6 +130,11 @@ class ThreadScheduler:
     @property
     def ident(self) -> int:
         return ident_of(self.number)
+
+    @property
+    def is_between_lines(self) -> bool:
+        """True if a thread is preempted between two lines, although no user has asked for that."""
+        return self._is_by_default and any(thread.traced is not None for thread in self.all)
 
     def of(self, face: threading.Thread) -> ProgramThread | None:
         """Return the live `ProgramThread` whose `threading.Thread` object is `face`, or None."""
@@ -494,9 +508,9 @@ class ThreadScheduler:
             return None
         line = id(frame.f_code), frame.f_lineno
         self._lines[line] += 1
-        if self._lines[line] > _POLLING_AFTER:
+        if self._lines[line] > self._repeats_max:
             return Wait.SIGNAL
-        if self.preemptions == self.loop.config.preemptions:
+        if self.preemptions == self.loop.config.preemptions or self._lines[line] > _POLLING_AFTER:
             return None
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
             return None
@@ -506,6 +520,7 @@ class ThreadScheduler:
     def _note(self) -> None:
         """Record, as an assumption of the verdict, at which points threads switch."""
         config = self.loop.config
+        is_untried = self._is_by_default and not config.preemptions
         lines = (
             f"and up to {count_of(config.preemptions, 'time')} between lines, but in the standard "
             "library only in its containers"
@@ -519,8 +534,8 @@ class ThreadScheduler:
                 f"{lines}",
                 f"preemptions={config.preemptions} in {config.name}"
                 if config.preemptions
-                else "no preemption between lines by default",
-                detail="preemptions",
+                else NO_PREEMPTION,
+                detail=Untried(PREEMPTIONS) if is_untried else PREEMPTIONS,
             )
         )
 

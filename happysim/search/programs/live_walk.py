@@ -22,9 +22,9 @@ from happysim.model.uncaught import UNCAUGHT
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.watchdog import interruptible
 from happysim.search.checked_search import CheckedSearch
-from happysim.search.programs.held_in_run import LONG_RUN
 from happysim.search.programs.run_script import RunScript, ScriptRecorder
 from happysim.search.property_checker import Finding, PropertyChecker, is_decided
+from happysim.search.runs.held_in_run import LONG_RUN
 from happysim.search.runs.lazy_walk import events_in, moves_of
 from happysim.search.runs.walk import Enabled
 from happysim.spec.constraint import parts_of

@@ -16,7 +16,7 @@ from happysim.model.choice import Choice, Kind
 from happysim.model.network import Inbox
 from happysim.model.note import Note
 from happysim.model.program_node import is_searched_program
-from happysim.search.programs.held_in_run import doubts_on_held_tasks
+from happysim.search.runs.held_in_run import doubts_on_held_tasks
 from happysim.search.runs.walk import Enabled, Picker, PlainWalks, RandomStrategy
 from happysim.step.local_step import Event
 from happysim.worlds.tables.joint_tables import JointTables

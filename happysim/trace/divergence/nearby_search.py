@@ -31,6 +31,7 @@ from happysim.trace.divergence.extra_clock_reads import find_with_extra_reads, l
 from happysim.trace.divergence.legacy_programs import programs_of
 from happysim.trace.divergence.similarity import Action, Matcher, action_of, saved_steps
 from happysim.trace.file.format import Trace
+from happysim.trace.file.resolve import in_steps_of
 from happysim.trace.file.rules import constraint_of
 from happysim.worlds.program_forms import deadlock_in
 from happysim.worlds.tables.rows import Move, is_ignored
@@ -252,6 +253,7 @@ def violation_along(trace: Trace, prop: Property) -> Broken | None:
 
     This costs no more than a few runs.
     """
+    prop = in_steps_of(trace, prop)
     world = initial_world(prop.scenario, trace.start)
     rules = rules_of_scenario(prop.scenario, RunKind.UNTIMED)
     violated = prop

@@ -58,6 +58,8 @@ With `exceptions: crash`, a step that raises crashes its node, and the run goes 
 `endless runs: raise`, a step fails if a program can never terminate after it. The line
 `caught assertions: raise` of earlier releases is ignored, because those now always fail.
 
+With `finer steps: cuts, preemptions`, each program that leaves out those options has 1 for them.
+
 `search: 540 runs` is the size of the search that found the bug (`spec/search_size.py`), and
 `setup` has digests of the scenario (`setup.py`). They decide whether a pass gets a warning. They do
 not count for the file's name, so the same run is saved once, however it was found.
@@ -203,6 +205,8 @@ class Trace:
     call_seconds: float | None = None
     # The header `endless runs`.
     raises_if_endless: bool = field(default=False, kw_only=True)
+    # The header `finer steps`.
+    finer_options: tuple[str, ...] = field(default=(), kw_only=True)
     # The header `draws`.
     has_draws: bool = False
 
@@ -313,6 +317,7 @@ def dumps(trace: Trace) -> str:
         "exceptions": "" if trace.after_raise is AfterRaise.END else trace.after_raise.value,
         "call limit": "" if trace.call_seconds is None else f"{trace.call_seconds:g} s",
         "endless runs": RAISE if trace.raises_if_endless else "",
+        "finer steps": ", ".join(trace.finer_options),
         "hash seeds": str(trace.hash_seeds or ""),
         "reason": trace.reason,
         "found": trace.found,

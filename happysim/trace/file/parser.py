@@ -11,7 +11,7 @@ from typing import Any
 from happysim.content.input_files import too_deep_text
 from happysim.content.wrong_names import misspelled
 from happysim.model.choice import QUOTED, Choice, Kind
-from happysim.model.program_form import ON_LINKS
+from happysim.model.program_form import FINER_OPTIONS, ON_LINKS
 from happysim.model.raised import AfterRaise
 from happysim.sim.runtime.event_queue import NS
 from happysim.spec.search_size import SearchSize, Unit
@@ -59,6 +59,7 @@ _HEADERS = (
     "call limit",
     "caught assertions",
     "endless runs",
+    "finer steps",
     "hash seeds",
     "reason",
     "found",
@@ -212,8 +213,17 @@ class _Parser:
             after_raise=AfterRaise(headers.get("exceptions", AfterRaise.END)),
             call_seconds=self.call_seconds(headers.get("call limit")),
             raises_if_endless="endless runs" in headers,
+            finer_options=self.finer_options(headers.get("finer steps")),
             hash_seeds=self.hash_seeds(headers.get("hash seeds", "0")),
         )
+
+    def finer_options(self, value: str | None) -> tuple[str, ...]:
+        """Parse `value`, that of the header `finer steps` if there is one."""
+        options = () if value is None else tuple(value.split(", "))
+        if not set(options) <= set(FINER_OPTIONS):
+            why = f"expected `finer steps: {', '.join(FINER_OPTIONS)}` or one of those"
+            raise self.fail(f"{why}, not {value!r:.20}", self.places["finer steps"])
+        return options
 
     def accepted(self, value: str | None) -> int | None:
         """Parse `value`, that of the header `accept` if there is one."""

@@ -90,6 +90,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         is_stuck=bool(run.hot and run.stall),
         form=ON_LINKS if run.worlds[0].tables.declared.is_implied else "",
         hash_seeds=_HASH_SEEDS if run.worlds[0].tables.has_programs else 0,
+        finer_options=() if programs is None else programs.finer_options,
         has_draws=programs is not None and programs.draws_by_site,
         after_raise=run.worlds[0].tables.after_raise,
         call_seconds=run.worlds[0].tables.call_seconds,

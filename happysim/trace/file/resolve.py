@@ -17,6 +17,7 @@ from happysim.errors import HappysimError
 from happysim.sandbox.annotations import signature
 from happysim.search.schedule import initial_world
 from happysim.spec.declarations.discovery import stated_in
+from happysim.spec.finer_scenario import with_finer_steps
 from happysim.spec.property import NO_RAISE, Property, Sort, no_handler_raises
 from happysim.spec.scenario import Scenario
 from happysim.spec.suite import invariant_of
@@ -40,7 +41,7 @@ def resolve(trace: Trace, root: Path) -> Property:
     `TraceError` if a name does not exist, or is not a property.
     """
     if is_hosted(trace) and not trace.test:
-        prop = _bound(trace)
+        prop = in_steps_of(trace, _bound(trace))
         loose = replace(prop.scenario, loose=True, form=trace.form)
         return prop.over(loose) if trace.loose else prop
     written, trace = trace, renamed(trace, root)
@@ -80,13 +81,23 @@ def resolve(trace: Trace, root: Path) -> Property:
     scenario = Scenario(prop.scenario.function, pairs, trace.loose, form=trace.form)
     scenario = replace(scenario, after_raise=trace.after_raise, call_seconds=trace.call_seconds)
     scenario = replace(scenario, raises_if_endless=trace.raises_if_endless)
+    scenario = with_finer_steps(scenario, trace.finer_options)
     is_plain = not (trace.loose or scenario.has_failure_rules or trace.raises_if_endless)
+    is_plain = is_plain and not trace.finer_options
     if tuple(prop.scenario.arguments) == pairs and is_plain:
         prop.name = name
         return prop
     other = prop.over(scenario, name)
     other.must_break, other.case_of = prop.must_break, prop
     return other
+
+
+def in_steps_of(trace: Trace, prop: Property) -> Property:
+    """Return `prop`, or a copy whose programs take the finer steps that `trace` has."""
+    scenario = with_finer_steps(prop.scenario, trace.finer_options)
+    if scenario is prop.scenario:
+        return prop
+    return replace(prop, scenario=scenario, case_of=prop.case_of or prop)
 
 
 def _bound(trace: Trace) -> Property:

@@ -20,10 +20,12 @@ from happysim.front.commands.try_app.trials import Kind, Rounds, Status, Trial, 
 from happysim.front.commands.try_app.volatile_fields import Answers, VolatileFields
 from happysim.model.faults import Faults
 from happysim.model.note import Note, NoteKind, answered, as_notes, assumption
+from happysim.model.program_form import PREEMPTIONS, Untried, finer_steps
 from happysim.programs.config import RealClocks
 from happysim.programs.errors import ProgramError
 from happysim.programs.http_clients import APP, NO_ANSWER, Answer, Request, clients, send_rounds
 from happysim.programs.program import Program, program
+from happysim.programs.threads.switching import NO_PREEMPTION
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.check import check
 from happysim.search.shrinking.shrink import shrink
@@ -39,6 +41,8 @@ _ALL_RUNS = (_ORACLE_RUNS, _ORACLE_RUNS)
 # A search tries this many values of a random draw that is too large to enumerate.
 _SAMPLES = 4
 _SHRINK_SECONDS = 3
+# The first random runs of a trial have no preemption, so that a plain race is found early.
+_PLAIN_RUNS = 4
 # A random run is aborted this long after the deadline.
 _RUN_PATIENCE_SECONDS = 3
 # Notes about these options of `program` are hidden, because they concern the trial's setup and not
@@ -81,7 +85,7 @@ class Checker:
     folder: str | None
     slow: float
     overlaps: int
-    preemptions: int
+    preemptions: int | None
     deadline: float
     servers: tuple[Program, ...] = ()
     has_setup: bool = False
@@ -122,9 +126,8 @@ class Checker:
             daemon=True,
             folder=self.folder,
             slow=self.slow,
-            preemptions=self.preemptions,
             allows=self.allows,
-            **options,
+            **{"preemptions": self.preemptions, **options},
         )
         start = replace(made.happysim_config, real_clocks=self._clocks, allows_line=ALLOWS_LINE)
         if self.files:
@@ -134,11 +137,14 @@ class Checker:
         return made
 
     def _clients(self, rounds: Rounds) -> Program:
-        return program("clients", clients, rounds, self.headers, latency=0, overlaps=0)
+        return program("clients", clients, rounds, self.headers, latency=0, overlaps=0, cuts=0)
 
     def _add_notes(self, notes: Any) -> None:
         for note in as_notes(notes, NoteKind.ASSUMPTION):
-            if note.detail == "preemptions" and not self.preemptions:
+            is_first_search = note.detail == "preemptions" and note.brief == NO_PREEMPTION
+            if isinstance(note.detail, Untried) or (is_first_search and self.preemptions is None):
+                continue  # The last search of a trial tries it.
+            if is_first_search:
                 self.notes.add(assumption(_NO_PREEMPTION, note.brief))
             elif note.detail not in _OWN_OPTIONS:
                 self.notes.add(answered(note, self.allows))
@@ -153,6 +159,11 @@ class Checker:
     def _crash_sampler(self) -> Sampler:
         return Sampler(self._app(), self._clients(()), _CRASH, self.servers)
 
+    @cached_property
+    def _finer_sampler(self) -> Sampler:
+        with finer_steps((PREEMPTIONS,)):
+            return Sampler(self._app(), self._clients(()), Faults(), self.servers)
+
     def _run(self, main: Any, rounds: Rounds, draw: Draw, records: bool = False) -> Sample:
         if self.seconds_left <= 0:
             raise OutOfTime
@@ -160,6 +171,8 @@ class Checker:
         # volatile.
         arguments = (*in_turn(self.before), *rounds), self.headers, 1 + draw.entropy / 2
         sampler = self._crash_sampler if draw.crashes else self._sampler
+        if draw.is_finer:
+            sampler = self._finer_sampler
         with Watchdog(self.seconds_left, None) as watch:
             try:
                 with interruptible(_RUN_PATIENCE_SECONDS):
@@ -240,6 +253,10 @@ class Checker:
         sample = self._answers(trial.scene, trial.rounds, draw)
         trial.is_sampled_out = trial.is_interrupted and not sample.was_interrupted
         why = "" if trial.is_sampled_out else self._mismatch(trial, sample.result[skipped:])
+        if not why and self._wants_preemption(trial):
+            draw = draw._replace(is_finer=True)
+            sample = self._answers(trial.scene, trial.rounds, draw)
+            why = self._mismatch(trial, sample.result[skipped:])
         if not why:
             trial.runs, trial.status = trial.runs + 1, Status.SAMPLED
         elif any(self._vary(trial.scene, order) for order in trial.orders):
@@ -248,6 +265,13 @@ class Checker:
             self.notes.add(f"only a search can decide {trial.title}, because its responses vary")
         else:
             raise self._failure(trial.scene, trial.rounds, draw, sample, why)
+
+    def _wants_preemption(self, trial: Trial) -> bool:
+        """Return whether the current random run of `trial` is repeated with a preemption."""
+        if trial.is_interrupted or not trial.is_concurrent or trial.runs < _PLAIN_RUNS:
+            return False
+        notes = as_notes(self._sampler.notes, NoteKind.ASSUMPTION)
+        return any(note.detail == Untried(PREEMPTIONS) for note in notes)
 
     def _mismatch(self, trial: Trial, answers: Answers) -> str:
         """Say why no sequential order of the requests of `trial` gets the responses `answers`.
@@ -279,6 +303,9 @@ class Checker:
                 self._search(trial.scene, in_turn(order), found.add, deadline)
                 self._searched[trial.scene, order] = found
         options: dict[str, Any] = {"overlaps": overlaps, "cancels": int(trial.kind is Kind.CANCEL)}
+        # Only the last search of a trial goes on with finer steps.
+        if overlaps == self.overlaps or not trial.is_concurrent:
+            options |= {"cuts": None, "preemptions": self.preemptions}
         if trial.kind is Kind.CRASH:
             options["faults"] = _CRASH
         # The search cannot run the app itself, so more sequential runs are made only afterwards.
@@ -312,7 +339,9 @@ class Checker:
         **options: Any,
     ) -> None:
         scene = (*self.before, *scene)
-        app = self._app(**{"overlaps": 0, **options})
+        app = self._app(
+            **{"overlaps": 0, "cuts": 0, "preemptions": self.preemptions or 0, **options}
+        )
 
         def trial() -> World:
             requests = self._clients((*in_turn(scene), *rounds))

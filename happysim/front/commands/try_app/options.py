@@ -71,9 +71,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add(
         "--preemptions",
         type=int,
-        default=0,
         metavar="N",
-        help="how often a thread may be preempted between two lines (default: %(default)s)",
+        help="how often a thread may be preempted between two lines (default: 0, and then 1)",
     )
     add(
         "--allow",

@@ -47,7 +47,8 @@ class Draw(NamedTuple):
 
     Runs with different `entropy` get different UUIDs and tokens. The request with the index
     `interrupted` is cancelled, or with `crashes` the app crashes while serving it. `at` selects one
-    of the points at which that can happen, counted from 0.
+    of the points at which that can happen, counted from 0. If it `is_finer`, a thread may be
+    preempted although the user has not asked for that.
     """
 
     seed: int = 0
@@ -55,6 +56,7 @@ class Draw(NamedTuple):
     interrupted: int | None = None
     crashes: bool = False
     at: int = 0
+    is_finer: bool = False
 
 
 class Sample(NamedTuple):

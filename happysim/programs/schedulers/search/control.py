@@ -29,6 +29,7 @@ from happysim.model.program_control import (
     SimulatedCost,
     ValuesRead,
 )
+from happysim.model.program_form import Untried
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
 from happysim.programs.schedulers.search.journal import Journal, Recording, Repeating
@@ -63,6 +64,10 @@ class Control(ProgramControl):
     @property
     def has_preemptions(self) -> bool:
         return any(cache.config.preemptions for cache in self.caches.values())
+
+    @property
+    def finer_options(self) -> tuple[str, ...]:
+        return next(iter(self.caches.values())).config.finer_options
 
     @property
     def stops_daemons(self) -> bool:
@@ -163,6 +168,7 @@ class Control(ProgramControl):
             if note.may_accuse
             or note.is_doubt
             or note.kind is NoteKind.ACCEPTED
+            or isinstance(note.detail, Untried)
             or note.detail in (SET_ASIDE, LIKELY_BUG, SHARED_DRAW, LATE_POLLS)
         ]
 

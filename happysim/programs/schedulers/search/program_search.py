@@ -13,12 +13,14 @@ from happysim.content.overriding import overriding
 from happysim.model.disk import STALE_LIMIT
 from happysim.model.faults import DISK_BUDGETS
 from happysim.model.note import assumption
+from happysim.model.program_form import CUTS
 from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Guide, GuidedRun
 from happysim.model.splits import LISTED_NODES_MAX, drawn_partitions_note, sides_of
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, ProgramConfig, seconds
 from happysim.programs.errors import ProgramError
+from happysim.programs.net.untried_cuts import note_untried_cut
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.branches import branches
 from happysim.programs.schedulers.search.control import Control
@@ -300,7 +302,9 @@ class ProgramSearch(Control):
             cuts = self._config(name).cuts
             if state.spent.count(f"cuts {name}") < cuts:
                 yield Option(f"{text}, cut", Transition.cut, (at,))
-            if not cuts:
+            if not cuts and CUTS in self._config(name).left_out:
+                note_untried_cut(self._config(name), packet.end)
+            elif not cuts:
                 self.notes.assumptions.add(
                     assumption(
                         "no segment of a stream was split; set program(..., cuts=1) to check "

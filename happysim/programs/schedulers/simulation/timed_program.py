@@ -28,6 +28,7 @@ from happysim.programs.config import seconds
 from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.net import os_rules
 from happysim.programs.net.node_messages import letter, send_letter
+from happysim.programs.net.untried_cuts import note_untried_cut
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import Scheduler
@@ -589,6 +590,8 @@ class _HandlerScheduler(Scheduler):
             cut = 1 + self.sample(len(data) - 1)
             self.plan(*latency, PACKET, packet._replace(data=data[:cut]))
             packet = packet._replace(data=data[cut:])
+        elif kind == packets.DATA and data[1:]:
+            note_untried_cut(self.config, end)
         if kind not in (_LISTENS, _IS_BACK, ABANDONED):
             self.plan(*latency, PACKET, packet)
 

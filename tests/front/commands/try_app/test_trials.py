@@ -97,3 +97,34 @@ def test_requests_are_made_up_from_the_schema() -> None:
 
     requests = [each.request(Style(), 0, lambda *_: None) for each in routes_of(app)]
     assert [*map(str, requests)] == ['PUT /orders/1?who=a {"items": ["a"], "count": 3}']
+
+
+RACY_THREADS = """
+from starlette.applications import Starlette
+from starlette.responses import JSONResponse
+from starlette.routing import Route
+
+count = 0
+
+def add(request):
+    global count
+    seen = count
+    count = seen + 1
+    return JSONResponse(seen)
+
+app = Starlette(routes=[Route("/add", add, methods=["POST"])])
+"""
+
+
+@pytest.mark.usefixtures("finer_steps")
+@pytest.mark.parametrize(("options", "code"), [([], 1), slow_case(["--preemptions", "0"], 0)])
+def test_random_runs_preempt_a_thread_by_default(options, code, tmp_path, monkeypatch):
+    (tmp_path / "racy_app.py").write_text(RACY_THREADS)
+    monkeypatch.setattr(time_budget, "_RUNS", (12,))
+    monkeypatch.setattr(time_budget.TimeBudget, "_search", lambda *_, **__: None)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    try:
+        assert main(["try", "racy_app:app", *options]) == code
+    finally:
+        sys.modules.pop("racy_app", None)

@@ -1,0 +1,219 @@
+"""The second search of programs, with one preemption and one partial read.
+
+These multiply the states, and make each step slower. So they are tried only after the search
+without them has found nothing, and only if that one has started a thread or delivered a segment
+of a stream. A proof needs both searches to end. If the second does not, the result is a sample.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import fields, is_dataclass, replace
+from typing import Any
+
+from happysim.errors import HappysimError
+from happysim.model.note import Note, NoteKind, doubt, sampled
+from happysim.model.program_form import CUTS, PREEMPTIONS, Untried
+from happysim.search.checked_search import FilteredProgress, Progress
+from happysim.search.programs.endless_runs import Search, endless_run
+from happysim.search.stages.past_exceptions import exception_in, without_proofs
+from happysim.spec.budget import CAP_FACTOR, SECOND, SLOW_MODELS, Budget, BudgetSample, FinalBudget
+from happysim.spec.finer_scenario import finer_options, with_finer_steps
+from happysim.spec.missing_proof import MissingProof, Remedy
+from happysim.spec.policy import announcer_of, capabilities
+from happysim.spec.property import Property, Sort
+from happysim.spec.report import Report
+from happysim.spec.scenario import Bounds, Turn
+from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+
+# The part of the work of a sample that is added to it.
+_SHARE = 1 / 4
+# The least budget, in nominal CPU seconds, and the least cap on its CPU time.
+_BUDGET_MIN = 0.25
+_CPU_SECONDS_MIN = 5.0
+# The values of `Report.stopped` after which no time or memory is left for another search.
+_FINAL_STOPS = "interrupt", "seconds", "turn", "memory", "worker", "disk", "disk full"
+# The limits of a strategy that count its runs or the steps of all of them.
+_SIZES = "runs", "steps_max", "run_steps"
+_FIRST_HAS_ENDED = sampled("no run without a preemption or a partial read violates it")
+_NAMES = {PREEMPTIONS: "a preemption", CUTS: "a partial read"}
+
+
+def with_finer_steps_tried(
+    report: Report, bounds: Bounds, progress: Progress | None, search: Search
+) -> Report:
+    """Return `report` with the results of a second `search`, if its programs call for one."""
+    options = sorted({note.detail.option for note in report.notes if _is_untried(note)})
+    properties = [prop for prop in report.verdicts if _is_open(prop, report[prop])]
+    if not (options and properties) or finer_options(report.scenario) or _is_final(report, bounds):
+        return report
+    if PREEMPTIONS in options:
+        # A monitor would remember the half-made updates of a preempted thread.
+        monitors = [prop for prop in properties if prop.sort is Sort.MONITOR]
+        properties = [prop for prop in properties if prop not in monitors]
+        why = f"a monitor meets no preemption unless its programs have {PREEMPTIONS}=1"
+        report = _as_samples(report, monitors, MissingProof(why, Remedy.MORE_RUNS), bounds)
+    if announcer_of(progress):
+        # It knows only the properties of the first search.
+        progress = FilteredProgress(progress, lambda _: True)
+    return _SecondSearch(report, properties, options, bounds).joined_report(search, progress)
+
+
+def _is_untried(note: Note) -> bool:
+    return isinstance(note.detail, Untried)
+
+
+def _is_open(prop: Property, verdict: Verdict) -> bool:
+    """Return whether finer steps could violate `prop`, on which the first search gave `verdict`."""
+    return not verdict.broken and prop.sort is not Sort.REACHABLE
+
+
+def _is_final(report: Report, bounds: Bounds) -> bool:
+    if report.has_failure or report.has_hung or report.stopped in _FINAL_STOPS:
+        return True
+    if capabilities(bounds.by).has_schedule or (bounds.budget and bounds.budget.has_yielded):
+        return True
+    # The first search has ended early, because it has found all that it was asked for.
+    return report.stopped == "done" and not any(e.holds for e in report.verdicts.values())
+
+
+class _SecondSearch:
+    """The search for `properties` with the finer steps of `options`, after the `first` one."""
+
+    def __init__(
+        self, first: Report, properties: Sequence[Property], options: Sequence[str], bounds: Bounds
+    ) -> None:
+        self._first = first
+        self._options = options
+        self._bounds = bounds
+        self._scenario = with_finer_steps(first.scenario, options)
+        self._copies = {prop: self._copy_of(prop) for prop in properties}
+        self._has_proof = any(first[prop].holds for prop in properties)
+
+    def _copy_of(self, prop: Property) -> Property:
+        scenario = with_finer_steps(prop.scenario, self._options)
+        return replace(prop, scenario=scenario, case_of=prop.case_of or prop)
+
+    def joined_report(self, search: Search, progress: Progress | None) -> Report:
+        """Make this search with `search`, and return the first report with its results."""
+        # A search adds the property on exceptions by itself, unless it is asked for nothing else.
+        asked = [copy for copy in self._copies.values() if copy.sort is not Sort.NO_RAISE]
+        bounds = self._limits()
+        try:
+            second = search(self._scenario, asked or [*self._copies.values()], bounds, progress)
+            endless = endless_run(second, bounds, search)
+        except HappysimError as error:
+            return self._with_doubt(str(error).partition("\n")[0])
+        programs = self._scenario.tables.programs if second.worlds else None
+        if programs is not None and not programs.finer_options:
+            return self._with_doubt("the scenario returns a world that was made earlier")
+        return self._joined(replace(second, verdicts={**second.verdicts, **endless}))
+
+    def _joined(self, second: Report) -> Report:
+        report = self._with_counts(second)
+        verdicts = dict(report.verdicts)
+        unproved = []
+        for prop, copy in self._copies.items():
+            verdict = second.verdicts.get(copy, _verdict_on_exceptions(second))
+            if isinstance(verdict, Broken) and verdict.schedule is not None:
+                verdicts[prop] = verdict
+            elif not isinstance(verdict, Holds):
+                unproved.append(prop)
+            elif verdict.bounds and isinstance(proof := verdicts[prop], Holds):
+                verdicts[prop] = replace(proof, bounds=verdict.bounds)
+        report = replace(report, verdicts=verdicts)
+        if (raised := exception_in(second)) is not None:
+            own = next((prop for prop in verdicts if prop.sort is Sort.NO_RAISE), raised.of)
+            return without_proofs(replace(report, verdicts={**verdicts, own: raised}))
+        why = f"the runs with {self._what} were too many"
+        return _as_samples(report, unproved, MissingProof(why, Remedy.LIFT_BUDGET), self._bounds)
+
+    def _with_counts(self, second: Report) -> Report:
+        """Return the first report with the counts of `second`, and its notes on the programs."""
+        first = self._first
+        assumed = [note for note in first.notes if note in first.held_fixed]
+        assumed += [note for note in second.notes if note in second.held_fixed]
+        doubts = (note for note in second.notes if note.is_doubt and _is_of_programs(note))
+        is_out_of_turn = second.stopped == "seconds" and isinstance(self._bounds.seconds, Turn)
+        is_stopped = second.stopped == "interrupt" or (is_out_of_turn and self._has_proof)
+        report = replace(
+            first,
+            worlds=first.worlds + second.worlds,
+            steps=first.steps + second.steps,
+            runs=first.runs + second.runs,
+            seconds=first.seconds + second.seconds,
+            complete=first.complete and second.complete,
+            stopped=second.stopped if is_stopped else first.stopped,
+            held_fixed=tuple(dict.fromkeys(note for note in assumed if not _is_untried(note))),
+        )
+        return report.with_warnings([note for note in doubts if note not in report.held_fixed])
+
+    @property
+    def _what(self) -> str:
+        return " or ".join(_NAMES[option] for option in self._options)
+
+    def _with_doubt(self, problem: str) -> Report:
+        note = Note(NoteKind.UNEXPLORED, f"no search could try {self._what}: {problem}")
+        written = " and ".join(f"{option}=0" for option in self._options)
+        return self._first.with_warnings([doubt(note, f"pass {written} to program")])
+
+    def _limits(self) -> Bounds:
+        """Return the limits: those of a proof again, and a part of those of a sample."""
+        first = self._first
+        bounds = replace(self._bounds, coverage=False, budget=self._budget())
+        if bounds.seconds is not None:
+            left = max(1e-9, bounds.seconds - first.seconds)
+            bounds = replace(bounds, seconds=left if bounds.has_time_limit else Turn(left))
+        if self._has_proof:
+            return bounds
+        states = bounds.max_worlds and math.ceil(_SHARE * bounds.max_worlds)
+        return replace(bounds, by=_smaller(bounds.by), max_worlds=states)
+
+    def _budget(self) -> Budget | None:
+        given = self._bounds.budget
+        if given is None:
+            return None
+        if given.wants_proof and self._has_proof:
+            return Budget(given.seconds, wants_proof=True, on_pause=given.on_pause)
+        used = given.work / SECOND
+        spare = min(given.finer_share * given.seconds, given.seconds - used)
+        seconds = max(_BUDGET_MIN, _SHARE * used, spare)
+        cpu_seconds = max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
+        return FinalBudget(seconds, on_pause=given.on_pause, cpu_seconds=cpu_seconds)
+
+
+def _verdict_on_exceptions(report: Report) -> Verdict | None:
+    verdicts = report.verdicts.items()
+    return next((verdict for prop, verdict in verdicts if prop.sort is Sort.NO_RAISE), None)
+
+
+def _is_of_programs(note: Note) -> bool:
+    """Return whether `note` is on what programs did, and not on what a short search has missed."""
+    return note.kind in (NoteKind.UNHANDLED, NoteKind.NEVER_ENDS, NoteKind.APPROXIMATION)
+
+
+def _smaller(policy: Any) -> Any:
+    """Return `policy` with a part of its runs."""
+    if not is_dataclass(policy) or isinstance(policy, type):
+        return policy
+    names = [part.name for part in fields(policy) if part.name in _SIZES]
+    sizes = {name: getattr(policy, name) for name in names}
+    parts = {name: math.ceil(_SHARE * size) for name, size in sizes.items() if type(size) is int}
+    return replace(policy, **parts)
+
+
+def _as_samples(
+    report: Report, properties: Sequence[Property], missing: MissingProof, bounds: Bounds
+) -> Report:
+    """Return `report` with a sample for each proof of `properties`, for the reason `missing`."""
+    notes = [Note(NoteKind.INFO, f"the second search is a sample: {missing.cause}", detail=missing)]
+    if bounds.budget is None:  # Otherwise the owner of the budget decides whether a sample passes.
+        sample = BudgetSample(0, (), may_be_finite=True, is_capped=False)
+        notes.append(Note(NoteKind.INFO, "this is a sample, within the limits", detail=sample))
+    verdicts = dict(report.verdicts)
+    for prop in properties:
+        if verdicts[prop].holds:
+            kept = verdicts[prop].notes
+            verdicts[prop] = Unknown(prop, reason=_FIRST_HAS_ENDED, notes=(*kept, *notes))
+    return replace(report, verdicts=verdicts, complete=report.complete and not properties)
