@@ -54,7 +54,10 @@ def agreement(
         is_known = same(value, undecided) or any(_is_copy(value, each) for each in values)
         return values if is_known else (*values, value)
 
-    past: Past[tuple[Any, ...]] = read.past((), with_decision)
+    def has_decided(node: Any) -> bool:
+        return read.is_up(node) and not same(read.read("decided", node), undecided)
+
+    past: Past[tuple[Any, ...]] = read.past((), with_decision, has_decided)
 
     def decisions(world: World) -> list[tuple[str, Any]]:
         return [(node.name, each) for node in read.nodes(world) for each in past.of(world, node)]

@@ -15,12 +15,12 @@ from happysim.model.client_role import CallAll
 from happysim.model.commands import CommandRequest, NoResult, Rejected
 from happysim.model.node import Node
 from happysim.sandbox.panics import exception_or_panic
+from happysim.spec.property_marks import GRANT_BRACKET
 from happysim.worlds.client_history.history import Span
 from happysim.worlds.clients import client_of_lane
 from happysim.worlds.world import World
 
 _NAME = "fencing_monotonic"
-BRACKET = "record each grant with host.invoke(Take()) and host.complete(token), and pass grant=Take"
 # The parameters that are taken for the name of a lock, even if their values are not strings.
 _KEYS = ("key", "lock", "lock_id", "partition", "resource", "shard")
 
@@ -134,7 +134,7 @@ class Grants:
         for request in sorted(hidden & {*granted, *(kind.__name__ for kind in self.kinds)}):
             raise ScenarioError(
                 f"{_NAME}: a client calls {request} with call_all, and only it knows what the "
-                f"answers amount to; {BRACKET}"
+                f"answers amount to; {GRANT_BRACKET}"
             )
         is_guessed = self._grant is None and self._token is not None
         if is_guessed and granted and len(granted | hidden) > 1:

@@ -28,7 +28,8 @@ def single_leader_per_term(
     """State that at most one leader is ever elected in a term: Raft's Election Safety.
 
     It records the terms that each node has led, so the two leaders need not lead at the same
-    moment, and a crash of the first does not hide the violation. It is vacuous if no node leads.
+    moment, and a crash of the first does not hide the violation. A node that leads only
+    inside one handler counts if it sends something meanwhile. It is vacuous if no node leads.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -39,13 +40,16 @@ def single_leader_per_term(
     """
     read = Subjects("single_leader_per_term", of, term=term, leads=leads)
 
+    def is_leader(node: Any) -> bool:
+        return read.is_up(node) and bool(read.read("leads", node))
+
     def with_term(terms: tuple[Any, ...], node: Any) -> tuple[Any, ...]:
-        if not read.is_up(node) or not read.read("leads", node):
+        if not is_leader(node):
             return terms
         now = read.read("term", node)
         return terms if any(same(now, term) for term in terms) else (*terms, now)
 
-    led: Past[tuple[Any, ...]] = read.past((), with_term)
+    led: Past[tuple[Any, ...]] = read.past((), with_term, is_leader)
 
     def single_leader_per_term(world: World) -> bool | str:
         """At most one leader is elected in a term."""

@@ -43,10 +43,17 @@ class Subjects(Accessors):
         """Return whether the invariant applies to the ordinary nodes of the class `kind`."""
         return issubclass(kind, Node) and not is_program(kind) and super().covers(kind)
 
-    def past(self, initial: _T, update: Callable[[_T, Any], _T]) -> Past[_T]:
-        """Return a history variable for each covered node and program."""
-        name, programs = self.invariant, self._reads_programs
-        return Past(initial, update, of=self.covers, name=name, programs=programs)
+    def past(
+        self,
+        initial: _T,
+        update: Callable[[_T, Any], _T],
+        is_active: Callable[[Any], bool] | None = None,
+    ) -> Past[_T]:
+        """Return a history variable for each covered node and program; see `Past.is_active`."""
+        programs = self._reads_programs
+        past = Past(initial, update, of=self.covers, name=self.invariant, programs=programs)
+        past.is_active = is_active
+        return past
 
     def nodes(self, world: World) -> list[Any]:
         """Return the nodes and programs that may be covered. Raises `ScenarioError` if none is."""

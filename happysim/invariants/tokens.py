@@ -176,7 +176,7 @@ def _of_nodes(
     read = Subjects("fencing_monotonic", of, **given)
     has_order = "order" in given
     recorder = _Recorder(read, given, reentrant)
-    past: Past[_Record] = read.past(_Record(), recorder.with_grant)
+    past: Past[_Record] = read.past(_Record(), recorder.with_grant, recorder.has_token)
 
     def pairs(world: World) -> Iterator[tuple[_Held, _Held]]:
         nodes = read.nodes(world)

@@ -125,7 +125,7 @@ class StepChecker:
     def check_initial(self) -> None:
         """Evaluate all properties on the initial state."""
         if self._pasts is not None:
-            self._pasts.start()
+            self._pasts.start(self._cluster.initial_world)
         for checked in self._every_step:
             self._evaluate(checked)
         for checked in self._step_properties:

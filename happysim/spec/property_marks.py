@@ -10,6 +10,11 @@ from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.property import Property
 from happysim.worlds.world import World
 
+# How to put a request for a lock into the history, if it is not a call.
+GRANT_BRACKET = (
+    "record each grant with host.invoke(Take()) and host.complete(token), and pass grant=Take"
+)
+
 
 class ReadsCalls(NamedTuple):
     """What a checker of the history takes: `operations` by the name of a method, or a `model`'s.

@@ -33,6 +33,7 @@ from happysim.spec.constraint import combined, parts_of
 from happysim.spec.determinism.scenario_sandbox import ScenarioSandbox
 from happysim.worlds.builders import builders_of
 from happysim.worlds.past import Past
+from happysim.worlds.prefix_pasts import renumber_with_prefix
 from happysim.worlds.program_forms import in_form, with_endless_daemons
 from happysim.worlds.tables.renumber import (
     loosened,
@@ -402,8 +403,11 @@ class Scenario:
         tables.assumption = None if self.loose else self.bounds.assuming
         if tables.programs is not None:
             tables.programs.keep_apart(self.kept_apart)
+        # A built-in suite counts its evidence from the state at which its search starts.
+        is_of_suite = self.function.__module__ == "happysim.suites"
+        moved = renumber if is_of_suite else renumber_with_prefix
         return {
-            str(name): world if world.tables is tables else renumber(world, tables, self.loose)
+            str(name): world if world.tables is tables else moved(world, tables, self.loose)
             for name, world in worlds.items()
         }
 

@@ -32,11 +32,12 @@ from happysim.model.tcp.connections import FIRST, pair_with
 from happysim.model.tcp.notices import HALF_OPEN_NOTICE, is_notice
 from happysim.model.waiting.text import is_answer
 from happysim.sandbox.watchdog import OutOfBudget, name_interrupted_work
+from happysim.step.announcements import Moment
 from happysim.step.copied_constants import sharing_doubts
 from happysim.step.guards import enabled_steps
 from happysim.step.handler_call import call_handler, data_timer, ignore_unknown, new_host
 from happysim.step.handler_result import HandlerResult, Picks, other_picks
-from happysim.step.local_step import DISABLED, NEW, UP, Event, NodeState, Outcome
+from happysim.step.local_step import DISABLED, NEW, UP, Event, NodeState, Outcome, Progress
 from happysim.step.node_faults import NodeFaults
 from happysim.step.node_setup import CHECKED_EVERY, CHECKED_FIRST, FirstRun
 from happysim.step.nondeterminism import confirmed
@@ -126,6 +127,21 @@ class NodeProcess(NodeFaults):
         if chosen is not None:
             chosen.update((run.outcome.choosing, run.chosen_values()) for run in runs)
         return [run.outcome for run in runs if run.outcome is not DISABLED]
+
+    def moments_of(self, state: NodeState, event: Event, choosing: str) -> list[Moment]:
+        """Return the `moments` of the handler for `event` in `state`, which is `choosing`."""
+        if self.upgrades and self._needs_newer_class(state, event):
+            state, event = self._after_upgrade(state, event)
+            return self.at(state).moments_of(state, event, choosing)
+        if event.kind == "restart":
+            state = self._before_restart(state, event)
+        name = self.handler_for(event, state)
+        assert name is not None
+        picks: Picks = ()
+        if choosing:
+            runs = self._all_runs(state, event, name, self._run_once(state, event, name, ()))
+            picks = next(run.picks for run in runs if run.outcome.choosing == choosing)
+        return self.moments(Progress(state, (), (event, name, picks)))
 
     def handler_for(self, event: Event, state: NodeState) -> str | None:
         """Return the name of the node's method that handles `event`, or None if it has none."""

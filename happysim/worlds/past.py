@@ -7,7 +7,7 @@ all nodes, has to run in Python at every step.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
@@ -40,9 +40,9 @@ class Past(Generic[_T]):
         def terms_never_fall(world):
             return all(node.term == highest.of(world, node) for node in world.nodes(Server))
 
-    The value survives crashes. It is part of the state of a search, but not of a trace. It begins
-    with the scenario's initial state, and sees nodes between their handlers, also while they are
-    down. If a node crashes inside a handler, it also sees the states in which that handler sent
+    The value survives crashes. It is part of the state of a search, but not of a trace. It sees
+    nodes between their handlers, also while they are down and in the steps that a scenario takes
+    itself. If a node crashes inside a handler, it also sees the states in which that handler sent
     something, unless the handler itself had taken them back by then.
 
     Args:
@@ -57,6 +57,9 @@ class Past(Generic[_T]):
 
     # A property on a worker reads the global of that worker's module, and not a copy.
     happysim_is_sent_by_name = True
+    # For the engine: whether a node is in the state that matters, such as leading. If that is false
+    # before and after a handler, `update` also sees the handler's first send at which it is true.
+    is_active: Callable[[Any], bool] | None = None
 
     def __init__(
         self,
@@ -128,6 +131,18 @@ class Past(Generic[_T]):
                 made = self.after(value, node)
                 if made != value and self.after(made, last) == self.after(value, last):
                     value = made
+        return value
+
+    def after_brief_state(self, value: Frozen, sending: Iterable[Any]) -> Frozen:
+        """For the engine: return `value` after a handler that began and ended with no active node.
+
+        The node sent something in each of the states `sending`, which may be half updated.
+        """
+        assert self.is_active is not None
+        for node in sending:
+            with suppress(ScenarioError):
+                if self.is_active(node):
+                    return self.after(value, node)
         return value
 
     def _call(self, value: Frozen, node: Any) -> Frozen:

@@ -43,7 +43,7 @@ class Log(Protocol):
 class WorldParts:
     """The base of `World`: its representation, and tracked access to its parts."""
 
-    __slots__ = ("_log", "_views", "cells", "history_number", "ledger", "tables")
+    __slots__ = ("_log", "_views", "came_from", "cells", "history_number", "ledger", "tables")
 
     def __init__(
         self,
@@ -69,6 +69,9 @@ class WorldParts:
         self.history_number = history_number
         self._log = reads
         self._views: dict[int, Any] | None = None
+        # For the engine: the preceding world, the choice and its slot, if a scenario may have taken
+        # that step. It is no part of the world's value.
+        self.came_from: tuple[Any, Any, int] | None = None
 
     def _cell(self, slot: int) -> Cell:
         cell: Cell = self.tables.cells[slot].values[self.cells[slot]]

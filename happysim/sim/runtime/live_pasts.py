@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
+from happysim.model.program_node import is_program
 from happysim.sim.runtime.changed_fields import STATUS, TIMERS, ChangedFields
 from happysim.sim.runtime.world import LiveWorld, Reads
 from happysim.step.announcements import Announced, carries
-from happysim.step.local_step import UP
-from happysim.worlds.past import Past
+from happysim.step.local_step import NEW, UP
+from happysim.step.rewritten_fields import rewritten_fields
+from happysim.worlds.past import Past, index_of
+from happysim.worlds.world import World
 
 
 class LivePasts:
@@ -29,15 +33,64 @@ class LivePasts:
         self.before_step = world.past_values
         # By slot and past: the fields that its update read last.
         self._reads: dict[tuple[int, int], set[str]] = {}
+        # By slot: copies of its fields at each send of the running step; see `Past.is_active`.
+        self._sending: dict[int, list[dict[str, Any]]] = {}
+        # The slots and pasts that were active after the last update.
+        self._active: set[tuple[int, int]] = set()
 
-    def start(self) -> None:
-        """Update each node's history variables from the initial state."""
+    def start(self, initial: World) -> None:
+        """Update each node's history variables from the `initial` state."""
+        world = self._world
         for slot, fields in self._fields.items():
             live = fields.live
-            kinds = self._world.node_classes[live.name]
-            if any(past.covers(kind) for past in self._world.pasts for kind in kinds):
+            kinds = world.node_classes[live.name]
+            covering = [past for past in world.pasts if any(map(past.covers, kinds))]
+            if covering:
                 live.host.copy_fields = fields.copy_now
+            if not is_program(live.kind):
+                world.past_values[slot] = self._values_in(initial, slot)
+                sees_brief_states = any(past.is_active is not None for past in covering)
+                if sees_brief_states and any(map(rewritten_fields, kinds)):
+                    self._sending[slot] = []
+                    live.host.on_effect = partial(self._note_effect, slot)
             self.update(slot, {STATUS})
+
+    def _values_in(self, initial: World, slot: int) -> tuple[Frozen, ...]:
+        """Return the values of node `slot` after the steps that led to the `initial` state."""
+        tables = initial.tables
+        state = tables.states[slot].values[initial.state_number(slot)]
+        kept = tables.pasts.pasts if tables.pasts and state.status != NEW else ()
+        values = []
+        for past in self._world.pasts:
+            index = index_of(past, kept)
+            values.append(past.initial if index is None else state.past[index])
+        return tuple(values)
+
+    def _note_effect(self, slot: int) -> None:
+        copies = self._fields[slot].copy_now()
+        if copies is not None:
+            self._sending[slot].append(copies)
+
+    def _after_brief_states(self, slot: int) -> tuple[Frozen, ...]:
+        """Return the values of node `slot` after the states in which its last step has sent."""
+        world = self._world
+        fields = self._fields[slot]
+        live = fields.live
+        sending = self._sending[slot]
+        self._sending[slot] = []
+        values = list(world.past_values[slot])
+        for index, past in enumerate(world.pasts):
+            if past.is_active is None or not past.covers(live.kind):
+                continue
+            if past.is_active(world[live.name]):
+                self._active.add((slot, index))
+            elif (slot, index) in self._active:
+                self._active.remove((slot, index))
+            elif live.status == UP and live.sent_in is None:
+                states = (live.values | fields.restore(copies) for copies in sending)
+                views = (world.view_of(live, {**each, STATUS: UP, TIMERS: ()}) for each in states)
+                values[index] = past.after_brief_state(values[index], views)
+        return tuple(values)
 
     def update(self, slot: int, changed: set[str]) -> bool:
         """Update the history variables of node `slot`, and return whether any of them changed.
@@ -47,9 +100,13 @@ class LivePasts:
         world = self._world
         self.before_step = world.past_values
         live = self._fields[slot].live if slot in self._fields else None
-        if live is None or not (changed or live.sent_in):
+        if live is None or not (changed or live.sent_in or self._sending.get(slot)):
             return False
         values = old = world.past_values[slot]
+        if slot in self._sending:
+            values = self._after_brief_states(slot)
+            if values != old:
+                changed = {STATUS}
         if live.sent_in is not None:
             values, changed = self._announce(slot, live.sent_in), {STATUS}
             live.sent_in = None

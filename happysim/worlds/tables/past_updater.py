@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import lru_cache
 from typing import Any
 
@@ -10,9 +11,10 @@ from happysim.content.freeze import Frozen, thaw_shared
 from happysim.model.node import Node
 from happysim.model.note import assumption
 from happysim.model.program_node import members_of
-from happysim.step.announcements import Announced, carries
-from happysim.step.local_step import UP, NodeState
+from happysim.step.announcements import STOP, Announced, carries
+from happysim.step.local_step import UP, Event, NodeState, Outcome
 from happysim.step.process import NodeProcess, Process
+from happysim.step.rewritten_fields import rewritten_fields
 from happysim.worlds.past import Past
 from happysim.worlds.tables.rows import Numbering
 from happysim.worlds.views.view_class import NodeView, view_class
@@ -21,6 +23,12 @@ from happysim.worlds.views.view_class import NodeView, view_class
 _STATUS, _TIMERS = -1, -2
 _Reads = tuple[int, ...]
 _UNKNOWN = object()
+
+
+class _Advanced(tuple[Frozen, ...]):
+    """The values of the history variables after a state inside the handler that has just run."""
+
+    __slots__ = ()
 
 
 class PastUpdater:
@@ -45,6 +53,9 @@ class PastUpdater:
         self.timers_read: set[int] = set()
         # The nodes and pasts for `notes`.
         self._uncounted: set[tuple[str, str]] = set()
+        # By slot: the values from which `started` goes on; see `continuing`.
+        self._carried: Mapping[int, tuple[Frozen, ...]] = {}
+        self._sees_brief_states = any(past.is_active is not None for past in pasts)
 
     def covers(self, kind: type[Node]) -> bool:
         """Return whether some history variable follows the nodes of the class `kind`."""
@@ -59,6 +70,15 @@ class PastUpdater:
                 "announces it anyway, assign it first"
             )
 
+    @contextmanager
+    def continuing(self, values: Mapping[int, tuple[Frozen, ...]]) -> Iterator[None]:
+        """Let `started` go on from these `values` of all history variables, by slot."""
+        self._carried = values
+        try:
+            yield
+        finally:
+            self._carried = {}
+
     def started(self, slot: int, state: Any, earlier: Sequence[Past[Any]] = ()) -> Any:
         """Return the initial `state` of process `slot` with values for its history variables.
 
@@ -67,6 +87,7 @@ class PastUpdater:
         if not isinstance(state, NodeState):
             return state
         known = dict(zip(earlier, state.past, strict=False))
+        known.update(zip(self.pasts, self._carried.get(slot, ()), strict=False))
         members = members_of(self._kind(slot, state))
         values = []
         for past in self.pasts:
@@ -86,6 +107,10 @@ class PastUpdater:
         if not isinstance(state, NodeState):
             return states.number(state)
         old, old_reads = states.values[before], self._reads[slot].get(before)
+        if type(state.past) is _Advanced:
+            state = state._replace(past=tuple(state.past))
+            old = state
+            old_reads = None
         is_comparable = old_reads is not None and old.version == state.version and not sent_in
         values, reads = list(old.past), list(old_reads or [()] * len(self.pasts))
         for index, past in enumerate(self.pasts):
@@ -105,6 +130,64 @@ class PastUpdater:
         number = states.number(state if kept == state.past else state._replace(past=kept))
         self._reads[slot][number] = self._shared.setdefault(key := tuple(reads), key)
         return number
+
+    def may_have_brief_states(self, slot: int, state: NodeState) -> bool:
+        """Return whether a history variable may need to look inside the node's handlers."""
+        return self._sees_brief_states and bool(rewritten_fields(self._kind(slot, state)))
+
+    def with_brief_states(self, slot: int, before: int, event: Event, outcome: Outcome) -> Any:
+        """Return the state of `outcome`, for `number_after`, with what its handler has taken back.
+
+        `event` has caused it, in the local state numbered `before`. See `Past.is_active`.
+        """
+        state = outcome.state
+        if not (self._sees_brief_states and isinstance(state, NodeState) and state.status == UP):
+            return state
+        # On `tcp()`, the sends have been moved out of `outcome`.
+        if not (outcome.sends or outcome.records or state.network is not None):
+            return state
+        kind = self._kind(slot, state)
+        if not rewritten_fields(kind) or members_of(kind):
+            return state
+        old = self._states[slot].values[before]
+        values = tuple(
+            self._after_brief_state(past, value, slot, old, event, outcome)
+            for past, value in zip(self.pasts, old.past, strict=True)
+        )
+        return state if values == old.past else state._replace(past=_Advanced(values))
+
+    def _after_brief_state(
+        self,
+        past: Past[Any],
+        value: Frozen,
+        slot: int,
+        old: NodeState,
+        event: Event,
+        outcome: Outcome,
+    ) -> Frozen:
+        state = outcome.state
+        kind = self._kind(slot, state)
+        if past.is_active is None or not past.covers(kind):
+            return value
+        last = self._view(slot, state)
+        if past.is_active(last) or (old.status == UP and past.is_active(self._view(slot, old))):
+            return value
+        watched = {kind.happysim_fields[index] for index in last._happysim_at[2] if index >= 0}
+        process = self._processes[slot]
+        assert isinstance(process, NodeProcess)
+        if event.kind not in ("deliver", "fire", "act", "start", "restart"):
+            return value
+        handler = process.at(state).handler_for(event, old)
+        if handler is None or watched.isdisjoint(rewritten_fields(kind, handler)):
+            return value
+        sending = [
+            self._view(slot, state._replace(fields=fields))
+            for sort, fields, _ in process.moments_of(old, event, outcome.choosing)
+            if sort != STOP and fields is not None
+        ]
+        value = past.after_brief_state(value, sending)
+        self._note_reads(slot, *sending)
+        return value
 
     def _update(
         self, past: Past[Any], value: Any, slot: int, state: NodeState
