@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import fields, is_dataclass
 from typing import Any
 
@@ -19,14 +19,14 @@ def ignored_parts(one: Any, other: Any) -> list[str]:
         return []
     kind = type(one)
     found: list[str] = []
-    if is_dataclass(one) and type(other) is kind:
-        for field in fields(one):
-            mine = getattr(one, field.name)
-            theirs = getattr(other, field.name)
+    if type(other) is kind and (names := _attributes_of(one)):
+        for name in names:
+            mine = getattr(one, name)
+            theirs = getattr(other, name, None)
             if mine == theirs:
                 found += ignored_parts(mine, theirs)
             elif not (kind.__module__.startswith("happysim.") or _is_identical(mine, theirs)):
-                found.append(f"{kind.__name__}.{field.name}")
+                found.append(f"{kind.__name__}.{name}")
     elif isinstance(one, Mapping) and isinstance(other, Mapping):
         for key in one:
             found += ignored_parts(one[key], other[key]) if key in other else []
@@ -38,6 +38,15 @@ def ignored_parts(one: Any, other: Any) -> list[str]:
         for mine, theirs in zip(one, other, strict=False):
             found += ignored_parts(mine, theirs)
     return found
+
+
+def _attributes_of(value: Any) -> list[str]:
+    """Return the names of the parts of a record. A collection has none."""
+    if is_dataclass(value):
+        return [field.name for field in fields(value)]
+    if isinstance(value, Collection):
+        return list(getattr(value, "_fields", ()))
+    return list(getattr(value, "__dict__", ()))
 
 
 def _is_identical(one: Any, other: Any) -> bool:

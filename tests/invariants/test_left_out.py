@@ -1,6 +1,7 @@
 """A standard invariant leaves out no node, and no part of a value, in silence."""
 
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import pytest
 
@@ -146,6 +147,22 @@ def test_a_part_that_eq_ignores_has_to_be_named(invariant):
         check(invariant(World.of(Follower("a"), Follower("b"))), by=bfs())
     world = World.of(Follower("a"), Follower("b"), allows=["uncompared:Entry.command"])
     assert check(invariant(world), by=bfs()).holds
+
+
+class Slot(NamedTuple):
+    term: int
+    command: str
+
+    def __eq__(self, other):
+        return self.term == other.term
+
+    __hash__ = tuple.__hash__
+
+
+def test_an_eq_of_the_user_may_ignore_a_part_too():
+    world = World.of(Follower("a", (Slot(1, "x"),)), Follower("b", (Slot(1, "y"),)))
+    with pytest.raises(HappysimError, match=r"differ in Slot\.command"):
+        check(logs_agree(world, committed="log"), by=bfs())
 
 
 def test_a_flag_is_not_a_decision():
