@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Callable
 from functools import partial
@@ -130,7 +131,8 @@ class Effort:
         if self.is_spent:
             return SPENT
         # A solver keeps the limits of its last query, so always set both.
-        solver.set("timeout", max(1, int(min(seconds * 1000, _LARGEST))))
+        # Rounded up, because a query that ended early would be taken for Ctrl-C.
+        solver.set("timeout", math.ceil(min(seconds * 1000, _LARGEST)))
         began = time.perf_counter()
         found = self._run(solver, *assumed)
         if str(found) != "unknown":

@@ -8,6 +8,7 @@ from functools import wraps
 from itertools import pairwise
 from types import ModuleType
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -191,3 +192,10 @@ def test_too_little_effort_gives_unknown_and_enough_gives_a_verdict(prop: Proper
 @without_interrupt
 def test_a_proof_without_a_solver_query_takes_no_effort() -> None:
     assert isinstance(check(FENCED, by=smt(effort=1)), Holds)
+
+
+def test_the_solver_gets_no_less_time_than_is_left() -> None:
+    """A query that z3 cancels early would be taken for Ctrl-C."""
+    solver = Mock(**{"check.return_value": "sat"})
+    Effort().check(solver, 0.00299)
+    solver.set.assert_any_call("timeout", 3)
