@@ -174,7 +174,7 @@ def _files_with_properties() -> list[str]:
 
 
 def _folder_error(config: pytest.Config) -> dict[str, str]:
-    """Return the error for the folder of properties, unless pytest is told to ignore that."""
+    """Return the error for the folder of properties, unless an option of pytest ignores that."""
     folder = config.rootpath / FOLDER
     if config.hook.pytest_ignore_collect(collection_path=folder, config=config):
         return {}

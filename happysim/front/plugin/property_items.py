@@ -201,7 +201,7 @@ class PropertyItem(pytest.Function):
 
     @cached_property
     def variant(self) -> frozenset[str]:
-        """Identify the fixtures that may change the property, with their parameters.
+        """Identify the fixtures, parameters and marks that may change the property.
 
         Tests that differ in it share neither a search nor a report. A fixture may read marks.
         """
@@ -218,8 +218,12 @@ class PropertyItem(pytest.Function):
         if self.scenario_fixtures and self.parent:
             # Another module or class may get other values from the same fixtures.
             fixtures.append(f"{self.scenario_fixtures} in {self.parent.nodeid}")
-        marks = (e for e in self.iter_markers() if fixtures and e.name not in _BUILT_IN_MARKS)
-        return frozenset([*map(repr, self._cases.items()), *fixtures, *map(repr, marks)])
+        marks = [mark for mark in self.iter_markers() if mark.name not in _BUILT_IN_MARKS]
+        if not fixtures:
+            marks = [mark for mark in marks if mark.name == "filterwarnings"]
+        # Their order matters, because a later filter of warnings overrides an earlier one.
+        of_marks = [repr(marks)] if marks else []
+        return frozenset([*map(repr, self._cases.items()), *fixtures, *of_marks])
 
     def stop_sharing(self) -> None:
         """Give this test a `variant` that no other test has, nor an earlier run of this one."""

@@ -227,3 +227,38 @@ def test_a_file_that_is_named_shows_its_properties(project: Project, run: Runner
     run("lock.py::two").assert_outcomes(failed=1)
     run("test_lock.py").assert_outcomes(passed=2, failed=2)
     run().assert_outcomes(passed=2, failed=2)
+
+
+WARNS = """
+import warnings
+import pytest
+from happysim import Node, World, action, always
+
+class Switch(Node):
+    is_on: bool = False
+
+    @action(when=lambda self: not self.is_on)
+    def press(self, host):
+        self.is_on = True
+        warnings.warn("old", DeprecationWarning)
+
+def switch():
+    return World.of(Switch("a"))
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.filterwarnings("ignore:old")
+@always(switch)
+def test_one(world):
+    return world["a"].is_on in (False, True)
+
+@pytest.mark.filterwarnings("ignore:old")
+@pytest.mark.filterwarnings("error")
+@always(switch)
+def test_two(world):
+    return world["a"].is_on in (False, True)
+"""
+
+
+def test_properties_with_other_filters_share_no_search(project: Project, run: Runner) -> None:
+    project.write("test_switch.py", WARNS)
+    run().assert_outcomes(passed=1, failed=1)
