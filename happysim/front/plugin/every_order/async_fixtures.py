@@ -3,6 +3,9 @@
 pytest gets a placeholder for such a fixture and for each one that depends on it. The same goes for
 a fixture that asserts in its teardown, which would see no effects outside the runs, and for one
 that turns out to open a socket or to start a thread.
+
+A marked test also defers its other fixtures with a teardown. Those are movable: if a run cannot set
+them up, they are moved outside the runs.
 """
 
 from __future__ import annotations
@@ -18,12 +21,13 @@ from types import CodeType, MethodType
 from typing import Any, NoReturn
 
 import pytest
+from _pytest.fixtures import call_fixture_func
 
 from happysim.content.overriding import overriding
 from happysim.front.plugin.every_order import event_loops
 from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
 from happysim.front.plugin.every_order.inside_runs import Call, Subtests, mentions
-from happysim.front.plugin.keys import DECLARED
+from happysim.front.plugin.keys import DECLARED, MARK
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import instructions
@@ -40,6 +44,8 @@ _OF_PYTEST: dict[tuple[str, str], Callable[..., Any] | None] = {
 _RUNNER = "pytest_asyncio.plugin", "_function_scoped_runner"
 # The fixtures of a wider scope whose cached value is a placeholder.
 _WIDER = pytest.StashKey[list[Any]]()
+# A fault could hit a fixture inside a run, and a server would get its requests in each run.
+_OPTIONS_AGAINST_MOVING = ("faults", "cancels", "redis", "postgres")
 
 
 class _NeedsRun(AttributeError):
@@ -57,6 +63,9 @@ class SetUpInEachRun:
     function: Callable[..., Any]
     given: dict[str, Any]
     number: float = field(default_factory=count().__next__)
+    is_movable: bool = False
+    # Its value, once it has been moved outside the runs.
+    outside: list[Any] = field(default_factory=list)
 
     def __getattr__(self, name: str) -> NoReturn:
         raise _NeedsRun(f"the fixture `{self.name}` has a value only inside a run of the test")
@@ -73,14 +82,17 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
     is_own = _is_own(function, request._pyfuncitem)
     if instead := _OF_PYTEST.get(key):
         function, given = instead, {}
-    placeholder = SetUpInEachRun(definition.argname, function, given)
-    if (
+    deferred = [*filter(_is_deferred, given.values())]
+    needs_run = (
         key in _OF_PYTEST
         or _is_async(function)
-        or any(type(each) is SetUpInEachRun for each in given.values())
+        or not all(each.is_movable for each in deferred)
         or (is_own and mentions(function, "get_event_loop"))
         or (is_own and definition.scope == "function" and _asserts_at_its_end(function))
-    ):
+    )
+    is_movable = not needs_run and (bool(deferred) or _has_teardown(definition, function, request))
+    placeholder = SetUpInEachRun(definition.argname, function, given, is_movable=is_movable)
+    if needs_run or is_movable:
         with overriding(definition, "func", lambda **_: placeholder):
             value = yield
     elif key == _RUNNER and event_loops.is_default(**given):
@@ -103,6 +115,30 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         if definition.scope != "function":
             request.config.stash.setdefault(_WIDER, []).append(definition)
     return value
+
+
+def _has_teardown(definition: Any, function: Any, request: Any) -> bool:
+    """Return whether a fixture of a marked test has a teardown that should see each run."""
+    item = request._pyfuncitem
+    mark = item.get_closest_marker(MARK)
+    if mark is None or any(map(mark.kwargs.get, _OPTIONS_AGAINST_MOVING)):
+        return False
+    # pytest wraps `teardown_method` and `teardown_function` in fixtures of its own.
+    is_users = _is_own(function, item) or definition.argname.startswith("_xunit")
+    may_tear_down = inspect.isgeneratorfunction(function) or mentions(function, "addfinalizer")
+    return definition.scope == "function" and is_users and may_tear_down
+
+
+def move_outside(item: pytest.Function, values: Iterable[Any]) -> bool:
+    """Set up the movable fixtures behind `values` for real. Return False if there was none left."""
+    movable = [each for each in _deferred_in(values) if each.is_movable and not each.outside]
+    for fixture in movable:
+        given = {
+            name: value.outside[0] if _is_deferred(value) else value
+            for name, value in fixture.given.items()
+        }
+        fixture.outside.append(call_fixture_func(fixture.function, item._request, given))
+    return bool(movable)
 
 
 def evict_placeholders(item: pytest.Item) -> None:
@@ -175,20 +211,37 @@ def calls_of(test: Callable[..., Any], given: dict[str, Any], others: Iterable[A
 
     `given` are the test's arguments, and `others` the values of its other fixtures.
     """
-    found: list[SetUpInEachRun] = []
-    values = [*given.values(), *others]
-    for each in values:
-        if type(each) is SetUpInEachRun and each not in found:
-            found.append(each)
-            values += each.given.values()
-    found.sort(key=lambda each: each.number)
+    found = _deferred_in([*given.values(), *others])
 
-    def call(name: str, function: Callable[..., Any], given: dict[str, Any]) -> Call:
+    def call(
+        name: str, function: Callable[..., Any], given: dict[str, Any], is_movable: bool = False
+    ) -> Call:
         later = {key: found.index(each) for key, each in given.items() if _is_deferred(each)}
         now = {key: each for key, each in given.items() if key not in later}
-        return name, partial(function, **now), tuple(later.items())
+        return name, partial(function, **now), tuple(later.items()), is_movable
 
-    return [*(call(each.name, each.function, each.given) for each in found), call("", test, given)]
+    def call_of(fixture: SetUpInEachRun) -> Call:
+        if fixture.outside:
+            return call(fixture.name, given_value, {"value": fixture.outside[0]})
+        return call(fixture.name, fixture.function, fixture.given, fixture.is_movable)
+
+    return [*map(call_of, found), call("", test, given)]
+
+
+def given_value(value: Any) -> Any:
+    """Return `value`. As the function of a fixture, this isolates it in each run."""
+    return value
+
+
+def _deferred_in(values: Iterable[Any]) -> list[SetUpInEachRun]:
+    """Return the placeholders among `values` and those that they depend on, in order of setup."""
+    found: list[SetUpInEachRun] = []
+    waiting = list(values)
+    for each in waiting:
+        if type(each) is SetUpInEachRun and each not in found:
+            found.append(each)
+            waiting += each.given.values()
+    return sorted(found, key=lambda each: each.number)
 
 
 def _is_deferred(value: Any) -> bool:

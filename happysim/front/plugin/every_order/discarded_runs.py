@@ -17,18 +17,20 @@ import pytest
 
 from happysim.content.overriding import overriding
 from happysim.front.plugin.ctrl_c import last_after_ctrl_c
-from happysim.sandbox.intercept import here
+from happysim.front.plugin.every_order.ignored_errors import Filters, failing_on_threads, live_loop
 from happysim.sandbox.signals import ctrl_c_passed_on
 
 
-def _ignoring_finalizers() -> overriding:
+def _ignoring_finalizers(config: pytest.Config) -> overriding:
     """Ignore exceptions in `__del__`, unless they happen inside a run that is still going on."""
+    filters = Filters(config, "unraisableexception")
     real = sys.unraisablehook
 
     def hook(unraisable: Any) -> None:
-        loop = getattr(here.sandbox, "loop", None)
-        is_of_run = loop is not None and not loop.is_over
-        if is_of_run and not issubclass(unraisable.exc_type, ResourceWarning):
+        if live_loop() is None:
+            return
+        summary = f"{unraisable.err_msg or 'Exception ignored in'}: {unraisable.object!r}"
+        if not filters.fail_run(summary, unraisable.exc_value):
             real(unraisable)
 
     return overriding(sys, "unraisablehook", hook)
@@ -43,24 +45,24 @@ class DiscardedRuns:
     @pytest.hookimpl(wrapper=True, trylast=True)
     def _phase(self, item: pytest.Item) -> Generator[None, None, None]:
         if not self._is_checked(item):
-            self._collect()
+            self._collect(item.config)
             return (yield)
         self._has_garbage = True
         # In this order, so that a Ctrl-C in a finalizer is not ignored.
-        with _ignoring_finalizers(), last_after_ctrl_c(item):
+        with _ignoring_finalizers(item.config), failing_on_threads(item), last_after_ctrl_c(item):
             return (yield)
 
     pytest_runtest_setup = pytest_runtest_call = pytest_runtest_teardown = _phase
 
-    def _collect(self) -> None:
+    def _collect(self, config: pytest.Config) -> None:
         if self._has_garbage:
             self._has_garbage = False
             with (
-                _ignoring_finalizers(),
+                _ignoring_finalizers(config),
                 ctrl_c_passed_on(),
                 warnings.catch_warnings(action="ignore"),
             ):
                 gc.collect()
 
-    def pytest_sessionfinish(self) -> None:
-        self._collect()
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        self._collect(session.config)

@@ -10,25 +10,30 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import socket
 import sys
 import unittest
+import warnings
 from collections.abc import Callable, Generator
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, NoReturn
+from weakref import WeakKeyDictionary
 
 import pytest
 
+from happysim.front.reporting.errors_as_text import causes_of
+from happysim.model.note import Note, NoteKind
 from happysim.programs.errors import ProgramError
 from happysim.sandbox.cpython import names_in
 from happysim.sandbox.intercept import here
 
 # A call of a fixture or of the test: its name; its function, with the arguments that exist before
-# the run; and the other arguments, each with the index of the call that provides it. The test is
-# the last call.
-Call = tuple[str, partial[Any], tuple[tuple[str, int], ...]]
+# the run; the other arguments, each with the index of the call that provides it; and whether it is
+# a fixture that could also be set up outside the runs. The test is the last call.
+Call = tuple[str, partial[Any], tuple[tuple[str, int], ...], bool]
 # The event loop iterations between two async steps: under anyio's plugin, and under others.
 _TURNS_OF_ANYIO, _TURNS = 4, 2
 _NO_CLOCK = SimpleNamespace(perf_counter=float)
@@ -37,9 +42,13 @@ ENDED = SimpleNamespace(runs=0)
 # Replaces the sandbox in a run on the real asyncio event loop, which has its own process.
 ON_STOCK = SimpleNamespace(
     at_end=[],
-    loop=SimpleNamespace(is_over=False, failure=None, aborted_by=None),
-    patches=SimpleNamespace(follow=lambda *_: False),
+    loop=SimpleNamespace(is_over=False, failure=None, aborted_by=None, note=lambda note: None),
+    patches=SimpleNamespace(follow=lambda *_: False, follow_items=lambda items: None),
 )
+# By the sandbox of each run of a Hypothesis test: the texts that it has passed to `note`.
+NOTES_OF_EXAMPLE: WeakKeyDictionary[Any, list[str]] = WeakKeyDictionary()
+REJECTED = Note(NoteKind.PYTEST_OUTCOME, "a run has rejected its example", detail=("reject", ""))
+RETURNED = Note(NoteKind.PYTEST_OUTCOME, "a run has returned a value", detail=("return", ""))
 
 
 class FixtureNeeded(ProgramError):
@@ -55,7 +64,7 @@ def main_of(calls: list[Call], is_anyio: bool) -> Callable[[], Any]:
 
     `is_anyio` says that anyio's pytest plugin would run the test.
     """
-    *fixtures, test = (function.func for _, function, _ in calls)
+    *fixtures, test = (function.func for _, function, *_ in calls)
     runs_loop = any(
         mentions(each, "run_until_complete", "run_forever", "new_event_loop") for each in fixtures
     )
@@ -86,7 +95,8 @@ async def _in_one_task(is_anyio: bool, *calls: Call) -> None:
     except BaseException as error:
         if not _ends_quietly(error):
             raise
-    ENDED.runs += not _run().loop.is_over
+    else:
+        ENDED.runs += not _run().loop.is_over
 
 
 def _keep_error(errors: list[BaseException], loop: Any, context: dict[str, Any]) -> None:
@@ -112,7 +122,8 @@ def _on_a_thread(*calls: Call) -> None:
     except BaseException as error:
         if not _ends_quietly(error):
             raise
-    ENDED.runs += not _run().loop.is_over
+    else:
+        ENDED.runs += not _run().loop.is_over
 
 
 async def _awaited(step: Callable[[], Any]) -> Any:
@@ -120,14 +131,26 @@ async def _awaited(step: Callable[[], Any]) -> Any:
 
 
 def _ends_quietly(error: BaseException) -> bool:
-    """Return whether `error` is a failed `assume` of Hypothesis.
+    """Return whether `error`, which has ended a run, only rejects an example of Hypothesis.
 
-    A `SkipTest` of unittest is raised again as a skip of pytest.
+    Any other gets the example's notes. A `SkipTest` of unittest is raised as a skip of pytest.
     """
     if isinstance(error, unittest.SkipTest):
         pytest.skip(str(error))
-    errors = sys.modules.get("hypothesis.errors")
-    return errors is not None and isinstance(error, errors.UnsatisfiedAssumption)
+    if here.sandbox is None or here.sandbox not in NOTES_OF_EXAMPLE:
+        return False
+    if isinstance(error, sys.modules["hypothesis.errors"].UnsatisfiedAssumption):
+        _run().loop.note(REJECTED)
+        return True
+    for text in NOTES_OF_EXAMPLE[here.sandbox]:
+        error.add_note(text)
+    return False
+
+
+def finds_no_server(error: BaseException | None) -> bool:
+    """Return whether `error` was caused by a connection to a server that the run does not have."""
+    kinds = ConnectionRefusedError, socket.gaierror
+    return any(isinstance(each, kinds) for each in causes_of(error, set()))
 
 
 def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, None]:
@@ -136,28 +159,28 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
     Yields each function that the caller has to await, and None at the end. After a failure nothing
     is torn down, so the counterexample ends with its cause.
     """
+    _run().patches.follow_items(warnings.filters)
     values: list[Any] = []
     ends: list[tuple[bool, Callable[[], Any]]] = []
     named: dict[str, Any] = {}
-    for name, function, later in calls:
+    for name, function, later, is_movable in calls:
         given = {key: values[number] for key, number in later}
         if isinstance(request := function.keywords.get("request"), pytest.FixtureRequest):
             given["request"] = _Request(request, named, ends)
         if inspect.isasyncgenfunction(function):
             made = function(**given)
             value = yield partial(anext, made)
-            ends.append((True, partial(anext, made, None)))
-        elif inspect.isgeneratorfunction(function):
-            made = function(**given)
-            _run().at_end.append(partial(_close, made))
-            value = next(made)
-            ends.append((False, partial(next, made, None)))
+            ends.append((True, partial(_finish_async, name, made)))
         elif inspect.iscoroutinefunction(function):
             value = yield partial(function, **given)
+        elif name:
+            value = _set_up(name, partial(function, **given), ends, is_movable)
         else:
             value = function(**given)
-            if not name and inspect.iscoroutine(value):  # An async test in a plain decorator.
+            if inspect.iscoroutine(value):  # An async test in a plain decorator.
                 yield partial(_itself, value)
+            elif value is not None:
+                _run().loop.note(RETURNED)
         values.append(value)
         named[name] = value
     while ends:
@@ -167,6 +190,58 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
         else:
             end()
     yield None
+
+
+def _set_up(name: str, fixture: partial[Any], ends: list[Any], is_movable: bool) -> Any:
+    """Return the value of the plain `fixture`, and add its teardown to `ends`.
+
+    If it `is_movable` and fails, it may need the real system, so the run is aborted.
+    """
+    known = len(ends)
+    try:
+        value = fixture()
+        if inspect.isgeneratorfunction(fixture):
+            _run().at_end.append(partial(_close, value))
+            ends.append((False, partial(_finish, name, value)))
+            value = next(value)
+    except Exception as error:
+        if not is_movable:
+            raise
+        _abort(ProgramError(f"the fixture `{name}` fails inside a run: {error!r}"))
+    if is_movable:
+        ends[known:] = [(False, partial(_tear_down, name, end)) for _, end in ends[known:]]
+    return value
+
+
+def _tear_down(name: str, end: Callable[[], Any]) -> None:
+    """Call `end`, a teardown of the movable fixture `name`. Abort the run if it needs a server."""
+    try:
+        end()
+    except Exception as error:
+        if not finds_no_server(error):
+            raise
+        _abort(ProgramError(f"the fixture `{name}` needs an outside server"))
+
+
+def _finish(name: str, fixture: Generator[Any, None, None]) -> None:
+    for _ in fixture:
+        _fail_for_second_yield(name)
+
+
+async def _finish_async(name: str, fixture: Any) -> None:
+    async for _ in fixture:
+        _fail_for_second_yield(name)
+
+
+def _fail_for_second_yield(name: str) -> NoReturn:
+    pytest.fail(f"the fixture `{name}` has more than one 'yield'")
+
+
+def _abort(error: ProgramError) -> NoReturn:
+    """End the search with `error`, even if the test catches it."""
+    loop = _run().loop
+    loop.aborted_by = loop.aborted_by or error
+    raise loop.aborted_by
 
 
 def isolate_counters(factory: Any) -> None:
@@ -207,9 +282,7 @@ class _Request:
 
     def getfixturevalue(self, name: str) -> Any:
         if name not in self._named:
-            loop = _run().loop
-            loop.aborted_by = loop.aborted_by or FixtureNeeded(name)
-            raise loop.aborted_by
+            _abort(FixtureNeeded(name))
         return self._named[name]
 
 

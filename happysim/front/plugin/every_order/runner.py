@@ -5,6 +5,7 @@ This module turns a test and its fixtures into programs; `search.py` checks them
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial
@@ -13,16 +14,23 @@ from unittest import TestCase
 
 import pytest
 
+from happysim._lazy import imported
 from happysim.errors import DeterminismError, HappysimError, NotReproduced
 from happysim.front.plugin.every_order import event_loops, order_options
-from happysim.front.plugin.every_order.async_fixtures import SetUpInEachRun, calls_of
+from happysim.front.plugin.every_order.async_fixtures import (
+    SetUpInEachRun,
+    calls_of,
+    given_value,
+    move_outside,
+)
 from happysim.front.plugin.every_order.inside_runs import (
+    RETURNED,
     FixtureNeeded,
     isolate_counters,
     main_of,
     run_case,
 )
-from happysim.front.plugin.every_order.replay_host import host_of
+from happysim.front.plugin.every_order.replay_host import ReplayHost, host_of
 from happysim.front.plugin.every_order.search import CheckedTest, DiffersFromStock, Search
 from happysim.front.plugin.every_order.summary import Extent, Result, conclude
 from happysim.front.plugin.keys import FAILURE, MARK
@@ -35,6 +43,8 @@ from happysim.search.stages.option_notes import ignored
 _UNSUPPORTED = (ProgramError, DeterminismError, NotReproduced)
 # Each example of a Hypothesis test gets the state budget of `--every-order` divided by this.
 _SHARE_OF_EXAMPLE = 10
+# It imports Hypothesis, which is slow.
+_OF_HYPOTHESIS = "happysim.front.plugin.every_order.hypothesis_example"
 _EXAMPLES_LEFT = Result(Extent.SAMPLED, "the time ran out before its last example")
 
 
@@ -53,7 +63,7 @@ def check_test(item: pytest.Function) -> None:
         test = CheckedTest(item, {**options, "by": policy}, is_marked=True)
     if host := host_of(item.config):
         with host.replaying():
-            _call(test, host.example_for(item.obj), lambda search: host.replay(search.prop))
+            _replay(test, host)
         return
     error = None
     try:
@@ -64,6 +74,11 @@ def check_test(item: pytest.Function) -> None:
         pytest.fail(error_as_text(error), pytrace=False)
     if error is not None:
         result = Result(Extent.UNSUPPORTED, error_as_text(error))
+    if RETURNED in result.notes and not _has_examples(item):
+        # pytest 8.4.0 lacks this class.
+        kind = getattr(pytest, "PytestReturnNotNoneWarning", pytest.PytestWarning)
+        text = f"Test functions should return None, but {item.nodeid} returned a value"
+        warnings.warn(text, kind, stacklevel=1)
     notes = (*result.notes, *map(ignored, unused + unused_limits(budgets, test.options)))
     try:
         conclude(item, result._replace(notes=notes), test.is_marked)
@@ -71,6 +86,22 @@ def check_test(item: pytest.Function) -> None:
         if isinstance(error, DiffersFromStock):
             error.failure.attach_to(failed)
         raise
+
+
+def _replay(test: CheckedTest, host: ReplayHost) -> None:
+    """Replay the trace of `host` on `test`."""
+    example = host.example_for(test.item.obj)
+
+    def replay(search: Search) -> None:
+        host.replay(search.prop)
+
+    if not _has_examples(test.item):
+        _call(test, example, replay)
+        return
+    hypothesis_example = imported(_OF_HYPOTHESIS)
+
+    call = partial(_call, test, example, replay, begin_run=hypothesis_example.begin_run)
+    hypothesis_example.call_as_example(test.item.obj, call)
 
 
 def _has_examples(item: pytest.Function) -> bool:
@@ -104,6 +135,8 @@ def _check_examples(test: CheckedTest) -> Result:
     from hypothesis import settings  # noqa: PLC0415 - it is slow to import
     from hypothesis.strategies import DataObject  # noqa: PLC0415
 
+    hypothesis_example = imported(_OF_HYPOTHESIS)
+
     item, fixtures, inner = test.item, _fixtures_of(test.item), _function_of(test.item)
     if not test.is_marked and (worlds := test.options["max_worlds"]):
         test.options["max_worlds"] = max(1, worlds // _SHARE_OF_EXAMPLE)
@@ -113,7 +146,7 @@ def _check_examples(test: CheckedTest) -> Result:
     def is_cut_short() -> bool:
         return bool(results) and test.is_out_of_time and not test.is_marked
 
-    def check_example(*_: Any, **given: Any) -> None:
+    def check_example(*_: Any, **given: Any) -> str | None:
         if item.stash[FAILURE] is not None:
             test.restart_clock()  # Hypothesis has to see the failure again.
         example = {name: each for name, each in given.items() if name not in fixtures}
@@ -125,12 +158,17 @@ def _check_examples(test: CheckedTest) -> Result:
             if is_cut_short():
                 results.append(_EXAMPLES_LEFT)
             elif not rejected:
-                results.append(_call(test, example, Search.result, inner))
+                with hypothesis_example.shared_with_runs():
+                    begin_run = hypothesis_example.begin_run
+                    results.append(_call(test, example, Search.result, inner, begin_run))
+                if RETURNED in results[-1].notes:
+                    return "a value"  # A health check of Hypothesis fails the test for that.
         except HappysimError as error:  # Hypothesis would shrink it as a failure of the test.
             if is_cut_short():
                 results.append(_EXAMPLES_LEFT)
             else:
                 rejected.append(error)
+        return None
 
     function, name = getattr(item.obj, "__func__", item.obj), "_hypothesis_internal_use_settings"
     with pytest.MonkeyPatch.context() as patch:
@@ -147,15 +185,19 @@ def _call(
     example: dict[str, Any],
     use: Callable[[Search], Any],
     function: Callable[..., Any] | None = None,
+    begin_run: Callable[[], Any] | None = None,
 ) -> Any:
     """Build the `Search` for `test` with the Hypothesis `example`, and return `use(search)`.
 
-    `function` is the test's body, by default that of its pytest item. If a run asks for a fixture
-    by `getfixturevalue`, that is set up and the search starts again.
+    `function` is the test's body, by default that of its pytest item. Each run first calls
+    `begin_run`. The search starts again if a run asks for a fixture by `getfixturevalue`, or if a
+    movable fixture may be the cause of an error or a doubt.
     """
     item, asked = test.item, list[SetUpInEachRun]()
     function = function or _function_of(item)
     given = {} if isinstance(item.instance, TestCase) else _fixtures_of(item) | example
+    if begin_run is not None:
+        asked.append(SetUpInEachRun("example of Hypothesis", begin_run, {}, number=-1))
     if own_loop := event_loops.of_plugins(item):
         asked.append(SetUpInEachRun("event loop", own_loop, {}, number=-1))
     factory: Any = item.funcargs.get("tmp_path_factory")
@@ -163,12 +205,13 @@ def _call(
         factory.getbasetemp()  # It is created on first use, which must not be in a run.
         asked.append(SetUpInEachRun("counters", isolate_counters, {"factory": factory}, number=-1))
     while True:
-        calls = calls_of(function, given, [*asked, *item.funcargs.values()])
+        fixtures = [*asked, *item.funcargs.values()]
+        calls = calls_of(function, given, fixtures)
         main = main_of(calls, is_anyio="anyio_backend" in item.funcargs)
         main.__module__ = item.module.__name__  # Makes an installed test's package the user's.
         try:
             with ExitStack() as ends:
-                return use(Search(test, main, example, ends))
+                found = use(Search(test, main, example, ends))
         except FixtureNeeded as needed:
             if any(each.name == needed.name for each in asked):
                 raise
@@ -176,8 +219,11 @@ def _call(
             # name.
             value = {"value": item._request.getfixturevalue(needed.name)}
             last = value["value"].number if type(value["value"]) is SetUpInEachRun else -1
-            asked.append(SetUpInEachRun(needed.name, _given, value, number=last + 0.5))
-
-
-def _given(value: Any) -> Any:
-    return value
+            asked.append(SetUpInEachRun(needed.name, given_value, value, number=last + 0.5))
+        except _UNSUPPORTED:
+            if not move_outside(item, fixtures):
+                raise
+        else:
+            has_doubt = isinstance(found, Result) and found.extent is Extent.UNKNOWN
+            if not (has_doubt and move_outside(item, fixtures)):
+                return found

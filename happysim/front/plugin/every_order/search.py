@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import socket
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -16,7 +15,7 @@ import pytest
 from happysim.errors import HappysimError
 from happysim.front.plugin.every_order import order_options, real_servers
 from happysim.front.plugin.every_order.failures import Failure
-from happysim.front.plugin.every_order.inside_runs import ENDED
+from happysim.front.plugin.every_order.inside_runs import ENDED, REJECTED, RETURNED, finds_no_server
 from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
 from happysim.front.plugin.every_order.summary import Extent, Result, record
@@ -24,7 +23,6 @@ from happysim.front.plugin.every_order.traces import Traces
 from happysim.front.plugin.keys import FAILURE, MARK
 from happysim.front.plugin.settings import search_settings
 from happysim.front.plugin.terminal import exit_if_interrupted, has_terminal, reporter_of
-from happysim.front.reporting.errors_as_text import causes_of
 from happysim.front.reporting.rows import doubt_lines, headline_of
 from happysim.front.reporting.trace_commands import replay_note
 from happysim.model.note import NoteKind
@@ -113,7 +111,8 @@ class Search:
         # Built once, so that every run and the counterexample start at the same clock time.
         made = program(item.originalname, main, **own)
         line = order_options.allows_line(test.is_marked)
-        vars(made)["happysim_config"] = replace(made.happysim_config, allows_line=line)
+        config = replace(made.happysim_config, allows_line=line)
+        vars(made)["happysim_config"] = config
         programs = self.programs = made, *real_servers.servers_of(options)
         self.has_faults = bool(world.get("faults") or own.get("cancels") or own.get("cuts"))
 
@@ -200,9 +199,13 @@ class Search:
         if report.stopped == "interrupt":
             pytest.exit(f"{self.item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
         for note in verdict.notes:
-            if note.kind is NoteKind.PYTEST_OUTCOME:
+            if note.kind is NoteKind.PYTEST_OUTCOME and note not in (REJECTED, RETURNED):
                 function, reason = note.detail
                 getattr(pytest, function)(reason)
+        if REJECTED in verdict.notes and not self._has_ended:
+            from hypothesis import reject  # noqa: PLC0415 - it is slow to import
+
+            reject()
         return verdict, report
 
     def _fail(self, found: Broken, path: Path | None) -> NoReturn:
@@ -221,7 +224,7 @@ class Search:
             exit_if_interrupted(config, f"{failure.diagram}\n{self.traces.save(failure.trace)}")
         # Of the examples that Hypothesis tries while it shrinks, only the first is compared.
         if not self._has_ended and not self.has_faults and self.item.stash[FAILURE] is None:
-            if _finds_no_server(failure.error):
+            if finds_no_server(failure.error):
                 self._reject_outside_server()
             else:
                 self._compare_with_stock(verdict, failure)
@@ -239,7 +242,7 @@ class Search:
         if self.test.is_marked:
             return
         with self.test.until_deadline():
-            if all(_finds_no_server(self._error_of(seed)) for seed in range(_RUNS)):
+            if all(finds_no_server(self._error_of(seed)) for seed in range(_RUNS)):
                 raise ProgramError(
                     f"{self.item.originalname} connects to a server that it does not start, and a "
                     "run has no real network; start the server in a fixture, or set the option "
@@ -268,8 +271,3 @@ class Search:
         if is_different and passes_on_stock(self.main, self.tmp_path):
             schedules = "its only schedule" if has_one_schedule(first) else "every schedule"
             raise DiffersFromStock(failure, verdict.reason, schedules)
-
-
-def _finds_no_server(error: BaseException | None) -> bool:
-    kinds = ConnectionRefusedError, socket.gaierror
-    return any(isinstance(each, kinds) for each in causes_of(error, set()))

@@ -148,11 +148,12 @@ def test_a_trace_names_only_tests_of_the_project(pytester, run, arguments, said)
 
 EXAMPLES = """
 import asyncio
-from hypothesis import given, settings, strategies
+from hypothesis import given, settings, strategies, target
 
 @settings(database=None, derandomize=True)
 @given(strategies.integers(0, 3))
 async def test_first(seconds):
+    target(seconds)
     done, _ = await asyncio.wait([asyncio.create_task(asyncio.sleep(seconds))], timeout=1.5)
     assert done
 """
@@ -164,7 +165,8 @@ def test_only_the_last_example_of_hypothesis_is_saved(pytester, run) -> None:
     command = command_in(pytester.runpytest(*QUIET))
     (trace,) = traces(pytester)
     assert "argument: example = {'seconds': 2}" in trace.read_text()
-    assert run(command)[0] == 1
+    code, shown = run(command)
+    assert (code, "assert done" in shown) == (1, True), shown
 
 
 @pytest.mark.slow

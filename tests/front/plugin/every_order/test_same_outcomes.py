@@ -1,0 +1,408 @@
+"""Small tests with one schedule have the same outcome with the mark `every_order` as without it.
+
+The second word of each name is its outcome under plain pytest.
+"""
+
+from __future__ import annotations
+
+from textwrap import dedent
+
+import pytest
+
+pytest_plugins = ["pytester"]
+
+HEADER = """
+import asyncio, os, socket, subprocess, sys, threading, unittest, warnings
+import pytest
+from hypothesis import assume, event, given, note, reject, settings, target, strategies as st
+
+pytestmark = [pytest.mark.anyio, {mark}]
+few = settings(database=None, derandomize=True, max_examples=3, phases=["generate"])
+
+@pytest.fixture(scope="module")
+def anyio_backend():
+    return "asyncio"
+"""
+
+HYPOTHESIS = """
+@few
+@given(st.booleans())
+def test_failed_all_examples_are_rejected(flag):
+    assume(False)
+
+@few
+@given(st.booleans())
+async def test_failed_all_examples_are_rejected_in_a_task(flag):
+    async def rejects():
+        reject()
+    await asyncio.create_task(rejects())
+
+@settings(few, max_examples=1)
+@given(st.integers(0, 3))
+def test_failed_a_rejected_example_is_replaced(number):
+    assume(number)
+    assert not number
+
+@few
+@given(st.booleans())
+def test_passed_some_examples_are_rejected(flag):
+    assume(flag)
+    assert flag
+
+def test_failed_assume_without_examples():
+    assume(False)
+
+@few
+@given(st.booleans())
+def test_passed_statistics(flag):
+    note(flag)
+    event("flag", flag)
+    assert target(int(flag)) == flag
+
+@few
+@given(st.booleans())
+async def test_passed_statistics_in_a_coroutine(flag):
+    await asyncio.sleep(0.001)
+    target(1)
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+    target(1, label="later")
+
+@few
+@given(st.booleans())
+def test_failed_one_target_twice(flag):
+    target(1)
+    target(2)
+
+@few
+@given(st.booleans())
+def test_failed_with_a_note(flag):
+    note("written " + "down")
+    assert flag
+
+@few
+@given(st.booleans())
+async def test_failed_note_on_another_thread(flag):
+    await asyncio.to_thread(note, flag)
+
+@few
+@given(st.booleans())
+def test_passed_own_settings(flag):
+    assert settings().max_examples == 3
+
+@few
+@given(st.booleans())
+def test_failed_example_with_a_result(flag):
+    return flag
+
+@few
+@given(st.randoms())
+def test_passed_random(generator):
+    while generator.randrange(2):
+        threading.Event().wait(0.001)
+
+@settings(few, max_examples=20)
+@given(st.tuples(st.randoms()))
+def test_failed_random(generators):
+    assert generators[0].randrange(2) == 0
+
+@few
+@given(st.randoms(use_true_random=True))
+def test_failed_true_random(generator):
+    drawn = generator.random()
+    assert drawn == generator.random()
+
+@few
+@given(st.randoms(use_true_random=True))
+async def test_passed_true_random(generator):
+    state = generator.getstate()
+    drawn = generator.random()
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+    later = generator.random()
+    generator.setstate(state)
+    assert [generator.random(), generator.random()] == [drawn, later]
+
+@few
+@given(st.booleans())
+def test_skipped_example(flag):
+    pytest.skip()
+"""
+
+EXITS = """
+def test_passed_expected_exit():
+    with pytest.raises(SystemExit):
+        sys.exit(0)
+
+def test_failed_base_exception():
+    raise GeneratorExit
+
+async def test_failed_cancelled():
+    raise asyncio.CancelledError
+
+class TestCase(unittest.TestCase):
+    def test_failed_exit_of_a_case(self):
+        sys.exit(0)
+
+    def test_failed_assume_in_a_case(self):
+        assume(False)
+
+    @unittest.expectedFailure
+    def test_failed_unexpected_success(self):
+        pass
+"""
+
+WARNINGS = """
+class Noisy:
+    def __init__(self, kind):
+        self.kind = kind
+
+    def __del__(self):
+        warnings.warn("not closed", self.kind)
+
+def run_thread(function):
+    thread = threading.Thread(target=function)
+    thread.start()
+    thread.join()
+
+def test_failed_warning():
+    warnings.warn("old", DeprecationWarning)
+
+@pytest.mark.filterwarnings("ignore:old")
+def test_passed_ignored_warning():
+    warnings.warn("old", DeprecationWarning)
+
+def test_passed_expected_warning():
+    with pytest.warns(ResourceWarning):
+        Noisy(ResourceWarning)
+
+@pytest.mark.filterwarnings("ignore:old")
+async def test_passed_filter_is_added_later():
+    warnings.warn("old")
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+    warnings.simplefilter("error")
+
+@pytest.mark.parametrize("kind", [ResourceWarning, UserWarning])
+def test_failed_finalizer(kind):
+    Noisy(kind)
+
+@pytest.mark.filterwarnings("ignore:.*Noisy:pytest.PytestUnraisableExceptionWarning")
+def test_passed_ignored_finalizer():
+    Noisy(ResourceWarning)
+
+def test_passed_closed_file(tmp_path):
+    (tmp_path / "log").write_text("a")
+
+def test_passed_closed_socket():
+    socket.socket().close()
+
+def test_passed_file_of_a_socket():
+    with socket.socket() as made:
+        made.makefile()
+
+def test_passed_descriptor_of_another(tmp_path):
+    with (tmp_path / "log").open("w") as file:
+        open(file.fileno(), "w", closefd=False)
+
+def test_failed_thread():
+    run_thread(lambda: 1 / 0)
+
+def test_failed_thread_that_serves_a_connection():
+    def serve(connection):
+        raise ConnectionResetError
+    with socket.socket() as connection:
+        thread = threading.Thread(target=serve, args=[connection])
+        thread.start()
+        thread.join()
+
+def test_failed_coroutine_is_not_awaited():
+    asyncio.sleep(0)
+
+def test_failed_result():
+    return False
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestReturnNotNoneWarning")
+def test_passed_ignored_result():
+    return False
+"""
+
+FIXTURES = """
+@pytest.fixture
+def twice():
+    yield
+    assert True
+    yield
+
+def test_failed_fixture_yields_twice(twice):
+    pass
+
+@pytest.fixture
+async def twice_async():
+    yield
+    yield
+
+async def test_failed_async_fixture_yields_twice(twice_async):
+    pass
+
+@pytest.fixture
+async def never():
+    return
+    yield
+
+async def test_failed_fixture_does_not_yield(never):
+    pass
+
+@pytest.fixture
+def by_raise():
+    log = []
+    yield log
+    if log == ["wrong"]:
+        raise ValueError(log)
+
+@pytest.fixture
+def by_call():
+    log = []
+    yield log
+    log.remove("right")
+
+@pytest.fixture
+def by_finalizer(request):
+    log = []
+    request.addfinalizer(lambda: log.remove("right"))
+    return log
+
+@pytest.fixture(params=["by_raise", "by_call", "by_finalizer"])
+def log(request):
+    return request.getfixturevalue(request.param)
+
+def test_failed_teardown(log):
+    log.append("wrong")
+
+def test_passed_teardown(log):
+    log.append("right")
+
+@pytest.fixture
+def output():
+    yield subprocess.check_output([sys.executable, "-Sc", "print(1)"])
+
+@pytest.fixture
+def number(output):
+    return int(output)
+
+def test_passed_fixture_needs_the_real_system(number):
+    assert number == 1
+
+def test_failed_after_a_fixture_that_needs_the_real_system(number):
+    assert number == 2
+
+@pytest.fixture
+def broken():
+    raise ValueError
+    yield
+
+def test_failed_setup(broken):
+    pass
+
+@pytest.fixture
+def absent():
+    pytest.skip()
+    yield
+
+def test_skipped_by_a_fixture(absent):
+    pass
+
+@pytest.fixture
+def folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("FOLDER", str(tmp_path / "data"))
+    os.mkdir(os.environ["FOLDER"])
+    yield tmp_path / "data"
+    (tmp_path / "data" / "log").unlink()
+
+def test_passed_teardown_removes_a_file(folder):
+    (folder / "log").touch()
+
+class TestMethods:
+    def setup_method(self):
+        self.log = []
+
+    def teardown_method(self):
+        assert self.log == ["right"]
+
+    def test_failed_teardown_method(self):
+        self.log.append("wrong")
+
+    def test_passed_teardown_method(self):
+        self.log.append("right")
+
+def test_failed_finalizer_of_the_test(request):
+    request.addfinalizer(lambda: 1 / 0)
+
+def test_failed_subtest(subtests):
+    with subtests.test():
+        raise ValueError
+"""
+
+MARKS = """
+@pytest.mark.skip
+def test_skipped_by_mark():
+    raise ValueError
+
+def test_skipped_by_unittest():
+    raise unittest.SkipTest
+
+@pytest.mark.xfail(raises=KeyError)
+def test_xfailed_by_mark():
+    raise KeyError
+
+@pytest.mark.xfail(raises=KeyError)
+def test_failed_with_another_exception():
+    raise ValueError
+
+@pytest.mark.xfail(strict=True)
+def test_failed_unexpected_pass():
+    pass
+
+def test_xfailed_by_call():
+    pytest.xfail()
+
+def test_xfailed_by_a_later_mark(request):
+    request.applymarker(pytest.mark.xfail)
+    raise ValueError
+"""
+
+TABLES = {
+    "hypothesis": HYPOTHESIS,
+    "exits": EXITS,
+    "warnings": WARNINGS,
+    "fixtures": FIXTURES,
+    "marks": MARKS,
+}
+# In ascending order of what decides the outcome of a test with several reports.
+OUTCOMES = ["passed", "skipped", "xfailed", "failed"]
+# These are no failures of the test itself.
+CONFUSIONS = ("Flaky", "cannot be checked", "a difference in emulation", "Unknown (")
+
+
+def run(pytester, table, mark):
+    """Return the outcome of each test of `table`, and the text of each failure."""
+    pytester.makepyfile(test_table=HEADER.format(mark=mark) + dedent(table))
+    recorder = pytester.inline_run("-p", "no:cacheprovider", "-Werror", "--tb=line")
+    outcomes = {}
+    texts = {}
+    for report in recorder.getreports("pytest_runtest_logreport"):
+        name = report.nodeid.rpartition("::")[2]
+        outcome = "xfailed" if report.skipped and hasattr(report, "wasxfail") else report.outcome
+        outcomes[name] = max(outcomes.get(name, outcome), outcome, key=OUTCOMES.index)
+        if report.failed:
+            texts[name] = report.longreprtext
+    return outcomes, texts
+
+
+@pytest.mark.parametrize("table", TABLES.values(), ids=TABLES)
+def test_the_mark_changes_no_outcome(pytester, table) -> None:
+    plain, _ = run(pytester, table, "")
+    assert plain
+    assert plain == {name: name.split("_")[1] for name in plain}
+    marked, texts = run(pytester, table, "pytest.mark.every_order")
+    assert marked == plain
+    assert not [name for name, text in texts.items() if any(word in text for word in CONFUSIONS)]
+    if table is HYPOTHESIS:
+        assert "written down" in texts["test_failed_with_a_note"]
