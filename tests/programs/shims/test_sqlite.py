@@ -13,7 +13,7 @@ from functools import partial
 
 import pytest
 
-from happysim import HappysimError, program, run_programs
+from happysim import Faults, HappysimError, World, always, check, program, run_programs
 from happysim.programs.errors import ProgramError
 from tests.support.programs import assert_holds, outcomes_of, verdict_on
 from tests.support.tables import slow_case
@@ -201,3 +201,28 @@ def drops_a_connection_that_holds_a_lock(path):
 def test_a_collected_connection_is_closed(tmp_path):
     target = drops_a_connection_that_holds_a_lock
     run_programs(program("app", target, tmp_path / "db", folder=tmp_path))
+
+
+def commits(path, pragmas):
+    with closing(sqlite3.connect(path)) as db:
+        db.executescript(f"{pragmas}; create table if not exists t (n)")
+
+
+@pytest.mark.parametrize(
+    ("pragmas", "unsynced_loss", "setting"),
+    [
+        ("pragma synchronous = 0", True, "synchronous=OFF"),
+        ("pragma journal_mode = wal; pragma synchronous = normal", True, "synchronous=NORMAL"),
+        ("pragma journal_mode = memory", False, "journal_mode=MEMORY"),
+        ("pragma synchronous = off", False, None),
+        ("pragma journal_mode = wal", True, None),
+    ],
+)
+def test_a_commit_that_a_crash_could_harm_is_doubted(tmp_path, pragmas, unsynced_loss, setting):
+    def crashing():
+        writer = program("main", commits, tmp_path / "a.db", pragmas, folder=str(tmp_path))
+        return World.of(writer, faults=Faults(crashes=1, unsynced_loss=unsynced_loss))
+
+    verdict = check(always(crashing)(lambda world: world["main"].result is None), workers=1)
+    assert verdict.holds == (setting is None), verdict
+    assert setting is None or setting in str(verdict)

@@ -18,6 +18,7 @@ from typing import Any
 
 from happysim.programs.heap.fingerprint import Opaque, digest
 from happysim.programs.shims.sqlite.databases import Database, image
+from happysim.programs.shims.sqlite.durability import note_weak_settings
 from happysim.programs.threads.thread import Wait, ident_of
 from happysim.sandbox.intercept import here
 
@@ -228,6 +229,9 @@ class Session:
                 self.history = inputs if is_open or self.keeps_history else ""
             if is_write(word, sql):
                 self.count_changes(connection)
+        disk = getattr(here.sandbox, "disk", None)
+        if disk is not None and is_write(word, sql):
+            note_weak_settings(disk, partial(self.ask, connection))
         if word == "pragma" and (found := PRAGMA.match(sql)) and found[2]:
             self.settings[found[1].lower()] = found[2]
         return inputs
