@@ -81,7 +81,8 @@ LARGE = f"HSET h a {'x' * 65} b 1"
         slow_case([("EVAL", "redis.call('dbsize')", 0)], "no lazy expiry"),
         slow_case([("EVAL", "redis.call('smembers', 's')", 0)], "sorted SMEMBERS in Lua"),
         slow_case([LARGE, ("EVAL", "redis.call('hkeys', 'h')", 0)], "sorted HKEYS in Lua"),
-        slow_case([("EVAL", "redis.call(ARGV[1])", 0, "ping")], "computed commands in Lua"),
+        slow_case([("EVAL", "redis.call(ARGV[1])", 0, "ping")], None),
+        slow_case([("EVAL", "redis.call(ARGV[1])", 0, "dbsize")], "no lazy expiry"),
     ],
 )
 def test_redis_commands_are_approximated_unless_they_are_listed(commands, expected):
@@ -146,6 +147,23 @@ def runs(*statements):
     with psycopg.connect(URL) as db:
         for each in statements:
             db.execute(each)
+
+
+@needs_postgres
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("select id from wallet", "rows without ORDER BY"),
+        ("select id from wallet order by id", None),
+        slow_case("update wallet set coins = 1 returning id", "rows without ORDER BY"),
+        slow_case("select coins from wallet", None),
+        slow_case("insert into log (who) values ('a'), ('b') returning id", None),
+        slow_case("select * from generate_series(1, 2)", None),
+    ],
+)
+def test_rows_in_an_open_order_make_a_sample(sql, expected):
+    server = postgres_server("db", setup=WALLETS)
+    assert noted(runs, sql, server=server) == {expected} - {None}
 
 
 @pytest.mark.slow

@@ -8,6 +8,11 @@ from happysim.programs.fidelity.behavior import Table
 TABLE = Table()
 _FILE = "tests/programs/differential/test_postgres.py"
 _TEST = f"{_FILE}::test_exact_features_behave_as_on_a_plain_server"
+_LOCKS = (
+    "pg_advisory_lock pg_advisory_lock_shared pg_advisory_unlock pg_advisory_unlock_shared "
+    "pg_advisory_xact_lock pg_advisory_xact_lock_shared pg_try_advisory_lock "
+    "pg_try_advisory_lock_shared pg_try_advisory_xact_lock pg_try_advisory_xact_lock_shared"
+)
 
 STATEMENTS = TABLE.exact(
     "Statements",
@@ -21,13 +26,47 @@ FUNCTIONS = TABLE.exact(
     _TEST,
     "nextval setval currval lastval now clock_timestamp timeofday pg_sleep pg_sleep_for "
     "pg_sleep_until gen_random_uuid uuid_generate_v4 set_config pg_notify pg_listening_channels "
-    "pg_backend_pid pg_advisory_lock pg_advisory_lock_shared pg_advisory_unlock "
-    "pg_advisory_unlock_shared pg_advisory_unlock_all pg_advisory_xact_lock "
-    "pg_advisory_xact_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared "
-    "pg_try_advisory_xact_lock pg_try_advisory_xact_lock_shared pg_is_in_recovery pg_typeof "
+    f"pg_backend_pid {_LOCKS} pg_advisory_unlock_all pg_is_in_recovery pg_typeof "
     "pg_table_is_visible pg_type_is_visible pg_get_serial_sequence pg_get_expr "
     "pg_get_constraintdef pg_get_indexdef pg_get_viewdef",
 )
+# By the types of their arguments: the built-in functions that are checked by name. A newer server
+# may overload such a name with another behavior, so any other form is rejected.
+FORMS = {
+    "": "now clock_timestamp timeofday lastval gen_random_uuid random pg_backend_pid "
+    "pg_listening_channels pg_advisory_unlock_all pg_is_in_recovery pg_current_xact_id "
+    "pg_current_xact_id_if_assigned pg_current_snapshot txid_current txid_current_if_assigned "
+    "txid_current_snapshot",
+    "bigint": _LOCKS,
+    "integer, integer": f"{_LOCKS} random",
+    "bigint, bigint": "random",
+    "numeric, numeric": "random",
+    "regclass": "nextval currval",
+    "regclass, bigint": "setval",
+    "regclass, bigint, boolean": "setval",
+    "double precision": "pg_sleep",
+    "interval": "pg_sleep_for",
+    "timestamp with time zone": "pg_sleep_until age",
+    "timestamp with time zone, timestamp with time zone": "age",
+    "timestamp without time zone": "age",
+    "timestamp without time zone, timestamp without time zone": "age",
+    "text": "pg_get_viewdef",
+    "text, boolean": "pg_get_viewdef",
+    "text, text": "pg_notify pg_get_serial_sequence",
+    "text, text, boolean": "set_config",
+    "oid": "pg_table_is_visible pg_type_is_visible pg_get_constraintdef pg_get_indexdef "
+    "pg_get_viewdef",
+    "oid, boolean": "pg_get_constraintdef pg_get_viewdef",
+    "oid, integer": "pg_get_viewdef",
+    "oid, integer, boolean": "pg_get_indexdef",
+    "pg_node_tree, oid": "pg_get_expr",
+    "pg_node_tree, oid, boolean": "pg_get_expr",
+    '"any"': "pg_typeof",
+    "pg_snapshot": "pg_snapshot_xmin pg_snapshot_xmax pg_snapshot_xip",
+    "txid_snapshot": "txid_snapshot_xmin txid_snapshot_xmax txid_snapshot_xip",
+    "xid8, pg_snapshot": "pg_visible_in_snapshot",
+    "bigint, txid_snapshot": "txid_visible_in_snapshot",
+}
 SETTINGS = TABLE.exact(
     "Custom settings, and these",
     _TEST,
@@ -67,6 +106,11 @@ ROW_LOCKS = TABLE.sampled(
     "Two statements that contend for several rows",
     "rows locked in one step",
     "two statements that each lock several rows did not interleave, so they could not deadlock",
+)
+ROW_ORDER = TABLE.sampled(
+    "Several rows of a table, without `ORDER BY`",
+    "rows without ORDER BY",
+    "a query without ORDER BY returned several rows, and only one order of them was tried",
 )
 CACHED_SEQUENCE = TABLE.approximated(
     "Sequences with a `CACHE`",
@@ -110,6 +154,11 @@ UNKNOWN = TABLE.approximated(
     "postgres:{}",
     "PostgreSQL's {}",
     "PostgreSQL's {} ran on the private server, but is not known to behave as on a plain one",
+)
+
+OTHER_FORMS = TABLE.rejected(
+    "Other forms of listed functions",
+    "these arguments are not known to behave as on a plain server",
 )
 
 _OUTSIDE = "it would act outside the private server"

@@ -1,4 +1,7 @@
-"""Which commands of Redis are exact, approximated or rejected. `CLIENT|ID` is a subcommand."""
+"""Which commands of Redis are exact, approximated or rejected. `CLIENT|ID` is a subcommand.
+
+An exact command is so only in the form that `redis_forms.py` lists.
+"""
 
 from happysim.programs.fidelity.behavior import Table
 
@@ -118,12 +121,6 @@ STATISTICS = TABLE.ignored(
     "Redis's INFO had the version, the role and the numbers of keys and clients; the rest was 0",
     "INFO",
 )
-COMPUTED = TABLE.approximated(
-    "A script that computes the name of a command",
-    "computed-commands",
-    "computed commands in Lua",
-    "a Redis script computed the names of its commands, which may not be exact",
-)
 UNKNOWN = TABLE.approximated(
     "Any other command",
     "redis:{}",
@@ -147,6 +144,9 @@ TABLE.rejected(
     "it changes state that happysim cannot restore",
     "CLIENT|PAUSE CLIENT|KILL CLIENT|UNBLOCK CLIENT|REPLY CLIENT|TRACKING ACL|SETUSER ACL|DELUSER "
     "ACL|LOAD FUNCTION|RESTORE SCRIPT|DEBUG HEXPIRE HPEXPIRE HEXPIREAT HPEXPIREAT HSETEX HGETEX",
+)
+OTHER_FORMS = TABLE.rejected(
+    "Other forms of exact commands", "these arguments are not known to behave as on a plain server"
 )
 SETTINGS = TABLE.rejected("Other settings", "only notify-keyspace-events can be set")
 RANDOM_FUNCTION = TABLE.rejected(

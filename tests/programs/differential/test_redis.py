@@ -12,6 +12,7 @@ import pytest
 from happysim import program, redis_server, run_programs
 from happysim.programs.fidelity.behavior import Status
 from happysim.programs.fidelity.redis import TABLE
+from happysim.programs.fidelity.redis_forms import FORMS
 from happysim.programs.servers.redis import commands, resp
 from properties.support.sizes import sized
 from tests.support.approximations import searched
@@ -59,6 +60,36 @@ CONFIG SET notify-keyspace-events E$; @SUBSCRIBE news; @PSUBSCRIBE __key*; PUBSU
 PUBSUB NUMPAT; PUBLISH news hi; @<; SET a 1; @<; @UNSUBSCRIBE; @PUNSUBSCRIBE
 CONFIG SET notify-keyspace-events ""; @RESET; @~HELLO 2; @QUIT
 """
+# The options that `EXACT` lacks. An older server answers some of them with an error.
+OPTIONS = """
+FLUSHALL SYNC; FLUSHDB ASYNC; FLUSHDB SYNC; FLUSHALL ASYNC; SCRIPT FLUSH ASYNC; SCRIPT FLUSH SYNC
+CLIENT SETINFO lib-ver 1; SET a 1 PX 90000; SET a 2 XX EXAT 4000000000; SET a 3 PXAT 4000000000001
+SET a 4 IFEQ 3; SET a 5 IFNE 4; COPY a b DB 0 REPLACE; GETEX a PX 90000; GETEX a EXAT 4000000000
+GETEX a PXAT 4000000000002; PEXPIRETIME a; GETEX a PERSIST; EXPIRE a 90 NX; EXPIRE a 80 XX LT; TTL a
+EXPIRE a 70 GT; BITCOUNT a 0 0 BYTE; BITCOUNT a 0 3 BIT; BITPOS a 1 0 0 BYTE; BITPOS a 1 0 7 BIT
+BITOP AND c a b; BITOP OR c a b; BITOP XOR c a b; BITFIELD c OVERFLOW WRAP SET u2 0 7 GET u2 0
+BITFIELD c OVERFLOW SAT INCRBY u2 0 9 OVERFLOW FAIL INCRBY u2 0 9
+SCAN 0 MATCH a COUNT 99 TYPE string
+RPUSH l a b a c d e; LINSERT l BEFORE a z; LPOS l a RANK 2 COUNT 1 MAXLEN 9; LMOVE l l RIGHT RIGHT
+BLMOVE l l RIGHT RIGHT 1; LMPOP 1 l RIGHT COUNT 2; BLMPOP 1 1 l RIGHT COUNT 1
+HSET h f 1; HSCAN h 0 MATCH f NOVALUES; HRANDFIELD h 1 WITHVALUES; SADD s 1 2; SSCAN s 0 MATCH 1
+SINTERCARD 1 s LIMIT 1; ZADD z NX CH 1 a; ZRANDMEMBER z 1 WITHSCORES; ZADD z XX GT INCR 1 a
+ZADD z LT 3 b 4 c 5 d; ZRANK z a WITHSCORE; ZRANGE z 9 0 BYSCORE REV LIMIT 0 1; ZADD y 0 a 0 b
+ZRANGE y - + BYLEX; ZRANGESTORE w z 9 0 BYSCORE REV LIMIT 0 1; ZRANGESTORE w y - + BYLEX
+ZREVRANGE z 0 0 WITHSCORES; ZRANGEBYSCORE z 0 9 WITHSCORES LIMIT 1 1; ZRANGEBYLEX y - + LIMIT 1 1
+ZUNION 2 y z WEIGHTS 1 2 AGGREGATE SUM WITHSCORES; ZINTER 2 y z AGGREGATE MIN
+ZINTER 2 y z AGGREGATE MAX; ZUNIONSTORE w 2 y z WEIGHTS 1 2 AGGREGATE SUM
+ZINTERSTORE w 2 y z AGGREGATE MIN; ZINTERSTORE w 2 y z AGGREGATE MAX; ZDIFF 2 z y WITHSCORES
+ZMPOP 1 z MAX COUNT 1; BZMPOP 1 1 z MAX COUNT 1
+XADD x NOMKSTREAM 1-1 f 1; XGROUP CREATE x g 0 MKSTREAM ENTRIESREAD 0; XADD x MAXLEN = 9 1-1 f 1
+XADD x MINID ~ 0 LIMIT 9 2-1 f 2; XTRIM x MINID ~ 0 LIMIT 9; XTRIM x MAXLEN = 9
+XREAD COUNT 1 BLOCK 1 STREAMS x 0; XREADGROUP GROUP g c COUNT 1 BLOCK 1 STREAMS x >
+~XREADGROUP GROUP g c NOACK CLAIM 90000 STREAMS x >; XPENDING x g IDLE 90000 - + 9 c
+XCLAIM x g d 0 1-1 IDLE 1 TIME 1 RETRYCOUNT 2 FORCE JUSTID LASTID 2-1
+XAUTOCLAIM x g e 0 0 COUNT 1 JUSTID; XGROUP CREATECONSUMER x g f; XGROUP DELCONSUMER x g f
+XGROUP SETID x g 0; ~XINFO CONSUMERS x g; XGROUP DESTROY x g; XINFO STREAM x FULL COUNT 1
+@~HELLO 2 AUTH default secret SETNAME me
+"""
 FILL = "FLUSHALL; SADD s b a; SADD t a b c; HSET h b 1 a 2; ZADD z 1 b 2 a"
 LONG = "x" * 65
 UNORDERED = [
@@ -102,10 +133,11 @@ def last_reply(address, script):
     return replies(address, script)[-1][1]
 
 
+@pytest.mark.parametrize("script", [EXACT, OPTIONS], ids=["commands", "options"])
 @pytest.mark.parametrize("protocol", [2, slow_case(3)])
-def test_exact_commands_reply_as_on_a_plain_server(plain, protocol):
-    ann = program("ann", replies, ("db", 6379), EXACT, protocol)
-    assert run_programs(redis_server("db"), ann)["ann"] == replies(plain, EXACT, protocol)
+def test_exact_commands_reply_as_on_a_plain_server(plain, protocol, script):
+    ann = program("ann", replies, ("db", 6379), script, protocol)
+    assert run_programs(redis_server("db"), ann)["ann"] == replies(plain, script, protocol)
 
 
 @pytest.mark.parametrize(
@@ -127,3 +159,15 @@ def test_each_exact_command_is_compared():
         lines = lines_of(scripts[row.test.partition("::")[2]])
         sent = {commands.name_of(tuple(each.lstrip("@~").encode().split())) for each in lines}
         assert set(row.names) <= {each.decode() for each in sent}
+
+
+def test_each_exact_command_has_a_form_whose_options_are_compared():
+    assert FORMS.keys() == TABLE.by_name(Status.EXACT).keys()
+    compared = {form: set() for form in FORMS.values()}
+    for line in lines_of(f"{EXACT};{OPTIONS}"):
+        words = line.lstrip("@~").upper().split()
+        name = commands.name_of(tuple(map(str.encode, words))).decode()
+        if name in FORMS:
+            compared[FORMS[name]].update(words)
+    for form, words in compared.items():
+        assert set(re.findall(r"[A-Z][A-Z-]*", form)) <= words, form

@@ -7,13 +7,17 @@ generator, which is seeded when the session begins.
 
 from __future__ import annotations
 
+from happysim.programs.fidelity.postgres import FORMS
+
 # DDL that defines a type, whose OID clients see; other DDL; and DDL on temporary objects.
 NEW_TYPE, DDL, TEMPORARY = b"HS001", b"HS002", b"HS003"
 # A unique value was drawn; `random()` was called; a sleep begins, for so many microseconds.
 UNIQUE, RANDOM, SLEEP = b"HS004", b"HS005", b"HS006"
 # DDL outside the schema `public`, which `UNDO` does not undo.
 LASTING = b"HS007"
-CODES = frozenset({NEW_TYPE, DDL, TEMPORARY, UNIQUE, RANDOM, SLEEP, LASTING})
+# A function was called in a form that is not listed. The message is its signature.
+UNLISTED = b"HS008"
+CODES = frozenset({NEW_TYPE, DDL, TEMPORARY, UNIQUE, RANDOM, SLEEP, LASTING, UNLISTED})
 
 # A part of another object, such as an identity sequence or a member of an extension, can only be
 # dropped with its owner. Each drop may cascade, so the next object is looked up after it.
@@ -78,9 +82,35 @@ end $$;
 create function pg_catalog.txid_current_snapshot() returns txid_snapshot stable language sql as $$
     select pg_current_snapshot()::text::txid_snapshot $$;"""
 
+_LISTED = ", ".join(
+    f"('{name}', '{types}')" for types, names in FORMS.items() for name in names.split()
+)
+# Replaces each form of a listed function that is not listed itself, and the ranges of `random`.
+_OTHER_FORMS = f"""do $$ declare form record; body text; begin
+for form in with listed(name, types) as (values {_LISTED})
+    select oid, proname, pronargs, oidvectortypes(proargtypes) as types,
+        pg_get_function_arguments(oid) as arguments, pg_get_function_result(oid) as result,
+        (proname, oidvectortypes(proargtypes)) in (table listed) as is_listed
+    from pg_proc where pronamespace = 11 and proname in (select name from listed) order by oid
+loop
+    if not form.is_listed then
+        body := format('raise info sqlstate %L using message = %L; raise feature_not_supported;',
+            '{UNLISTED.decode()}', format('%s(%s)', form.proname, form.types));
+    elsif form.proname = 'random' and form.pronargs = 2 then
+        body := 'raise info sqlstate ''{RANDOM.decode()}''; return happysim_random($1, $2);';
+    else
+        continue;
+    end if;
+    update pg_proc set proname = 'happysim_' || proname where oid = form.oid;
+    execute format('create function pg_catalog.%I(%s) returns %s strict language plpgsql as %L',
+        form.proname, form.arguments, form.result, 'begin ' || body || ' end');
+end loop; end $$;"""
+
 # In single-user mode, a statement ends at a semicolon and an empty line.
 SCRIPT = f"""
 set allow_system_table_mods = on;
+
+{_OTHER_FORMS}
 
 create schema happysim;
 grant usage on schema happysim to public;

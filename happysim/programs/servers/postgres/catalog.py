@@ -146,6 +146,11 @@ class Catalog:
             self._used[sql] = found[len(sql) :]
         return self._used[sql]
 
+    def has_table_in(self, text: str) -> bool:
+        """Return whether the SQL `text` has the name of one of the user's tables."""
+        words = set(WORD.findall(text.lower()))
+        return any(words.issuperset(WORD.findall(table.title.lower())) for table in self._tables)
+
     def prepare(self, control: Backend) -> None:
         """Prepare the statements that read all rows and checksums, on our own backend `control`."""
         tables = [each.name for each in self._tables]

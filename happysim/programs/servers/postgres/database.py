@@ -23,7 +23,11 @@ from happysim.programs.servers.postgres.catalog import Catalog
 from happysim.programs.servers.postgres.cluster import Cluster
 from happysim.programs.servers.postgres.fidelity import Features
 from happysim.programs.servers.postgres.outcome import Kind, Outcome
-from happysim.programs.servers.postgres.replies import scrubbed, with_sorted_rows
+from happysim.programs.servers.postgres.replies import (
+    has_different_rows,
+    scrubbed,
+    with_sorted_rows,
+)
 from happysim.programs.servers.postgres.session import (
     DEADLOCK,
     IDLE,
@@ -37,6 +41,7 @@ from happysim.programs.servers.postgres.sql_text import (
     CONSTANT,
     SELECT,
     Isolation,
+    Traits,
     isolation_in,
     traits_of,
 )
@@ -196,7 +201,7 @@ class Database:
         prepared = dict(session.prepared)
         sql, values = session.statements_in(found)
         definitions = self.catalog.used_by(self.recent_ddl + sql) + self.recent_ddl
-        traits = traits_of(sql, values, definitions)
+        traits = self._traits_of(sql, values, definitions)
         features = self.catalog.features(sql, definitions)
         session.note(traits)
         session.row_locks.begin(sql + values, features, was_idle)
@@ -237,6 +242,12 @@ class Database:
             outcome.kind = self._kind_of_first_read(session, sql, kinds)
         if outcome.kind is Kind.NOTHING and (prepared != session.prepared or not backend.is_synced):
             outcome.kind = Kind.READ
+
+    def _traits_of(self, sql: str, values: str, definitions: str) -> Traits:
+        traits = traits_of(sql, values, definitions)
+        if traits.lacks_order and not self.catalog.has_table_in(f"{sql};{definitions}"):
+            return traits._replace(lacks_order=False)
+        return traits
 
     def _offer_late_commit(
         self, session: Session, features: Features, kinds: bytes, messages: list[wire.Message]
@@ -298,11 +309,13 @@ class Database:
         the request began inside a transaction.
         """
         outcome, traits, sleep, shown = self.outcome, session.traits, 0, []
+        unlisted = b""
         for kind, body in found:
             fields = wire.fields_of(body) if kind in (wire.NOTICE, wire.ERROR) else {}
             if kind == wire.NOTICE and fields[b"C"] in bootstrap.CODES:
                 self._report(session, fields[b"C"])
                 sleep = int(fields[b"M"]) if fields[b"C"] == bootstrap.SLEEP else sleep
+                unlisted = fields[b"M"] if fields[b"C"] == bootstrap.UNLISTED else unlisted
             else:
                 shown.append((kind, scrubbed(kind, body, fields, self.cluster.pids)))
         is_uncommitted = was_open and session.backend.status != wire.IDLE
@@ -310,6 +323,8 @@ class Database:
         self.has_new_schema |= session.has_ddl and not is_uncommitted
         if session.row_locks.has_contended(shown):
             outcome.notes.append(rows.ROW_LOCKS.note())
+        if traits and traits.lacks_order and has_different_rows(shown):
+            outcome.notes.append(rows.ROW_ORDER.note())
         shown = with_sorted_rows(shown) if traits and traits.is_unordered else shown
         if (late := session.late) is not None:
             late.hold(shown)
@@ -326,6 +341,11 @@ class Database:
             raise ServerError(
                 f"a request sets {min(traits.unread_timeouts)} to a computed value, and then "
                 "waits; set it in a statement of its own, or to a constant"
+            )
+        if unlisted:
+            raise ServerError(
+                f"SQL that calls `{unlisted.decode()}` cannot be checked: {rows.OTHER_FORMS.text}; "
+                "remove it from the code under test"
             )
         self._reply(session, shown)
 

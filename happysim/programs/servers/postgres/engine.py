@@ -49,7 +49,9 @@ _ASSUMED = (
         "each statement in PostgreSQL was atomic and took no time, except where it waited",
         "atomic SQL statements",
     ),
-    assumption("one row order was tried for a query without ORDER BY", "one order of rows"),
+    assumption(
+        "a LIMIT or an aggregate without ORDER BY read its rows in one order", "one order of rows"
+    ),
 )
 # A busy loop could go on forever before a late commit, with a new state in each round.
 _REPEATS_MAX = 4

@@ -42,6 +42,12 @@ def scrubbed(
     return re.sub(rb"pg_temp_\d+", b"pg_temp", body) if fields else body
 
 
+def has_different_rows(messages: list[wire.Message]) -> bool:
+    """Return whether one result in `messages` has two rows that differ."""
+    runs = groupby(messages, lambda message: message[0] == wire.ROW)
+    return any(are_rows and len(set(run)) > 1 for are_rows, run in runs)
+
+
 def with_sorted_rows(messages: list[wire.Message]) -> list[wire.Message]:
     """Return `messages` with the rows of each result sorted."""
     runs = groupby(messages, lambda each: each[0] == wire.ROW)

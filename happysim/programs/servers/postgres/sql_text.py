@@ -51,6 +51,7 @@ CONSTANT = re.compile(r"\s*(select|show)\b(?!.*\b(from|table)\b)", _FLAGS)
 _READ = re.compile(r"\s*(select|show|commit|rollback|savepoint|release)\b[^;]*;?\s*", _FLAGS)
 _SYSTEM_TABLE = re.compile(r"\b(information_schema|(from|join)\s+(pg_catalog\.)?pg_\w+)\b", _FLAGS)
 _ORDERED = re.compile(r"\border\s+by\b", _FLAGS)
+_INSERT = re.compile(r"\s*insert\b", _FLAGS)
 _NOT_READ = re.compile(r"\b(for|into|chain|prepared)\b", _FLAGS)
 
 _ALWAYS, _IN_USE = (
@@ -89,6 +90,8 @@ class Traits(NamedTuple):
     is_read: bool
     # Whether the order of its rows may depend on the DDL of earlier runs.
     is_unordered: bool
+    # Whether SQL leaves the order of its rows open, if they come from a table.
+    lacks_order: bool
     isolation: Isolation
     custom_settings: frozenset[str]
     timeouts: frozenset[tuple[str, int]]
@@ -123,6 +126,7 @@ def traits_of(sql: str, values: str, definitions: str) -> Traits:
         listens=changes_session and "listen" in WORD.findall(lower),
         is_read=not definitions and _is_read(sql),
         is_unordered=bool(_SYSTEM_TABLE.search(code)) and not _ORDERED.search(code),
+        lacks_order=not (_INSERT.match(code) or _ORDERED.search(f"{code};{definitions}")),
         isolation=isolation_in(lower),
         custom_settings=frozenset(each.replace('"', "").lower() for each in names),
         timeouts=timeouts,

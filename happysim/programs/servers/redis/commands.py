@@ -62,6 +62,7 @@ _SCRIPT_IS_RANDOM = re.compile(rb"%b|math\.random\b" % _mentions(RANDOM).pattern
 # A command whose name is not a literal may be any.
 _SCRIPT_IS_OPEN = re.compile(rb"""\.p?call\b(?!\s*\(\s*['"]\w+['"]\s*[,)])""")
 # Replaces `redis.call` in a script. It is put on the script's first line, to keep line numbers.
+# A draw also calls the real command and drops its result, so that `ScriptMonitor` sees it.
 _PRELUDE = b" ".join(
     b"""
 math.randomseed(1); local redis = (function(real, pick)
@@ -70,6 +71,7 @@ math.randomseed(1); local redis = (function(real, pick)
   local unordered = {KEYS = 1, SMEMBERS = 1, SINTER = 1, SUNION = 1, SDIFF = 1}
   local function draw(call, name, key, count, with)
     local all
+    if name ~= 'SPOP' then real.pcall(unpack({name, key})) end
     if name == 'RANDOMKEY' then all = call('KEYS', '*')
     elseif name == 'ZRANDMEMBER' then all = call('ZRANGE', key, 0, -1)
     else all = call(lists[name], key) end
@@ -162,9 +164,9 @@ def random_in(script: bytes) -> str:
     return "" if found is None else (found[1].upper() if found[1] else found[0]).decode()
 
 
-def is_open_script(script: bytes) -> bool:
-    """Return whether `script` may call a command whose name is not a literal."""
-    return bool(_SCRIPT_IS_OPEN.search(script))
+def runs_lua(command: Command) -> bool:
+    """Return whether `command` runs a Lua script or function."""
+    return command[0] in SCRIPTS or command[0].startswith(b"FCALL")
 
 
 def is_unrepeatable(script: bytes, is_open: bool = True) -> bool:

@@ -25,6 +25,7 @@ from happysim.programs.servers.redis.keyspace import Key
 from happysim.programs.servers.redis.protocol import RedisProtocol
 from happysim.programs.servers.redis.reply_orders import MEASURE, ReplyOrders, Size
 from happysim.programs.servers.redis.resp import Command, Frame
+from happysim.programs.servers.redis.script_monitor import ScriptMonitor
 from happysim.programs.servers.redis.session import Connection, Session
 from happysim.sandbox.virtual_system import OUTCOMES_MAX
 
@@ -32,7 +33,7 @@ _SOCKET = "socket"
 # Hashes stay in the order of insertion. jemalloc's thread would spin on a clock in the past.
 _OPTIONS = (
     *("--port", "0", "--unixsocket", _SOCKET, "--unixsocketperm", "700", "--save", ""),
-    *("--databases", "256", "--hz", "1", "--dynamic-hz", "no", "--jemalloc-bg-thread", "no"),
+    *("--hz", "1", "--dynamic-hz", "no", "--jemalloc-bg-thread", "no"),
     *("--hash-max-ziplist-entries", "1000000", "--hash-max-ziplist-value", "100000000"),
 )
 # Valkey 9 extrapolates the time from the processor's counter, if a regular expression finds that
@@ -86,11 +87,13 @@ class Redis(RedisProtocol):
         # The keys, if they were read since the last command.
         self._keys: tuple[Key, ...] | None = ()
         self._output, self._control = _Output(ReplyOrders(None, None)), None
+        self._monitor: ScriptMonitor | None = None
         # By end: how many connections have closed after they asked for their ID.
         self._retired = Counter[End]()
         try:
             self._server.start([self.find() or "", *_OPTIONS])
             self._control = Connection(self._server.connect(_SOCKET))
+            self._monitor = ScriptMonitor(self._server.connect(_SOCKET))
             self._check_clock()
         except OSError as error:
             failure = self._server.failure(f"did not start ({error})")
@@ -115,7 +118,7 @@ class Redis(RedisProtocol):
 
     def stop(self) -> None:
         idle = (each for sessions in self._idle.values() for each in sessions)
-        for each in filter(None, (self._control, *self._sessions.values(), *idle)):
+        for each in filter(None, (self._control, self._monitor, *self._sessions.values(), *idle)):
             each.sock.close()
         self._server.stop()
 
@@ -128,6 +131,7 @@ class Redis(RedisProtocol):
         is_check = is_early and command == (b"PING",)
         if not is_check and commands.name_of(command) not in commands.HANDSHAKE:
             return None
+        fidelity.check(command)
         session = Session(self._server.connect(_SOCKET), handshake)
         with session.sock:
             return session.greet(command).encoded()
@@ -220,14 +224,21 @@ class Redis(RedisProtocol):
             kind = name.replace(b"UN", b"")
             command += tuple(sorted(each for how, each in session.channels if how == kind))
         script = self._script_of(command)
-        output.notes += fidelity.notes_on(commands.name_of(command), script)
+        output.notes += fidelity.notes_on(commands.name_of(command))
         self._note_randomness(session, command, script)
         data = resp.encoded(*commands.repeatable(command, script, pick))
         timeout = commands.timeout_ms(command) if session.queued is None else None
         self._keys = None
+        runs_lua = _runs_lua(session, command)
+        assert self._monitor is not None
+        if runs_lua:
+            self._monitor.start()
         session.sock.sendall(data)
         if timeout is None and not session.channels and name not in commands.SUBSCRIBES:
-            self._answer(end, command, script, session.read())
+            reply = session.read()
+            called = self._monitor.stop() if runs_lua else []
+            self._answer(end, command, script, reply)
+            self._check_calls(session, called)
             if len(self._sessions) > 1:
                 self._wait_until_idle()
             return
@@ -235,11 +246,25 @@ class Redis(RedisProtocol):
         self._sessions[end] = self._sessions.pop(end)
         session.blocked, session.deadline = command, None
         self._wait_until_idle(len(data) // _READ_BYTES)
+        if runs_lua:  # A subscriber may run a script in RESP3.
+            self._check_calls(session, self._monitor.stop())
         if session.blocked and timeout:
             session.deadline, output.reads_clock = (self._now // 1000 + timeout + 1) * 1000, True
         if session.blocked and name.startswith(b"XREAD"):
             session.blocked_on = hashlib.sha1(repr(self._read_keys()).encode()).digest()
             output.reads_clock |= name == b"XREADGROUP"
+
+    def _check_calls(self, session: Session, called: list[Command]) -> None:
+        """Reject or note what is not exact in the commands that Lua scripts have `called`."""
+        for command in called:
+            fidelity.check(command, is_in_script=True)
+        names = set(map(commands.name_of, called))
+        for name in sorted(names):
+            self._output.notes += fidelity.notes_on(name, is_in_script=True)
+        for name in sorted(names & commands.OF_HASHES):
+            hashes = (key.name for key in self._read_keys() if key.kind == b"hash")
+            if any(self._measure(session.db, key).is_table(b"H") for key in hashes):
+                self._output.notes.append(rows.ORDER_IN_SCRIPT.note(name.decode()))
 
     def _script_of(self, command: Command) -> bytes:
         if command[0] not in commands.SCRIPTS or not command[1:]:
@@ -305,10 +330,6 @@ class Redis(RedisProtocol):
             known = Clients(self._output.peers, self._sessions, self._retired)
             return known.answer(end, command, reply, self._ask(("CLIENT", "INFO"))[0])
         measure = partial(self._measure, session.db)
-        for each in sorted(fidelity.calls_in(script) & commands.OF_HASHES):
-            keys = (key.name for key in self._read_keys() if key.kind == b"hash")
-            if any(measure(key).is_table(b"H") for key in keys):
-                self._output.notes.append(rows.ORDER_IN_SCRIPT.note(each.decode()))
         reply = commands.scrubbed(command, reply, session.is_resp3)
         return self._output.orders.arranged(command, reply, measure)
 
@@ -430,6 +451,13 @@ class Redis(RedisProtocol):
             why = "it blocks" if found is None else resp.reply_text(sent[end])
             raise ServerError(f"query{words!r} failed: {why}")
         return _decoded(found[0].plain())
+
+
+def _runs_lua(session: Session, command: Command) -> bool:
+    """Return whether `command` makes the server run a Lua script for `session` now."""
+    if session.queued is None:
+        return commands.runs_lua(command)
+    return command[0] == b"EXEC" and any(commands.runs_lua(each) for each, _ in session.queued)
 
 
 def _decoded(value: Any) -> Any:

@@ -2,25 +2,29 @@
 
 from __future__ import annotations
 
-import re
 from functools import lru_cache
 
 from happysim.programs.fidelity import redis as rows
-from happysim.programs.fidelity.behavior import Status
+from happysim.programs.fidelity.behavior import Behavior, Status
 from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.redis import commands
-from happysim.programs.servers.redis.resp import Command
-
-_EXACT, _APPROXIMATED, _IGNORED, _REJECTED = (
-    {name.encode(): row for name, row in rows.TABLE.by_name(status).items()}
-    for status in (Status.EXACT, Status.APPROXIMATED, Status.IGNORED, Status.REJECTED)
-)
-_CALL = re.compile(rb"""\.p?call\s*\(\s*['"](\w+)['"]""")
+from happysim.programs.servers.redis.forms import unlisted_form
+from happysim.programs.servers.redis.resp import Command, commands_text
 
 
-def check(command: Command) -> None:
+def _rows_with(status: Status) -> dict[bytes, Behavior]:
+    return {name.encode(): row for name, row in rows.TABLE.by_name(status).items()}
+
+
+_EXACT = _rows_with(Status.EXACT)
+_APPROXIMATED = _rows_with(Status.APPROXIMATED) | _rows_with(Status.IGNORED)
+_REJECTED = _rows_with(Status.REJECTED)
+
+
+def check(command: Command, is_in_script: bool = False) -> None:
     """Raise `ServerError` if the model checker does not support the Redis `command`."""
     name = commands.name_of(command)
+    place = " in a Lua script" if is_in_script else ""
     row = _REJECTED.get(name) or _REJECTED.get(command[0])
     if name == b"CONFIG|SET" and {e.lower() for e in command[2::2]} - {commands.NOTIFICATIONS}:
         row = rows.SETTINGS
@@ -28,26 +32,26 @@ def check(command: Command) -> None:
         row = rows.RANDOM_FUNCTION
     if row is not None:
         raise ServerError(
-            f"the Redis command {commands.shown(name)} cannot be checked: {row.text}; remove or "
-            "mock it"
+            f"the Redis command {commands.shown(name)}{place} cannot be checked: {row.text}; "
+            "remove or mock it"
+        )
+    if (form := unlisted_form(command)) is not None:
+        listed = f"{commands.shown(name)} {form}".strip()
+        raise ServerError(
+            f"the Redis command `{commands_text([command])}`{place} cannot be checked: "
+            f"{rows.OTHER_FORMS.text}; use the form `{listed}`"
         )
 
 
 @lru_cache(maxsize=1 << 10)
-def notes_on(name: bytes, script: bytes) -> tuple[str, ...]:
-    """Return the verdict's notes on what is approximated in the command `name` or its `script`."""
-    called = sorted(calls_in(script))
-    found = [
-        (_APPROXIMATED | _IGNORED).get(each, rows.UNKNOWN).note(commands.shown(each))
-        for each in (name, *called)
-        if each not in _EXACT
-    ]
-    unordered = commands.UNORDERED | commands.SCANS
-    found += [rows.ORDER_IN_SCRIPT.note(each.decode()) for each in called if each in unordered]
-    return (*found, rows.COMPUTED.note()) if commands.is_open_script(script) else (*found,)
-
-
-@lru_cache(maxsize=1 << 8)
-def calls_in(script: bytes) -> frozenset[bytes]:
-    """Return the commands that `script` calls by a literal name."""
-    return frozenset(each.upper() for each in _CALL.findall(script))
+def notes_on(name: bytes, is_in_script: bool = False) -> tuple[str, ...]:
+    """Return the verdict's notes on what is approximated in the command `name`."""
+    shown = commands.shown(name)
+    notes = []
+    if name not in _EXACT:
+        notes.append(_APPROXIMATED.get(name, rows.UNKNOWN).note(shown))
+    if is_in_script and name in commands.UNORDERED | commands.SCANS:
+        notes.append(rows.ORDER_IN_SCRIPT.note(shown))
+    if is_in_script and name in commands.RANDOM:
+        notes.append(rows.DRAWS.note(shown))
+    return tuple(notes)
