@@ -7,6 +7,7 @@ the history could hold it, only the user can say whether it should.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from types import FunctionType
@@ -14,6 +15,7 @@ from typing import Any
 
 from happysim.content.codec import field_names
 from happysim.content.reachability import reachable_from
+from happysim.errors import ScenarioError
 from happysim.model.client_role import Role, declaration, has_lanes, role_of
 from happysim.model.host_uses import calls_host
 from happysim.model.note import Note, doubt, unexplored
@@ -23,7 +25,7 @@ from happysim.model.waiting.requests import RemoteRequest
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sandbox.cpython import names_in
 from happysim.spec.history_readers import HistoryReader
-from happysim.spec.property_marks import ReadsCalls
+from happysim.spec.property_marks import GRANT_BRACKET, ReadsCalls
 from happysim.spec.remote_operations import has_result, is_read
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.tables import Tables
@@ -59,6 +61,7 @@ def missed_calls(readers: Sequence[HistoryReader], tables: Tables) -> list[Note]
         for node in traffic.nodes:
             missed = list(_missed_timeouts(node)) if reader.rejects_timeouts else []
             for calls in reader.calls:
+                missed += _missed_grants(node, calls, traffic, tables)
                 missed += _missed_requests(node, calls, traffic)
                 missed += _missed_replies(node, calls, traffic)
             notes += [_doubt(reader.name, node.kind, sent) for sent in missed]
@@ -170,6 +173,47 @@ def _missed_requests(node: NodeProcess, calls: ReadsCalls, traffic: _Traffic) ->
             is_missed = is_request(sent.message) or (is_first_client and sent.is_call)
         if is_missed:
             yield sent
+
+
+def _missed_grants(
+    node: NodeProcess, calls: ReadsCalls, traffic: _Traffic, tables: Tables
+) -> Iterator[Sent]:
+    """Raise `ScenarioError` if `node` asks for a lock outside the history.
+
+    Yield the requests that may also be harmless, such as those of a node that serves them too.
+    """
+    kind = node.kind
+    role = role_of(kind)
+    requests = [sent for sent in node.site.send_log.sent if issubclass(sent.message, calls.grants)]
+    if not requests or role is Role.SERVER:
+        return
+    recorded = _in_operations(node)
+    for sent in sorted(requests, key=lambda sent: sent.message.__name__):
+        request = f"fencing_monotonic: {kind.__name__} sends `{sent.message.__name__}`"
+        if sent.message in node.site.messages:
+            if sent.cause not in node.site.receivers and sent in traffic.unasked(node):
+                yield sent
+        elif not role.is_client:
+            fix = f"write {declaration(kind, True)}"
+            if not sent.is_call:
+                fix = GRANT_BRACKET
+            raise ScenarioError(
+                f"{request} outside the history; {fix}; or, if it only passes the request on, "
+                f"write {declaration(kind, False)}"
+            )
+        elif sent not in recorded and any(other.message is sent.message for other in recorded):
+            yield sent  # It may repeat the request of an open operation.
+        elif sent not in recorded or _is_in_other_bracket(sent, node, calls, tables):
+            raise ScenarioError(f"{request}, but not as an operation of its own; {GRANT_BRACKET}")
+
+
+def _is_in_other_bracket(sent: Sent, node: NodeProcess, calls: ReadsCalls, tables: Tables) -> bool:
+    """Return whether `node` has `sent` a request inside a bracket whose operation is no grant."""
+    if sent.place is Place.OPERATION:
+        return False
+    lane = re.compile(rf"{re.escape(node.name)}(/\d+)?(~\d+)?")
+    own = [call.operation for call in tables.histories.calls() if lane.fullmatch(call.client)]
+    return bool(own) and not any(isinstance(operation, calls.grants) for operation in own)
 
 
 def _operation_of(message: type, calls: ReadsCalls) -> type | None:

@@ -183,7 +183,8 @@ class World(WorldQueries, WorldValue):
         tables = self.tables
         tables.taken += 1  # a count of work done
         if not isinstance(move, Move):  # A fault of the network: `move` is the next ledger.
-            return World(tables, self.cells, move, self.history_number)
+            after = World(tables, self.cells, move, self.history_number)
+            return after if tables.in_use else self._leading_to(after, choice, slot)
         if move.raised is not None:
             raise move.raised.error(f"{choice}: {move.raised}")
         cells = list(self.cells)
@@ -195,7 +196,13 @@ class World(WorldQueries, WorldValue):
         # A search keeps no history unless a property reads it.
         if move.record and self._keeps_history:
             history = tables.record(history, move.record)
-        return World(tables, tuple(cells), ledger, history)
+        after = World(tables, tuple(cells), ledger, history)
+        return after if tables.in_use else self._leading_to(after, choice, slot)
+
+    def _leading_to(self, after: World, choice: Choice, slot: int) -> World:
+        """Return `after`, marked as the result of this step, because a scenario may start there."""
+        after.came_from = self, choice, slot
+        return after
 
     # -- taking steps by hand --------------------------------------------------------------------
 
@@ -231,7 +238,7 @@ class World(WorldQueries, WorldValue):
         if found is None:
             raise ScheduleError(not_enabled(choice, self))
         enabled_choice, slot, move = found
-        after = self.take(enabled_choice, slot, move)
+        after = self._leading_to(self.take(enabled_choice, slot, move), enabled_choice, slot)
         if self.tables.declared.timing:
             # A timed run must repeat the steps that a scenario took to reach its start.
             record_if_setting_up(self, after, enabled_choice, slot)

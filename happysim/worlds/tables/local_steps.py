@@ -702,6 +702,8 @@ class LocalSteps:
         value, sent, records, _, raised, delays, forged, _, _ = outcome
         if raised is not None:
             return Effect(-1, (), (), 0, cost, choice, raised, False)
+        if self.pasts is not None:
+            value = self.pasts.with_brief_states(slot, before, event, outcome)
         states = self.states[slot]
         # Most handler calls leave the node as it was.
         if value is states.values[before]:
