@@ -34,7 +34,7 @@ class Acquire:
 
 @dataclass(frozen=True)
 class Release:
-    """Release the lock `key`. The result is True if it was held."""
+    """Release the lock `key`. The result is True if the caller held it; see `Lock`."""
 
     key: Any = None
 
@@ -79,17 +79,23 @@ class Lock(SequentialObject):
     """A mutex that supports `Acquire` and `Release`. Each key is a separate lock.
 
     Attributes:
-        initial: True if the lock is held at the start.
+        initial: True if the lock is held at the start. Any client can then release it.
+        owners: Whether only the client that has acquired the lock can release it. If False, any
+            client can.
     """
 
     initial: bool = False
+    owners: bool = True
 
     def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
+        # The state is False, True or `(owner,)`. A checker adds the owners; see `lock_owners.py`.
+        held = (operation.owner,) if self.owners and hasattr(operation, "owner") else True
         match operation:
             case Acquire():
-                return True, not state
+                return state or held, not state
             case Release():
-                return False, state
+                is_released = bool(state) and (state is True or held in (True, state))
+                return False if is_released else state, is_released
         raise UnknownOperation(f"Lock does not take {operation!r}; it takes Acquire, Release")
 
     def key(self, operation: Any) -> Any:

@@ -50,7 +50,7 @@ _WITHOUT_RESULT = (Write, Put, Append, Delete, Enqueue)
 _WITH_BOOL = (Acquire, Release, Cas, PutIf)
 # The exceptions of an empty list, `queue.Queue` and `asyncio.Queue`.
 _OF_EMPTY_QUEUES = ("IndexError", "Empty", "QueueEmpty")
-_NO_OWNERS = "Lock has no owners, so write a SequentialObject if only the holder can release it"
+_OWNER = "the calling client is the owner, so a server can use host.sender"
 _BRACKET = "record the operation with host.invoke and host.complete"
 
 
@@ -87,7 +87,7 @@ def _remedy(kind: type | None) -> str:
     if not has_optional_key(kind):
         return "omit any other parameter"
     remedy = "if a parameter says which one is meant, call it `key`; omit any other"
-    return f"{_NO_OWNERS}; {remedy}" if kind in (Acquire, Release) else remedy
+    return f"{_OWNER}; {remedy}" if kind in (Acquire, Release) else remedy
 
 
 def unbracketed(operation: CallAll) -> UnknownOperation:

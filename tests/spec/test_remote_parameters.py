@@ -131,7 +131,7 @@ def test_no_parameter_selects_a_queue_or_a_lock_unless_its_name_says_so(model, s
 
 
 def test_an_error_says_what_to_do_about_an_owner_or_an_option():
-    with pytest.raises(UnknownOperation, match=r"Lock has no owners.*SequentialObject"):
+    with pytest.raises(UnknownOperation, match=r"the calling client is the owner"):
         operation_of(Lock(), "release(key, session)")
     with pytest.raises(UnknownOperation, match="omit any other parameter"):
         operation_of(KeyValue(), "put(key, value, lease)")

@@ -187,7 +187,7 @@ KINDS = {
     "queue": Kind(Queue(), step_queue, (), _queue_operation),
     "lock": Kind(Lock(), step_lock, None, _lock_operation),
     "queues": Kind(shipped.Queue(), step_keyed, (), _queues_operation),
-    "locks": Kind(shipped.Lock(), step_keyed, (), _locks_operation),
+    "locks": Kind(shipped.Lock(owners=False), step_keyed, (), _locks_operation),
 }
 
 

@@ -2,48 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.histories.files import FileHistory
 from happysim.histories.recording import FileError, Recording, picked
-from happysim.spec.objects import SequentialObject
+from happysim.spec.lock_owners import Acquire, Release
 
 OWNED_LOCK = "owned-lock"
-
-
-@dataclass(frozen=True)
-class Acquire:
-    """Try to acquire the lock `key` for `owner`."""
-
-    owner: Any
-    key: Any
-
-
-@dataclass(frozen=True)
-class Release:
-    """Release the lock `key` if `owner` holds it."""
-
-    owner: Any
-    key: Any
-
-
-class OwnedLock(SequentialObject):
-    """A mutex that only its holder can release. The state has the holder, if any."""
-
-    initial = ()
-
-    def apply(self, state: Any, operation: Any) -> tuple[Any, Any]:
-        if isinstance(operation, Acquire):
-            return state or (operation.owner,), not state
-        return ((), True) if state == (operation.owner,) else (state, False)
-
-    def key(self, operation: Any) -> Any:
-        return operation.key
-
-    def observes(self, operation: Any, result: Any) -> bool:
-        return result is False
 
 
 def _owners(found: Recording) -> list[Any]:
@@ -53,7 +19,7 @@ def _owners(found: Recording) -> list[Any]:
 
 
 def with_owners(found: FileHistory) -> FileHistory:
-    """Return the history `found` with each acquire and release naming its owner, for `OwnedLock`.
+    """Return the history `found` with each acquire and release naming its owner, for `Lock`.
 
     Raises `FileError` if a call has no client to be the owner.
     """
@@ -63,7 +29,7 @@ def with_owners(found: FileHistory) -> FileHistory:
             calls.anonymous_line, f"the call has no client, which {OWNED_LOCK} needs"
         )
     rows = zip(calls.kinds, _owners(calls), found.operations, strict=True)
-    made = [(Acquire if kind == "acquire" else Release)(who, x.key) for kind, who, x in rows]
+    made = [(Acquire if kind == "acquire" else Release)(x.key, who) for kind, who, x in rows]
     return FileHistory(calls, made, found.results)
 
 

@@ -61,7 +61,7 @@ def model_of(name: str | None, found: FileHistory, initial: Any = None) -> Seque
     name = model_name(name, found)
     _check_reads(found.unplaced, initial)
     if name in ("queue", "lock"):
-        return Queue() if name == "queue" else Lock()
+        return Queue() if name == "queue" else Lock(owners=False)
     if name == "kv" or found.unplaced.keys is not None:
         return KeyValue(default=_default(found) if initial is None else initial)
     return Register(initial) if name == "register" else CasRegister(initial)

@@ -17,6 +17,7 @@ from happysim.spec.linearizability.commands import as_commands
 from happysim.spec.linearizability.explanation import call_name, call_text
 from happysim.spec.linearizability.frontier import Frontiers
 from happysim.spec.linearizability.limits import LimitReached, Limits
+from happysim.spec.lock_owners import with_callers_as_owners
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import Get, Read, SequentialObject, as_object, kind_of
 from happysim.spec.property import Property, Sort
@@ -127,6 +128,7 @@ def consistency(
         if commands := as_commands(events, object, drop_rejected=bool(promised.guarantees)):
             history, object = commands
             events = history.events
+        events = with_callers_as_owners(history, events, object)
         _check_fit(events, object, promised)
         try:
             found = _check(*determinized(events, object), promised, limits)

@@ -45,6 +45,7 @@ from happysim.spec.linearizability.limits import Limits
 from happysim.spec.linearizability.partition import Partition, parts_of
 from happysim.spec.linearizability.patterns import violation_in
 from happysim.spec.linearizability.timeouts import Deadlines
+from happysim.spec.lock_owners import with_callers_as_owners
 from happysim.spec.nondeterministic import determinized
 from happysim.spec.objects import SequentialObject, as_object
 from happysim.spec.remote_operations import with_operations
@@ -172,7 +173,7 @@ def linearize(
         if commands := as_commands(events, object):
             history, object = commands
             events = history.events
-        events, object = determinized(events, object)
+        events, object = determinized(with_callers_as_owners(history, events, object), object)
         moments = None if late_effects else Deadlines(history)
         ends = partial(moments.ends, history.spans()) if moments else None
         parts = _first_turns(parts_of(events, object, ends), limits)

@@ -21,6 +21,7 @@ from typing import Any
 
 from happysim.content.freeze import freeze, thaw
 from happysim.spec.linearizability.model_calls import ModelCalls
+from happysim.spec.lock_owners import has_owners, owned
 from happysim.spec.nondeterministic import NondeterministicObject
 from happysim.spec.objects import KeyValue, SequentialObject
 from happysim.spec.remote_operations import as_operation
@@ -114,6 +115,11 @@ class _FrontierAutomaton:
             # The call stays open, but no longer belongs to a client.
             nameless = tuple([None if each == client else each for each in clients])
             return self._number(nameless, operations, ways)
+        model = self._asked.object
+        if what == "invoke" and has_owners(model):
+            if "/" in client:
+                return _NONE  # Only the whole history shows whose lane it is.
+            frozen = freeze(owned(as_operation(thaw(frozen), model), client))
         content = self._contents.number(frozen)
         if what == "invoke":
             # Sorted by operation, so that the order of invocations rarely makes a new frontier.

@@ -66,7 +66,7 @@ KNOWN = {
         [0, 1, 3],
     ),
     "taken twice": (
-        Lock(),
+        Lock(owners=False),
         [(Acquire(), True), (Release(), True), *[(Acquire(), True)] * 2],
         [1, 2, 3],
     ),

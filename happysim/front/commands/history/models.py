@@ -19,7 +19,6 @@ from happysim.front.options import UsageError
 from happysim.histories.check.deletes import with_removals
 from happysim.histories.check.locks import (
     OWNED_LOCK,
-    OwnedLock,
     with_owners,
     without_releases_by_others,
 )
@@ -30,6 +29,7 @@ from happysim.histories.files import Contents, FileHistory
 from happysim.histories.recording import FileError, Operations
 from happysim.spec.linearizability.limits import Limits
 from happysim.spec.objects import KeyValue, SequentialObject, as_object
+from happysim.spec.queue_and_lock import Lock
 
 _REGISTERS = "registers"
 NAMES = (*MODELS, OWNED_LOCK, *WORKLOADS, *TRANSACTIONS, _REGISTERS)
@@ -75,7 +75,7 @@ def check_contents(
     elif name == OWNED_LOCK:
         found = FileHistory.of(recording)
         model_name("lock", found)
-        found, object = with_owners(found), OwnedLock()
+        found, object = with_owners(found), Lock()
     else:
         found = FileHistory.of(recording)
         name = model_name(name, found)
