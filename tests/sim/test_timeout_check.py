@@ -34,6 +34,7 @@ def three(kind: Any, **settings: Any) -> list[Node]:
 
 
 OTHERS = three(LockServer)
+SWIM = {"period_seconds": 0.5, "probe_seconds": 0.1}
 
 
 @pytest.mark.parametrize(
@@ -42,8 +43,8 @@ OTHERS = three(LockServer)
         (three(RaftNode), "a waits at most 0.3 s for a response that takes at least 0.52 s; "
          "increase election_seconds"),
         (three(LeaderElection), r"increase the timeout of BullyStrategy\(answer_seconds=0.1\)"),
-        (three(MembershipProtocol, period_seconds=0.5), "increase period_seconds"),
-        ([*OTHERS, MembershipProtocol("m", nodes=OTHERS, period_seconds=0.5)], "period_seconds"),
+        (three(MembershipProtocol, **SWIM), "increase period_seconds"),
+        ([*OTHERS, MembershipProtocol("m", nodes=OTHERS, **SWIM)], "period_seconds"),
         (three(MultiPaxosNode, progress_seconds=0.5), "increase progress_seconds"),
         (three(MultiPaxosNode, election_seconds=(0.004, 0.008), heartbeat_seconds=None),
          "waits at most 0.512 s .* increase election_seconds"),

@@ -49,7 +49,7 @@ class MembershipProtocol(MemberList):
     Args:
         seeds: Members through which to join, instead of knowing the group from the start. Pass `()`
             for the first member of such a group.
-        period_seconds: The protocol period.
+        period_seconds: The protocol period. With delegates, at least three times `probe_seconds`.
         probe_seconds: The timeout of a direct ping. The rest of the period is for indirect probes.
         delegates: The number of members asked to probe indirectly.
         suspicion_factor: A suspicion lasts `suspicion_factor * b` periods.

@@ -79,6 +79,12 @@ class MemberList(Node, TellsStatus):
                 f"{self.name}: probe_seconds={self.probe_seconds} leaves no time for the delegates;"
                 f" make it less than the {self.period_seconds} of period_seconds"
             )
+        # An indirect probe takes two round trips after the direct one (section 3.1).
+        if self.delegates > 0 and round(self.period_seconds / self.probe_seconds, 9) < 3:
+            raise ProtocolError(
+                f"{self.name}: period_seconds={self.period_seconds} is too short for an indirect "
+                f"probe; make it at least three times probe_seconds={self.probe_seconds}"
+            )
         least = {"delegates": 0, "suspicion_factor": 1, "gossip_factor": 1, "updates_max": 1}
         for field, low in (least | {"health_max": 0}).items():
             if getattr(self, field) < low:

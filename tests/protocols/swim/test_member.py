@@ -333,6 +333,7 @@ def test_a_host_is_probed_by_delegates_and_never_gossiped_about() -> None:
 @pytest.mark.parametrize(
     ("wrong", "said"),
     [
+        ({"period_seconds": 0.89}, r"too short for an indirect probe.*probe_seconds=0\.3"),
         ({"probe_seconds": 1.0}, r"leaves no time for the delegates.*less than the 1\.0"),
         ({"suspicion_factor": 0}, "suspicion_factor=0: make it at least 1"),
         ({"delegates": -1}, "delegates=-1: make it at least 0"),
