@@ -73,7 +73,7 @@ def set_timers(writer, options):
 
 
 def says_unchecked(verdict):
-    return any(note.brief == "TCP's deadlines not checked" for note in verdict.notes)
+    return any(note.is_doubt and note.waiver == "tcp-deadlines" for note in verdict.notes)
 
 
 SHORT = {"TCP_KEEPIDLE": 1, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 1}
