@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
+from happysim.content.uncompared import first_uncompared, uncompared_text, waiver_for_part
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
-from happysim.invariants.accessors import Accessor, make_property, same, shown
+from happysim.invariants.accessors import Accessor, NodeClasses, make_property, same, shown
+from happysim.invariants.differences import difference_between
 from happysim.invariants.subjects import Subjects
-from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
 from happysim.spec.continuation_rule import ruled_out_text
 from happysim.spec.convergence.agreement import Agreement, Outcome
@@ -35,7 +36,7 @@ def converges(
     scenario: ScenarioLike,
     *,
     value: Accessor | None = None,
-    of: type[Node] | None = None,
+    of: NodeClasses | None = None,
     updates: Update | Collection[Update] | Any = None,
     **arguments: Any,
 ) -> Property:
@@ -45,7 +46,8 @@ def converges(
     ends that can, messages arrive promptly, and nothing writes. A node that cannot restart is left
     out, and the others must agree. A state fails if the run gets to where no agreement is possible.
     Any other is undecided, which is a doubt, so there is no pass. So is a state whose repair
-    needs a step that may be a write. The property is vacuous if the values never differ.
+    needs a step that may be a write, whose agreement such a step keeps undoing, or whose values
+    differ in a part that `==` ignores. The property is vacuous if the values never differ.
 
     Programs and external nodes are compared only in quiescent states.
     `suites.state_crdt` also checks that replicas with the same updates are equal at every moment.
@@ -53,11 +55,11 @@ def converges(
     Args:
         scenario: The scenario, as for `always`.
         value: The accessor for the replicated value.
-        of: The class of the nodes to cover.
+        of: The class of the nodes to cover, or a tuple of classes.
         updates: What writes, one or a list: actions, timers, remote methods and methods that wait,
             by name or as methods; clients, by name or as functions or classes; and the classes of
             requests. Do not name a step that also gossips. An empty list says that nothing writes.
-            Without this, only what replicas do by themselves counts as a repair. If the
+            Without this, the actions and the clients stop, and only replicas repair. If the
             scenario has a parameter `updates`, it goes there instead, unless that parameter's
             default is a number and this is not.
         arguments: Keyword arguments for the scenario.
@@ -76,14 +78,14 @@ def converges(
         values = [(each.name, read.read("value", each)) for each in nodes]
         for name, own in values[1:]:
             if not same(own, values[0][1]):
-                return _difference(values[0], (name, own))
+                return difference_between(values[0], (name, own))
         return ""
 
     def converges(world: World) -> bool | str:
         """The replicas can agree for good, once the updates and faults stop."""
         continuations = divergence.continuations(world)
         if continuations is None:
-            return difference(world) or True
+            return difference(world) or _is_compared_whole(world, read)
         if isinstance(world, World):
             difference(world)  # A diagram shows the fields that a property reads.
             world._log_read_of_all_but_history()
@@ -101,6 +103,19 @@ def converges(
     DIVERGENCE.put(converges, divergence)
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
     return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT, read=read)
+
+
+def _is_compared_whole(world: Any, read: Subjects) -> bool:
+    """Return True, or raise `ScenarioError` if the equal values in `world` differ in some part."""
+    tables = world.tables if isinstance(world, World) else world.initial_tables
+    values = [read.read("value", node) for node in filter(read.is_up, read.nodes(world))]
+    for value in values[1:]:
+        if part := first_uncompared(values[0], value, tables.allows):
+            raise ScenarioError(
+                f"{uncompared_text(part)}; or, to accept that, "
+                f'pass allows=["{waiver_for_part(part)}"] to World.of'
+            )
+    return True
 
 
 def _explanation(difference: str, failure: Outcome, agreement: Agreement) -> str:
@@ -150,24 +165,13 @@ def _updates_of(updates: object, scenario: ScenarioLike) -> Updates | None:
     return named
 
 
-def _difference(one: tuple[str, Any], other: tuple[str, Any]) -> str:
-    """Describe how the values of two named replicas differ: at one key if possible, else whole."""
-    (first, mine), (second, theirs) = one, other
-    if isinstance(mine, Mapping) and isinstance(theirs, Mapping):
-        for key in sorted({*mine, *theirs}, key=shown):
-            if key not in mine or key not in theirs or not same(mine[key], theirs[key]):
-                texts = [shown(side[key]) if key in side else "nothing" for side in (mine, theirs)]
-                return f"{first} ends with {texts[0]} at {shown(key)}, but {second} with {texts[1]}"
-    return f"{first} ends with {shown(mine)}, but {second} with {shown(theirs)}"
-
-
 @explained
 def monotonic(
     scenario: ScenarioLike,
     field: Accessor,
     *,
     across_crashes: bool = True,
-    of: type[Node] | None = None,
+    of: NodeClasses | None = None,
     **arguments: Any,
 ) -> Property:
     """State that a value of each node never decreases.
@@ -181,7 +185,7 @@ def monotonic(
         field: The accessor for the value.
         across_crashes: If True, a node must restart with at least the value that it had. If False,
             it may start over, as Raft's commit index does.
-        of: The class of the nodes to cover.
+        of: The class of the nodes to cover, or a tuple of classes.
         arguments: Keyword arguments for the scenario.
     """
     read = Subjects("monotonic", of, field=field)

@@ -22,7 +22,14 @@ from happysim.trace.whole_scenario_search import explore_briefly, plain_doubt, r
 # So many runs look for something to check, if the saved steps no longer lead to it.
 _RUNS_FOR_WITNESS = 300
 # With these answers, an edit may only have hidden that the replicas differ for good.
-_NO_REPAIR = (Answer.NEEDS_WRITE, Answer.KEEPS_CHANGING, Answer.OTHER_TIMING)
+_NO_REPAIR = (
+    Answer.NEEDS_WRITE,
+    Answer.KEEPS_CHANGING,
+    Answer.OTHER_TIMING,
+    Answer.UNDONE,
+    Answer.UNFINISHED,
+    Answer.UNCOMPARED,
+)
 
 
 def questioned_pass(

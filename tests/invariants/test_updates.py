@@ -356,7 +356,7 @@ def test_a_write_that_updates_leaves_out_is_named_as_a_cause():
     nodes = Timed("a", breaks_ties=False), Replica("b", breaks_ties=False)
     prop = converges(lambda: World.of(*nodes), value="entry", updates="write")
     [note] = vacuity(check(prop, max_worlds=200))
-    assert 'updates=["write", "edit"]' in note
+    assert 'add "edit" to updates=' in note
 
 
 @pytest.mark.parametrize("strategy", ["default", "uniform", "simulated"])

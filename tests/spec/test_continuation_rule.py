@@ -236,10 +236,13 @@ def test_a_client_that_repeats_its_write_is_no_repair():
     assert 'updates="user"' in warnings_of(verdict)
 
 
-@pytest.mark.parametrize("kind", [Clearing, Expiring])
-def test_the_warning_adds_the_write_that_updates_leaves_out(kind):
+@pytest.mark.parametrize(
+    ("kind", "advice"),
+    [(Clearing, 'updates=["add", "clear"]'), (Expiring, 'add "clear" to updates=')],
+)
+def test_the_warning_adds_the_write_that_updates_leaves_out(kind, advice):
     verdict = check(converges(lossy, kind=kind, value="has_item", updates="add"))
-    assert 'updates=["add", "clear"]' in warnings_of(verdict)
+    assert advice in warnings_of(verdict)
 
 
 def carts():

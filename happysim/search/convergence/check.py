@@ -11,6 +11,7 @@ from happysim.spec.convergence.agreement import (
     HASTY,
     PATIENT,
     USUAL,
+    WARY,
     Effort,
     Outcome,
     Repair,
@@ -70,6 +71,8 @@ class ConvergenceCheck:
         is_hasty = self._debt > 0 and not is_sample
         try:
             outcome = self._outcome(world, HASTY if is_hasty else effort)
+            if outcome.answer is Answer.HELD and not is_sample:
+                outcome = self._later_change(world) or outcome
         except AccessorError as error:
             # If the search collects errors, a run to this state is the counterexample.
             if self.prop.judge(world) is None:
@@ -86,6 +89,19 @@ class ConvergenceCheck:
             self._debt -= _UNDECIDED_WORK
         elif outcome.answer.needs_more_rounds:
             self._debt += work
+        return outcome
+
+    def _later_change(self, world: World) -> Outcome | None:
+        """Return the outcome of a longer run from `world` if its steady values keep changing.
+
+        That is costly, so it is tried only for the 1st, 2nd, 4th... state with steady values.
+        """
+        if (len(self._held) + 1).bit_count() > 1:
+            return None
+        outcome = self._continuations.outcome(world, WARY)
+        if outcome.answer is not Answer.UNDONE:
+            return None
+        self._last_undecided = outcome
         return outcome
 
     def are_agreements_final(self) -> bool:

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from happysim.model.note import Note, assumption, doubt, unexplored
+from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.verdict import Holds, without_doubts
 from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
 
+# Of a law of CRDTs: given an initial state, returns the doubts on the parts that `==` has ignored.
+UNCOMPARED: FunctionMark[Callable[[World], Iterable[Note]] | None] = FunctionMark(
+    "happysim_uncompared", default=None
+)
 _ONLY_QUIESCENT = "only quiescent states"
 
 
@@ -18,6 +24,9 @@ def limits_of_convergence(
 ) -> Iterator[Note]:
     """Yield such a note for each `converges` among the `passing` properties of `report`."""
     for prop in passing:
+        if uncompared := UNCOMPARED.of(prop.function):
+            start = next(iter(report.scenario.worlds.values()))
+            yield from (note.about(prop.name) for note in uncompared(start))
         if not prop.divergence:
             continue
         name = prop.name

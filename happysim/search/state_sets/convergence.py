@@ -81,12 +81,11 @@ class AgreementCheck(Check):
     def evaluate(self, classes: Sequence[int]) -> int:
         """See `SetModel.evaluate`."""
         graph = self._graph
-        replicas = self._agreement.replicas
         states = [
             ABSENT if slot in self._stopped_clients else graph.number_in_tables(slot, state)
             for slot, state in enumerate(classes[:-1])
         ]
-        work_before = replicas.work + self._repairs.finishing_work
+        work_before = self._repairs.work
         try:
             with graph.tables.using_up(True):
                 return PASSED if self._passes(Point(tuple(states))) else FAILED
@@ -95,7 +94,7 @@ class AgreementCheck(Check):
             self.obstacle = f"in a state that may be unreachable, {error}"
             return FAILED
         finally:
-            work = replicas.work + self._repairs.finishing_work - work_before
+            work = self._repairs.work - work_before
             graph.work += prices.SET_COMBINATION + work
 
     def is_outside(self, slot: int, state: int) -> bool:
@@ -135,7 +134,7 @@ def _runs_for(graph: LocalGraph, prop: Property) -> tuple[Repairs, Agreement]:
     if prop not in graph.agreements:
         rule = ContinuationRule.of(graph.tables)
         repairs = Repairs(Replicas(rule, prop.divergence.subject, prop.divergence.updates))
-        graph.agreements[prop] = repairs, Agreement(repairs.replicas)
+        graph.agreements[prop] = repairs, repairs.agreement
     return graph.agreements[prop]
 
 

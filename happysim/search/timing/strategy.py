@@ -202,7 +202,7 @@ class TimedCheck(TurnLoop):
     def _missing_repairs(self) -> list[Note]:
         """Return the untimed search's warnings that replicas had no repair, if runs gave none."""
         noted = {note.subject for note in notes_on(self.search.checker.answers)}
-        causes = Answer.NEEDS_WRITE, Answer.OTHER_TIMING
+        causes = Answer.NEEDS_WRITE, Answer.OTHER_TIMING, Answer.UNDONE, Answer.UNCOMPARED
         notes = [note for note in self.untimed.vacuity if note.detail in causes]
         return [note for note in notes if note.subject not in noted]
 

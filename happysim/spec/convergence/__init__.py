@@ -8,5 +8,7 @@ not. Any other state is undecided.
 `states.py` turns a world into a `Point`, `prompt_run.py` takes the steps from there, and
 `agreement.py` judges them, with `closure.py`, `prompt_states.py` and `timed_evidence.py`.
 `decision.py` asks it twice: for a pass with the steps that `repairs.py` lists, and for a failure
-with all that `stopped_updates.py` leaves. `ending.py` shrinks a continuation that has failed.
+with all that `stopped_updates.py` leaves. The agreement that the repairs reach must last under
+those too. `unfinished_writes.py` withholds a failure if a writer may have stopped too early.
+`ending.py` shrinks a continuation that has failed.
 """

@@ -14,6 +14,9 @@ from happysim.spec.convergence.updates import Source, classes_at, names_of
 from happysim.spec.convergence.writes import until_given_up
 from happysim.step.local_step import Event
 
+# The rounds within which the step that undoes an agreement is looked for.
+_UNDOING_ROUNDS = 32
+
 
 class Advice:
     """Names the steps of `replicas` that their `repairs` lack, and shows the `updates=` to give."""
@@ -22,7 +25,8 @@ class Advice:
         self._replicas = replicas
         self._repairs = repairs
         self._turns = cache(self._turns_at)
-        self._text = cache(self._text_for)
+        self._remedy = cache(self._remedy_for)
+        self.about_undoing = cache(self._about_undoing)
 
     def notes_on_repairs(self, name: str) -> list[Note]:
         """Return what a pass of the property `name` assumes of the steps that may repair.
@@ -64,11 +68,35 @@ class Advice:
         with until_given_up():
             arrival.drain()
         runs = [arrival, *self._turns(end)]
-        changing = [source for run in runs for source in run.changing]
-        omitted = changing or [source for run in runs for source in run.omitted]
-        # A request only carries a write, so its source says more.
-        omitted.sort(key=lambda source: source.kind == "request")
-        return self._text(tuple(dict.fromkeys(omitted)))
+        return f"they stay different without {self._remedy(_omitted_in(runs))}"
+
+    def about_unfinished(self, writer: Source) -> str:
+        """Return the advice for a state that fails if `writer` stops there."""
+        [name] = self._names([writer])
+        text = (
+            f"they stay different if `{name}` stops, but it may be in the middle of a write, "
+            "between two attempts or two replicas"
+        )
+        if writer.kind == "method":
+            text += "; if so, move that wait to a method that updates= does not name"
+        return text
+
+    def _about_undoing(self, point: Point) -> str:
+        """Return the advice for the agreement at `point`, which does not last; or ""."""
+        lasting = self._repairs.agreement.lasting or self._repairs.agreement
+        runs: list[_WatchedRun] = []
+        with until_given_up():
+            for _ in range(_UNDOING_ROUNDS):
+                for slot, event in PromptRun(lasting.replicas, point).next_round():
+                    runs.append(_WatchedRun(lasting.replicas, point, self._repairs.steps))
+                    runs[-1].take_turn(slot, event)
+                    point = runs[-1].point
+                if any(run.changing for run in runs):
+                    break
+        omitted = _omitted_in(runs)
+        return (
+            f"they become equal, but do not stay so with {self._remedy(omitted)}" if omitted else ""
+        )
 
     def _turns_at(self, point: Point) -> list[_WatchedRun]:
         runs = []
@@ -78,7 +106,8 @@ class Advice:
                 runs[-1].take_turn(slot, event)
         return runs
 
-    def _text_for(self, omitted: tuple[Source, ...]) -> str:
+    def _remedy_for(self, omitted: tuple[Source, ...]) -> str:
+        """Name the first of the `omitted` sources, and say what to declare."""
         replicas = self._replicas
         step = self._description(omitted[0]) if omitted else "a step"
         named = []
@@ -87,7 +116,7 @@ class Advice:
             named = replicas.updates.names(replicas.tables, replicas.steps.is_replica)
             if omitted and not writers:
                 return (
-                    f"they stay different without {step}, which is named as a write but does not "
+                    f"{step}, which is named as a write but does not "
                     "stop; let it sleep between two writes, or leave its repairs to another method"
                 )
         elif self._repairs.writers.sources:
@@ -96,15 +125,28 @@ class Advice:
         argument = ", ".join(f'"{name}"' for name in names)
         if len(names) != 1:
             argument = f"[{argument}]"
-        text = (
-            f"they stay different without {step}, which may be a write; "
-            f"name the steps that write, as in updates={argument}"
-        )
+        naming = f"name the steps that write, as in updates={argument}"
+        is_own_timer = bool(omitted) and self._is_timer_of_service(omitted[0])
+        if is_own_timer and named:
+            naming = f'if it is one, add "{self._names(writers)[0]}" to updates='
+        text = f"{step}, which may be a write; {naming}"
         if replicas.updates is not None and omitted and self._may_be_relay(omitted[0]):
             text += "; if that node is part of the service, give its class client=False"
         elif omitted and self._is_of_client_replica(omitted[0]):
             text += "; if that step only repairs, remove client=True from the replica's class"
+        elif is_own_timer:
+            [name] = self._names([omitted[0]])
+            text += (
+                "; if it is part of the service, as an expiry is, "
+                f'pass allows=["repairs:{name}"] to World.of'
+            )
         return text
+
+    def _is_timer_of_service(self, source: Source) -> bool:
+        """Return whether `source` is a timer or a method that may be declared a repair."""
+        if source.kind not in ("timer", "method") or source.slot in self._repairs.steps.silent:
+            return False
+        return not (source in self._replicas.steps.sources or self._is_of_client_replica(source))
 
     def _may_be_relay(self, source: Source) -> bool:
         return source.kind == "client" and source.what not in self._replicas.tables.clients
@@ -123,6 +165,15 @@ class Advice:
 
     def _names(self, sources: list[Source]) -> list[str]:
         return names_of(sources, self._replicas.tables, self._replicas.steps.is_replica)
+
+
+def _omitted_in(runs: list[_WatchedRun]) -> tuple[Source, ...]:
+    """Return the sources of `runs` that are not repairs: those that change a value, if any do."""
+    changing = [source for run in runs for source in run.changing]
+    omitted = changing or [source for run in runs for source in run.omitted]
+    # A request only carries a write, so its source says more.
+    omitted.sort(key=lambda source: source.kind == "request")
+    return tuple(dict.fromkeys(omitted))
 
 
 def _is_always_false(guard: object) -> bool:

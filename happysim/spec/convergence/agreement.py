@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from functools import cache, partial
 from typing import NamedTuple
 
+from happysim.content.uncompared import uncompared_text, waiver_for_part
 from happysim.errors import HappysimError, InternalError, NoClock
 from happysim.model.choice import Choice
 from happysim.spec.convergence.answers import Answer, Counted
@@ -13,7 +14,7 @@ from happysim.spec.convergence.closure import possible_after
 from happysim.spec.convergence.prompt_run import GivenUp, PromptRun, Turn
 from happysim.spec.convergence.prompt_states import prompt_states
 from happysim.spec.convergence.replicas import AccessorError, Point, Replicas
-from happysim.spec.convergence.timed_evidence import timed_answer
+from happysim.spec.convergence.timed_evidence import agrees_in_virtual_time, timed_answer
 from happysim.worlds.world_parts import HistoryNotKept
 
 # If no state repeats, values count as steady once they have not changed for this many rounds.
@@ -44,6 +45,8 @@ HASTY = Effort(4)
 BRIEF = USUAL._replace(ends_when_equal=True)
 PATIENT = Effort(256)
 EXACT = Effort(256, needs_proof=True)
+# It goes on after steady values, to see a change that comes only once in many rounds.
+WARY = Effort(96, needs_proof=True)
 
 
 class Repair(NamedTuple):
@@ -61,6 +64,7 @@ class Outcome(NamedTuple):
         is_proved: Whether `end` is dead on any network, and not only on a prompt one.
         ruled_out: The steps that the assumption has kept from happening on the way there.
         why: For an undecided state, a reason that says more than that of its `answer`.
+        waiver: The word of `allows=` that accepts it, if that is not the usual one.
         repair: With `WERE_EQUAL`, how much that took.
     """
 
@@ -71,11 +75,12 @@ class Outcome(NamedTuple):
     is_proved: bool = True
     ruled_out: tuple[Choice, ...] = ()
     why: str = ""
+    waiver: str = ""
     repair: Repair = Repair()
 
     def counted_for(self, name: str) -> Counted:
         """Return the key under which this is counted for the property `name`."""
-        return Counted(name, self.answer, self.why or self.answer.value)
+        return Counted(name, self.answer, self.why or self.answer.value, self.waiver)
 
 
 class _Mark(NamedTuple):
@@ -93,11 +98,14 @@ class Agreement:
     """Decides states of `replicas`, and caches the results. Call it inside `Tables.using_up(True)`.
 
     Attributes:
+        lasting: The runs in which an agreement must also last, if they have further steps.
         passed: The answer for each state from which the rounds are known to reach an agreement.
     """
 
-    def __init__(self, replicas: Replicas) -> None:
+    def __init__(self, replicas: Replicas, lasting: Agreement | None = None) -> None:
         self.replicas = replicas
+        self.lasting = lasting
+        self._agrees_in_virtual_time = cache(partial(agrees_in_virtual_time, replicas))
         self.possible_after = cache(partial(possible_after, replicas))
         self.in_other_orders = cache(self._in_other_orders)
         self.passed: dict[Point, Answer] = {}
@@ -123,16 +131,38 @@ class Agreement:
             known = self._outcomes[point, effort] = unless_given_up(rounds.outcome)
         return known
 
-    def _in_other_orders(self, point: Point) -> Answer:
+    def after_repairs(self, point: Point, effort: Effort) -> Outcome:
+        """Return a pass if the agreement that fewer steps reach at `point` lasts with these."""
+        found = self.outcome(point, Effort(effort.rounds, needs_proof=effort.needs_proof))
+        if found.answer is Answer.FAILS:
+            return Outcome(Answer.UNDONE, point)
+        if effort.needs_proof or not found.answer.needs_more_rounds:
+            return found
+        # Rounds also fire a timeout that each heartbeat resets.
+        if effort.rounds >= USUAL.rounds and self._agrees_in_virtual_time(point):
+            return Outcome(Answer.HELD)
+        return Outcome(Answer.UNDONE, point, is_steady=found.answer is Answer.UNCLEAR)
+
+    def _in_other_orders(self, point: Point) -> Outcome:
         """Return a pass if another run from `point` agrees, or `FAILS` if none seems to."""
         replicas = self.replicas
         reachable = prompt_states(replicas, point)
+        doubtful = None
         for later in reachable or ():
             if replicas.are_equal(replicas.values(later.states)):
-                answer = self.outcome(later, Effort(USUAL.rounds)).answer
-                if answer.passes:
-                    return answer
-        return timed_answer(replicas, point, is_exhausted=reachable is not None)
+                found = self.outcome(later, Effort(USUAL.rounds))
+                if found.answer.passes:
+                    return found
+                if found.answer in (Answer.UNDONE, Answer.UNCOMPARED):
+                    doubtful = doubtful or found
+        if doubtful is not None:
+            return doubtful
+        answer = timed_answer(replicas, point, is_exhausted=reachable is not None)
+        if answer.passes and self.lasting is not None:
+            found = self.lasting.after_repairs(point, USUAL)
+            if not found.answer.passes:
+                return found
+        return Outcome(answer)
 
     def outcome_in_place(self, point: Point, effort: Effort = USUAL) -> Outcome:
         """Like `outcome`, but fail only if `point` itself is dead, and has the final values."""
@@ -144,7 +174,7 @@ class Agreement:
             return Outcome(Answer.NOT_YET)
         if not self.possible_after(point).may_be_equal:
             return found._replace(end=point, turns=(), is_proved=True)
-        other = unless_given_up(lambda: Outcome(self.in_other_orders(point)))
+        other = unless_given_up(partial(self.in_other_orders, point))
         if other.answer is Answer.FAILS:
             return found._replace(end=point, turns=(), is_proved=False)
         return other if other.answer.passes else Outcome(Answer.NOT_YET)
@@ -179,6 +209,7 @@ class Rounds:
         self._cycle: _Mark | None = None
         # The states from which a fair round without a draw has changed a value.
         self._unstable: set[Point] = set()
+        self._was_held = False
         self._size_max = 0
 
     def outcome(self) -> Outcome:
@@ -190,11 +221,13 @@ class Rounds:
             mark = _Mark(run.point, *counts)
             self._marks.append(mark)
             are_equal = self.agreement.replicas.are_equal(run.values)
-            if are_equal and self._effort.ends_when_equal:
+            if self._ends_early():
                 return Outcome(Answer.WERE_EQUAL, repair=Repair(len(run.turns), run.changes))
-            if answer := self._pass_at(mark, are_equal):
+            if answer := self._cached_pass(mark, are_equal):
                 self.cache_pass(answer)
                 return Outcome(answer)
+            if are_equal and (answer := self._pass_at(mark)):
+                return self._confirmed(answer)
             if failure := self._proved_failure(mark, are_equal):
                 return failure
             self._last_visits[mark.point] = mark
@@ -211,7 +244,7 @@ class Rounds:
         run = self.run
         for slot, event in run.next_round(is_shuffled):
             run.take_turn(slot, event)
-            if self._effort.ends_when_equal and self.agreement.replicas.are_equal(run.values):
+            if self._ends_early():
                 break
         return None
 
@@ -241,21 +274,45 @@ class Rounds:
             return False
         return not are_equal or self._marks[-1].point in self._unstable
 
-    def _pass_at(self, mark: _Mark, are_equal: bool) -> Answer | None:
+    def _ends_early(self) -> bool:
+        if not self._effort.ends_when_equal:
+            return False
+        replicas = self.agreement.replicas
+        return replicas.are_equal(self.run.values) and not replicas.uncompared(self.run.values)
+
+    def _confirmed(self, answer: Answer) -> Outcome:
+        """Return the pass `answer` if the present agreement is complete and lasts, or why not."""
+        if part := self.agreement.replicas.uncompared(self.run.values):
+            why = uncompared_text(part)
+            return Outcome(Answer.UNCOMPARED, why=why, waiver=waiver_for_part(part))
+        lasting = self.agreement.lasting
+        if lasting is not None:
+            effort = self._effort._replace(needs_proof=not self.accepts_steady_values())
+            found = lasting.after_repairs(self.run.point, effort)
+            if not found.answer.passes:
+                return found
+            if found.answer is Answer.HELD:
+                answer = Answer.HELD
+        self.cache_pass(answer)
+        return Outcome(answer)
+
+    def _cached_pass(self, mark: _Mark, are_equal: bool) -> Answer | None:
         # A shuffled run would go another way, and its result must not depend on the cache.
         # Nor must the `Repair` of a run that ends when the values are equal.
         if not (self._is_shuffled(are_equal) or self._effort.ends_when_equal):
             known = self.agreement.passed.get(mark.point)
             if known is Answer.AGREES or (known and not self._effort.needs_proof):
                 return known
-        if not are_equal:
-            return None
+        return None
+
+    def _pass_at(self, mark: _Mark) -> Answer | None:
         earlier = self._last_visits.get(mark.point)
         if earlier is not None and earlier.changes == mark.changes:
             # A cycle with draws may have avoided a change by luck.
             has_draws = earlier.draws != mark.draws
             if not (has_draws and self.agreement.possible_after(mark.point).may_change):
                 return Answer.AGREES
+        self._was_held |= self._is_steady
         if self._is_steady and self.accepts_steady_values():
             return Answer.HELD
         return None
@@ -280,6 +337,8 @@ class Rounds:
     def _by_evidence(self) -> Outcome:
         marks = self._marks
         is_steady = self._is_steady
+        if self._was_held and marks[len(marks) // 2].changes != self.run.changes:
+            return Outcome(Answer.UNDONE, self.run.point, is_steady=False)
         if not is_steady and self._may_be_writing():
             return Outcome(Answer.KEEPS_CHANGING)
         if not self._effort.tries_other_orders:
@@ -290,10 +349,10 @@ class Rounds:
             earliest = self._cycle or marks[_SHOWN_ROUNDS]
             after_writes = (mark for mark in marks if mark.writes == self.run.writes)
             end = next(mark for mark in after_writes if mark.turns >= earliest.turns)
-        answer = self.agreement.in_other_orders(end.point)
-        if answer is Answer.FAILS:
+        found = self.agreement.in_other_orders(end.point)
+        if found.answer is Answer.FAILS:
             return self._failure(end, is_steady, is_proved=False)
-        return Outcome(answer)
+        return found
 
     def _may_be_writing(self) -> bool:
         """Return whether updates that `updates=` does not name may explain the latest changes."""

@@ -25,6 +25,9 @@ class Answer(enum.Enum):
     KEEPS_CHANGING = "the values kept changing; name each step or client that writes with updates="
     RAISES = "a handler raised an exception on the way"
     NEEDS_WRITE = "they stay different without a step that may be a write"
+    UNDONE = "the replicas become equal, but do not stay so"
+    UNFINISHED = "they stay different, but a writer may have stopped in the middle of a write"
+    UNCOMPARED = "the values differ in a part that their == ignores"
     RULED_OUT = "`assuming` rules out a delivery or the end of a fault on the way"
     READS_HISTORY = "`assuming` reads the history, which the run to an agreement does not keep"
     OTHER_TIMING = (
@@ -45,7 +48,7 @@ class Answer(enum.Enum):
     @property
     def needs_more_rounds(self) -> bool:
         """True if a run has used up its rounds, which is costly."""
-        return self in (Answer.UNCLEAR, Answer.KEEPS_CHANGING, Answer.NEEDS_WRITE)
+        return self in (Answer.UNCLEAR, Answer.KEEPS_CHANGING, Answer.NEEDS_WRITE, Answer.UNDONE)
 
     @property
     def is_undecided(self) -> bool:
@@ -54,11 +57,15 @@ class Answer(enum.Enum):
 
 
 class Counted(NamedTuple):
-    """The `answer` of the property `name` for a state. `why` completes a sentence of a note."""
+    """The `answer` of the property `name` for a state. `why` completes a sentence of a note.
+
+    `waiver` is the word of `allows=` that accepts it, if that is not the usual one.
+    """
 
     name: str
     answer: Answer
     why: str
+    waiver: str = ""
 
 
 # How many states had each answer.
@@ -99,7 +106,8 @@ def notes_on(answers: Answers) -> list[Note]:
         is_checked_later = causes == {Answer.READS_CLOCK} and any(it.passes for it in seen)
         make_note = assumption if is_checked_later else vacuous
         note = make_note(f"{name}: {why}", "some states are undecided", name, cause.answer)
-        notes.append(note if is_checked_later else doubt(note, waiver=waiver_for(name)))
+        waiver = cause.waiver or waiver_for(name)
+        notes.append(note if is_checked_later else doubt(note, waiver=waiver))
     return notes
 
 

@@ -10,6 +10,7 @@ from happysim.spec.convergence.answers import Answer
 from happysim.spec.convergence.repairs import Repairs
 from happysim.spec.convergence.replicas import Point, Replicas
 from happysim.spec.convergence.timed_evidence import agrees_under_timing
+from happysim.spec.convergence.unfinished_writes import UnfinishedWrites
 
 
 class Decision:
@@ -18,13 +19,18 @@ class Decision:
     Attributes:
         agreement: The runs with all steps that `updates=` leaves. Only these accuse.
         advice: Words the notes on the steps that may repair.
+        unfinished: Finds the writers that have stopped too early.
     """
 
     def __init__(self, replicas: Replicas, checks_timing: bool) -> None:
-        self.agreement = Agreement(replicas)
         self._repairs = Repairs(replicas)
         repairing = self._repairs.replicas
-        self._repairing = self.agreement if repairing is replicas else Agreement(repairing)
+        self._repairing = self._repairs.agreement
+        self._lasting = self._repairing.lasting or self._repairing
+        self.agreement = (
+            self._lasting if self._lasting.replicas is replicas else Agreement(replicas)
+        )
+        self.unfinished = UnfinishedWrites(replicas)
         self._checks_timing = checks_timing and replicas.steps.rule.has_timing
         self._agrees_under_timing = cache(partial(agrees_under_timing, repairing))
         self.advice = Advice(replicas, self._repairs)
@@ -32,16 +38,26 @@ class Decision:
     @property
     def work(self) -> int:
         """The work of all runs so far, without the surcharges of the tables."""
-        work = sum(runs.replicas.work for runs in {self.agreement, self._repairing})
-        return work + self._repairs.finishing_work
+        if self.agreement is self._lasting:
+            return self._repairs.work
+        return self._repairs.work + self.agreement.replicas.work
 
     @property
     def calls(self) -> int:
         """The handler calls so far."""
-        return max(runs.replicas.steps.calls for runs in (self.agreement, self._repairing))
+        agreements = self.agreement, self._repairing, self._lasting
+        return max(agreement.replicas.steps.calls for agreement in agreements)
 
     def outcome(self, point: Point, effort: Effort, is_in_place: bool) -> Outcome:
         """Return the outcome for `point`; see `Agreement.outcome_in_place` for `is_in_place`."""
+        found = self._outcome(point, effort, is_in_place)
+        if found.answer is Answer.UNDONE:
+            return found._replace(why=self.advice.about_undoing(found.end))
+        if found.answer is Answer.FAILS and (writer := self.unfinished.writer_at(point)):
+            return Outcome(Answer.UNFINISHED, why=self.advice.about_unfinished(writer))
+        return found
+
+    def _outcome(self, point: Point, effort: Effort, is_in_place: bool) -> Outcome:
         decide = Agreement.outcome_in_place if is_in_place else Agreement.outcome
         start = point
         repaired = decide(self._repairing, start, effort)
@@ -50,7 +66,8 @@ class Decision:
             repaired = decide(self._repairing, start, effort)
         if repaired.answer.passes:
             return repaired if self._is_timely(start) else Outcome(Answer.OTHER_TIMING)
-        if self._repairing is self.agreement:
+        keeps_being_undone = repaired.answer is Answer.UNDONE and not repaired.is_steady
+        if self._repairing is self.agreement or keeps_being_undone:
             return repaired
         found = decide(self.agreement, point, effort)
         # Values that keep changing only by steps that may be writes are no evidence of a bug.

@@ -117,6 +117,8 @@ class PromptRun:
         if self.changes == changes:
             return
         self._earlier_values.add(values)
+        if self._replicas.steps.is_declared_repair(slot, state, event):
+            return
         if is_own_write or event.kind != "fire" or values[slot] == ABSENT:
             self.writes += 1
         elif self._replicas.are_equal(values):

@@ -24,7 +24,12 @@ named method may first finish the write that it has begun, but only if it does f
 
 One thing is assumed, because no rule can see it: a step on the list that is neither named nor seen
 to write is not a write. Each pass says so, and for an action that is a doubt.
-A repair by any other step leaves the state undecided.
+A repair by any other step leaves the state undecided, unless `allows=["repairs:NAME"]` exempts that
+step from rules 2 to 4.
+
+The list serves only to reach an agreement. That must then last under all steps that `updates=`
+leaves, because a timer that is not on the list still fires. Without `updates=`, the updates are the
+actions, the scripts and the nodes that say that they are clients.
 """
 
 from __future__ import annotations
@@ -36,6 +41,7 @@ from happysim.model.client_role import Role
 from happysim.model.handlers import users_name
 from happysim.model.host_uses import uses_host
 from happysim.model.waiting.methods import methods_named
+from happysim.spec.convergence.agreement import Agreement
 from happysim.spec.convergence.method_runs import MethodRun, is_wake_event
 from happysim.spec.convergence.prompt_run import PromptRun
 from happysim.spec.convergence.replicas import Point, Replicas
@@ -63,20 +69,28 @@ class Repairs:
         writers: The sources that were seen to write.
         steps: The steps that may repair.
         replicas: The replicas with only those steps. It is the given object if they are all.
+        agreement: Their runs.
     """
 
     def __init__(self, replicas: Replicas) -> None:
         self.writers = observed_writers(replicas)
         self.steps = RepairSteps(replicas, self.writers)
         self.replicas = replicas if self.steps.are_all() else replicas.with_steps(self.steps)
+        lasting = replicas
+        if replicas.updates is None:
+            lasting = replicas.with_steps(_StepsWithoutUsers(replicas))
+        is_complete = self.replicas is replicas
+        self.agreement = Agreement(self.replicas, None if is_complete else Agreement(lasting))
         self._finishing_steps = _FinishingSteps(replicas, self.writers)
         self._finishing = replicas.with_steps(self._finishing_steps)
         self.after_begun_writes = cache(self._after_begun_writes)
 
     @property
-    def finishing_work(self) -> int:
-        """The work of `after_begun_writes` so far."""
-        return self._finishing.work
+    def work(self) -> int:
+        """The work of `agreement` and of `after_begun_writes` so far."""
+        lasting = self.agreement.lasting
+        work = self.replicas.work + self._finishing.work
+        return work if lasting is None else work + lasting.replicas.work
 
     def _after_begun_writes(self, point: Point) -> Point | None:
         """Return the state in which the named writes of `point` have finished, if it has any.
@@ -117,7 +131,7 @@ class RepairSteps(StepsWithoutUpdates):
         self._all = replicas
         self._writers = writers
         self._has_names = replicas.updates is not None
-        self._writing = steps.sources | writers.all
+        self._writing = steps.sources | (writers.all - self.declared_repairs)
         self._write_requests = {source.what for source in self._writing if source.kind == "request"}
         self.silent = {slot for slot in range(len(self.tables.names)) if self._is_silent(slot)}
 
@@ -162,7 +176,7 @@ class RepairSteps(StepsWithoutUpdates):
         if isinstance(cause, int) or is_wake_event(cause):
             return None
         source = self.source_of(slot, state, cause)
-        if source is None:
+        if source is None or source in self.declared_repairs:
             return None
         if cause.kind == "act":
             if not self._has_names or source in self._writing:
@@ -203,7 +217,7 @@ class RepairSteps(StepsWithoutUpdates):
     def _write_of(self, slot: int, run: MethodRun) -> Source | None:
         """Return the write that `run` belongs to, if any. A request's handler is a delivery."""
         source = self.source_of_run(slot, run)
-        if source.kind == "action" and not self._has_names:
+        if source.kind == "action" and not (self._has_names or source in self.declared_repairs):
             return source
         if source.kind != "request" and source in self._writing:
             return source
@@ -269,6 +283,32 @@ class RepairSteps(StepsWithoutUpdates):
             for effect, sent in super()._outcomes(slot, state, cause, *readings)
             if not self.objection_to_sending(slot, state, cause, sent)
         ]
+
+
+class _StepsWithoutUsers(StepsWithoutUpdates):
+    """The steps of `replicas` other than actions and the operations of clients."""
+
+    def __init__(self, replicas: Replicas) -> None:
+        steps = replicas.steps
+        users = {
+            source
+            for source in sources_in(replicas.tables, steps.is_replica)
+            if _is_of_user(source, replicas.tables) and source not in steps.declared_repairs
+        }
+        super().__init__(steps.rule, steps.is_replica, steps.sources | users)
+        self._all = replicas
+
+    def over(self, tables: Tables) -> Steps:
+        return _StepsWithoutUsers(self._all.over(tables))
+
+    def is_between_writes(self, slot: int, run: MethodRun) -> bool:
+        return run.is_beginning
+
+
+def _is_of_user(source: Source, tables: Tables) -> bool:
+    if source.kind == "client":
+        return tables.clients.roles[source.what].is_client
+    return source.kind == "action"
 
 
 class _FinishingSteps(RepairSteps):

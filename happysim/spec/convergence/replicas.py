@@ -8,6 +8,7 @@ from functools import cache, partial
 from typing import Any, NamedTuple
 
 from happysim.content.json_form import frozen_form
+from happysim.content.uncompared import first_uncompared
 from happysim.errors import ScenarioError
 from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.convergence.method_runs import is_wake_event
@@ -72,6 +73,7 @@ class Replicas:
         self.tables = rule.tables
         self.subject = subject
         self.updates = updates
+        self.also_stopped = also_stopped
         stopped = also_stopped
         if updates is not None:
             stopped |= updates.sources(self.tables, subject.is_replica)
@@ -81,6 +83,7 @@ class Replicas:
         self.is_causal = False
         self.value = cache(self._value)
         self.status = cache(self._status)
+        self._uncompared = cache(self._uncompared_in)
         self._reads = 0
         self._numbers: dict[Hashable, int] = {}
         self._values: list[Any] = []
@@ -156,6 +159,18 @@ class Replicas:
         """Return whether the values with these `numbers` are equal, by content or by `==`."""
         values = [self._values[number] for number in dict.fromkeys(numbers) if number != ABSENT]
         return all(value == values[0] for value in values[1:])
+
+    def uncompared(self, numbers: Iterable[int]) -> str:
+        """Return a part in which the equal values with these `numbers` differ, or "".
+
+        A part that `allows=` accepts does not count.
+        """
+        distinct = [number for number in dict.fromkeys(numbers) if number != ABSENT]
+        parts = (self._uncompared(distinct[0], other) for other in distinct[1:])
+        return min(filter(None, parts), default="")
+
+    def _uncompared_in(self, one: int, other: int) -> str:
+        return first_uncompared(self._values[one], self._values[other], self.tables.allows)
 
     def world(self, point: Point) -> World:
         """Return `point` as a world without a partition."""

@@ -254,7 +254,9 @@ class LiveContinuations(Continuations):
     def _has_stopped(self, slot: int, name: str, asked: Any) -> bool:
         """Return whether the client `name` at `slot` stops before the request `asked`."""
         request = type(asked.message) if isinstance(asked, Request | Post) else None
-        return not self._stopped.isdisjoint([(slot, "client", name), (slot, "request", request)])
+        if self._stopped.isdisjoint([(slot, "client", name), (slot, "request", request)]):
+            return False
+        return not self._decision.unfinished.replicates(slot)
 
 
 def is_in_virtual_time(world: World) -> bool:

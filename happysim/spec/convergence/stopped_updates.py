@@ -1,7 +1,8 @@
 """The steps that remain once the sources that `updates=` names have stopped.
 
 A state fails only if it is dead with all of these steps. So they leave out no more than the start
-of a new write: a write that has begun goes on, with its calls and its retries.
+of a new write: a write that has begun goes on. If that is not certain, `unfinished_writes.py`
+withholds the failure.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from happysim.model.handlers import users_name
 from happysim.model.timer import name_of
 from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.convergence.method_runs import MethodRun, MethodRuns
-from happysim.spec.convergence.updates import IsReplica, Source, classes_at
+from happysim.spec.convergence.updates import IsReplica, Source, classes_at, declared_repairs
 from happysim.spec.liveness.continuation import Outcome, Steps
 from happysim.spec.liveness.fairness import Duty
 from happysim.step.local_step import Event
@@ -29,6 +30,7 @@ class StepsWithoutUpdates(Steps):
     Attributes:
         replicas: The slots of the nodes whose class `is_replica`.
         runs: The runs of the waiting methods.
+        declared_repairs: The sources of which the user says that they do not write.
     """
 
     def __init__(
@@ -38,6 +40,7 @@ class StepsWithoutUpdates(Steps):
         self.is_replica = is_replica
         self.sources = sources
         self.runs = MethodRuns(self.tables)
+        self.declared_repairs = declared_repairs(self.tables, is_replica) - sources
         classes = [classes_at(self.tables, slot) for slot in range(len(self.tables.processes))]
         self.replicas = {slot for slot, own in enumerate(classes) if any(map(is_replica, own))}
         self._clients = {source.slot for source in sources if source.kind == "client"}
@@ -84,6 +87,11 @@ class StepsWithoutUpdates(Steps):
                     return Source(slot, "request", request)
         return Source(slot, "method", run.name)
 
+    def is_declared_repair(self, slot: int, state: int, event: Event) -> bool:
+        """Return whether `event` belongs to one of the `declared_repairs`."""
+        declared = self.declared_repairs
+        return bool(declared) and self.source_of(slot, state, event) in declared
+
     def client_at(self, slot: int) -> Source:
         """Return the whole process `slot` as a source."""
         return Source(slot, "client", self.tables.names[slot])
@@ -102,13 +110,14 @@ class StepsWithoutUpdates(Steps):
         return {event: events[event] for event in events if self._takes(slot, state, event)}
 
     def _takes(self, slot: int, state: int, event: Event) -> bool:
-        if slot in self._clients or self._is_named(slot, event):
+        if slot in self._clients or self.is_named(slot, event):
             return False
         if isinstance(self.tables.processes[slot], ScriptProcess):
             return slot not in self._requesting or bool(self.outcomes(slot, state, event))
         return not self._continues_stopped_method(slot, state, event)
 
-    def _is_named(self, slot: int, event: Event) -> bool:
+    def is_named(self, slot: int, event: Event) -> bool:
+        """Return whether `event` is an action or a timer that has stopped."""
         what: Any = event.what
         if event.kind == "act":
             return (slot, "action", action_name(what)) in self.sources

@@ -20,18 +20,29 @@ def timed_answer(replicas: Replicas, point: Point, is_exhausted: bool) -> Answer
 
     If a search of the prompt runs `is_exhausted` without an agreement, no long run is needed.
     """
-    if any(replicas.status(slot, state) == FAILING for slot, state in enumerate(point.states)):
+    if _has_failing_node(replicas, point):
         return Answer.UNCLEAR
     dead = _dead_states(replicas)
     world = replicas.world(point)
     start = Start(world, partial(_Difference, replicas, world))
     try:
-        for seed in range(RUNS):
-            if dead.run(start, Trial(is_strict=True), seed).ending is Ending.RECOVERED:
-                return Answer.HELD
+        if _recovers(dead, start):
+            return Answer.HELD
         if is_exhausted or dead.stall(start, Trial()) is not None:
             return Answer.FAILS
         return Answer.UNCLEAR
+    finally:
+        replicas.steps_taken += dead.steps_taken
+
+
+def agrees_in_virtual_time(replicas: Replicas, point: Point) -> bool:
+    """Return whether a run from `point` whose timers keep their delays is seen to agree."""
+    if _has_failing_node(replicas, point):
+        return False
+    dead = _dead_states(replicas)
+    world = replicas.world(point)
+    try:
+        return _recovers(dead, Start(world, partial(_Difference, replicas, world)))
     finally:
         replicas.steps_taken += dead.steps_taken
 
@@ -44,6 +55,15 @@ def agrees_under_timing(replicas: Replicas, point: Point) -> bool:
         return dead.can_recover(timed_start(world, partial(_Difference, replicas, world)))
     finally:
         replicas.steps_taken += dead.steps_taken
+
+
+def _has_failing_node(replicas: Replicas, point: Point) -> bool:
+    return any(replicas.status(slot, state) == FAILING for slot, state in enumerate(point.states))
+
+
+def _recovers(dead: DeadStates, start: Start) -> bool:
+    runs = (dead.run(start, Trial(is_strict=True), seed) for seed in range(RUNS))
+    return any(run.ending is Ending.RECOVERED for run in runs)
 
 
 def _dead_states(replicas: Replicas) -> DeadStates:

@@ -19,7 +19,9 @@ Update = str | Callable[..., Any]
 # Returns whether the nodes of a class are replicas.
 IsReplica = Callable[[Any], bool]
 
-_KINDS = ("action", "timer", "method", "client", "request")
+# The kinds of `Source` that are one piece of a node's code.
+_STEP_KINDS = ("action", "timer", "method")
+_KINDS = (*_STEP_KINDS, "client", "request")
 
 
 class Source(NamedTuple):
@@ -92,6 +94,15 @@ def names_of(sources: Iterable[Source], tables: Tables, is_replica: IsReplica) -
         is_unique = all(_is_alike(own, other) for other in namesakes)
         names.append(own.name if is_unique else own.names[-1])
     return list(dict.fromkeys(names))
+
+
+def declared_repairs(tables: Tables, is_replica: IsReplica) -> frozenset[Source]:
+    """Return the actions, timers and methods that `allows=["repairs:NAME"]` names in `tables`."""
+    names = [word.removeprefix("repairs:") for word in tables.allows if word.startswith("repairs:")]
+    if not names:
+        return frozenset()
+    candidates = [it for it in _candidates(tables, is_replica) if it.source.kind in _STEP_KINDS]
+    return frozenset(source for name in names for source in _matches(name, candidates))
 
 
 def sources_in(tables: Tables, is_replica: IsReplica) -> list[Source]:

@@ -21,6 +21,7 @@ from happysim.spec.convergence.updates import Source, classes_at
 from happysim.step.local_step import Event
 from happysim.worlds.start import started_world
 from happysim.worlds.tables.renumber import with_faults
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # The rounds of timers within which a step must have changed a value, to be seen as a write.
@@ -52,12 +53,17 @@ def observed_writers(replicas: Replicas) -> Writers:
     unstopped = Replicas(ContinuationRule.of(tables), replicas.subject, None)
     trials = _Trials(unstopped, None if replicas.updates is None else replicas.steps.sources)
     with tables.using_up(True), until_given_up():
-        world = started_world(World, tables)
-        states = tuple(map(world.state_number, range(len(world.cells))))
-        trials.try_all(Point(states, tuple(tables.in_flight(world.cells))))
+        trials.try_all(first_point(tables))
     if replicas.updates is None:
         return Writers(frozenset(trials.writers), frozenset(trials.requests))
     return Writers(frozenset(trials.writers - trials.may_be_gossip), frozenset())
+
+
+def first_point(tables: Tables) -> Point:
+    """Return the initial state of `tables`."""
+    world = started_world(World, tables)
+    states = tuple(map(world.state_number, range(len(world.cells))))
+    return Point(states, tuple(tables.in_flight(world.cells)))
 
 
 def changes_own_value(

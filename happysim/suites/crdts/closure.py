@@ -82,6 +82,7 @@ class _Numbered:
         self.payload, self.merged = cache(self._payload), cache(self._merged)
         self.applied, self.difference = cache(self._applied), cache(self._difference)
         self.received, self.updated = cache(self._received), cache(self._updated)
+        self.disagrees = cache(self._disagrees)
         self._price = cache(self._price_of)
 
     def number(self, value: Saved | Snapshot) -> int:
@@ -118,6 +119,10 @@ class _Numbered:
     def _difference(self, one: int, other: int) -> tuple[str, str] | None:
         self.work += _EQUATION
         return self._data_type.difference(self.values[one], self.values[other])
+
+    def _disagrees(self, one: int, other: int) -> bool:
+        self.difference(one, other)  # It counts the work.
+        return self._data_type.disagreement(self.values[one], self.values[other]) is not None
 
     def _received(self, replica: int, crdt: int, payload: int, seconds: int) -> Sequence[int]:
         """Return each object that a delivery can leave at `replica`."""
@@ -371,7 +376,7 @@ class Closure:
             if len(objects) == len(states):
                 laws.add(Law.CONVERGES)
             pairs = (pair for two in combinations(objects.values(), 2) for pair in product(*two))
-            if laws & self.laws and any(self._crdt.difference(*pair) for pair in pairs):
+            if laws & self.laws and any(self._crdt.disagrees(*pair) for pair in pairs):
                 for law in laws & self.laws:
                     self._suspect(law)
 

@@ -11,13 +11,17 @@ from typing import Any, NamedTuple, TypeVar
 from happysim.content.snapshots.interning import snapshot_cache
 from happysim.content.snapshots.restoring import class_of
 from happysim.content.snapshots.snapshot import Snapshot
+from happysim.content.uncompared import first_uncompared
 from happysim.errors import FreezeError, HappysimError, ProtocolError
+from happysim.invariants.differences import texts_around_difference
 from happysim.model.adoption.adopted import Called, Saved
 from happysim.sandbox.cpython import EXACT_ATOMS
 from happysim.sandbox.panics import exception_or_panic
 from happysim.suites.crdts.rejections import Origin, Rejection, add_precondition
 
 _T = TypeVar("_T")
+# What follows the beginning of a text that was cut.
+_DIGEST = "... #"
 # Picks one of several labels, as `Host.choose` does.
 Pick = Callable[[Sequence[Any]], Any]
 
@@ -110,8 +114,15 @@ class DataType:
         self.merged = snapshot_cache(self._merged)
         self.applied = snapshot_cache(self._applied)
         self.difference = cache(self._difference)
+        self.disagreement = cache(self._disagreement)
         self.can_change = cache(self._can_change)
         self._observed = cache(self._observe)
+
+    # Properties add to it, so it is a cached property for the same reason as the next.
+    @cached_property
+    def uncompared(self) -> set[str]:
+        """The parts that `==` ignores, in which replicas with the same updates have differed."""
+        return set()
 
     # Handlers add to it, and the check for hidden state skips a cached property.
     @cached_property
@@ -260,8 +271,21 @@ class DataType:
                 self.check_comparable(one, part)
                 self.check_comparable(other, part)
                 prefix = "" if part == "value" else "the state "
-                return prefix + text_of(mine), prefix + text_of(theirs)
+                texts = text_of(mine), text_of(theirs)
+                if any(_DIGEST in text for text in texts):
+                    texts = texts_around_difference(mine, theirs)
+                return prefix + texts[0], prefix + texts[1]
         return None
+
+    def _disagreement(self, one: Saved, other: Saved) -> tuple[str, str] | None:
+        """Return the `difference` of two replicas with the same updates, and note what it omits."""
+        found = self.difference(one, other)
+        if found is None:
+            mine = self._observed(one, "value")
+            theirs = self._observed(other, "value")
+            if part := first_uncompared(mine, theirs, allows=()):
+                self.uncompared.add(part)
+        return found
 
     def check_comparable(self, replica: Saved, part: str) -> None:
         """Raise `ProtocolError` if the `value` or `state` of `replica` does not equal itself.

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import enum
 import traceback
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import wraps
 from itertools import combinations
 from pathlib import Path
@@ -18,12 +18,14 @@ from typing import ParamSpec
 from happysim.content.freeze import Frozen, freeze
 from happysim.errors import HappysimError
 from happysim.model.adoption.adopted import Saved
+from happysim.model.note import Note, doubt, unexplored
 from happysim.sandbox.panics import exception_or_panic
+from happysim.search.convergence.notes import UNCOMPARED
 from happysim.spec.property import Property
 from happysim.spec.property_marks import ACCESSED
 from happysim.suites.crdts import equations
 from happysim.suites.crdts.data_type import DataType
-from happysim.suites.crdts.replicas import Operation, Replica
+from happysim.suites.crdts.replicas import Operation, Replica, data_type_of
 from happysim.worlds.world import World
 
 _P = ParamSpec("_P")
@@ -143,10 +145,22 @@ def converges(world: World) -> bool | str:
 
 def _agree(pairs: Iterable[tuple[Replica, Replica]]) -> bool | str:
     for one, other in pairs:
-        if differ := one.data_type.difference(Saved.of(one.crdt), Saved.of(other.crdt)):
+        if differ := one.data_type.disagreement(Saved.of(one.crdt), Saved.of(other.crdt)):
             seen = f"the updates {', '.join(one.seen)}" if one.seen else "no updates"
             return (
                 f"{one.name} and {other.name} have both seen {seen}, but {one.name} has "
                 f"{differ[0]} and {other.name} has {differ[1]}"
             )
     return True
+
+
+def _uncompared_doubts(world: World) -> Iterator[Note]:
+    """Yield a doubt for each part of the values that has differed, although `==` was true."""
+    answer = "give a value= that returns plain data: with that part if it must agree, else without"
+    for part in sorted(data_type_of(world).uncompared):
+        text = f"replicas with the same updates differ in `{part}`, which their == ignores"
+        yield doubt(unexplored(text), answer)
+
+
+UNCOMPARED.put(strong_eventual_consistency, _uncompared_doubts)
+UNCOMPARED.put(converges, _uncompared_doubts)

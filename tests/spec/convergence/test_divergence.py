@@ -146,7 +146,7 @@ class Concatenating(Replica):
 
 
 def test_a_timer_that_writes_through_a_peer_is_not_accused():
-    assert answer_for(World.of(Requesting("a"), Requesting("b"))) is Answer.AGREES
+    assert answer_for(World.of(Requesting("a"), Requesting("b"))) is Answer.UNDONE
     assert answer_for(World.of(Requesting("a", 1), Requesting("b"))) is Answer.NEEDS_WRITE
 
 

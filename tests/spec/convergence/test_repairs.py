@@ -156,7 +156,8 @@ def test_nor_does_a_run_in_virtual_time(timing):
 
     by = bfs() if timing else simulated(runs=2, until=5)
     advice = advice_of(verdict_of(mute, None, by))
-    assert verdict_of(mute, advice, by).broken
+    assert advice == "user"
+    assert not verdict_of(mute, advice, by).holds
 
 
 # -- repairs that wait -----------------------------------------------------------------------------
