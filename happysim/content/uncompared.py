@@ -18,7 +18,7 @@ _UNSET = object()
 
 def first_uncompared(one: Any, other: Any, allows: Collection[str]) -> str:
     """Return a part in which the equal values differ, and that `allows` does not accept; or ""."""
-    parts = _uncompared_parts(one, other)
+    parts = uncompared_parts(one, other)
     return next((part for part in parts if waiver_for_part(part) not in allows), "")
 
 
@@ -35,7 +35,7 @@ def uncompared_text(part: str) -> str:
     )
 
 
-def _uncompared_parts(one: Any, other: Any) -> list[str]:
+def uncompared_parts(one: Any, other: Any) -> list[str]:
     """Return the names, such as `Entry.text`, of the parts in which the equal values differ."""
     names = set()
     pending = [(one, other)]

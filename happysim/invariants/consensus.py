@@ -6,10 +6,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from happysim.content.freeze import Frozen, freeze
+from happysim.content.uncompared import uncompared_parts
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, NodeClasses, make_property, same, shown
-from happysim.invariants.ignored_parts import ignored_parts, reject_ignored_parts
+from happysim.invariants.ignored_parts import reject_ignored_parts
 from happysim.invariants.subjects import Subjects
 from happysim.spec.property import Property
 from happysim.spec.scenario import ScenarioLike
@@ -158,7 +159,7 @@ def with_new_entries(known: Entries, log: Mapping[Any, Any]) -> Entries:
 
 
 def _is_copy(one: Any, other: Any) -> bool:
-    return same(one, other) and not ignored_parts(one, other)
+    return same(one, other) and not uncompared_parts(one, other)
 
 
 def _index_key(pair: tuple[Any, Any]) -> tuple[int, str]:

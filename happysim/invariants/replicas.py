@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from happysim.content.uncompared import first_uncompared, uncompared_text, waiver_for_part
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, NodeClasses, make_property, same, shown
 from happysim.invariants.differences import difference_between
+from happysim.invariants.ignored_parts import reject_ignored_parts
 from happysim.invariants.subjects import Subjects
 from happysim.sandbox.annotations import signature
 from happysim.spec.continuation_rule import ruled_out_text
@@ -107,14 +107,9 @@ def converges(
 
 def _is_compared_whole(world: Any, read: Subjects) -> bool:
     """Return True, or raise `ScenarioError` if the equal values in `world` differ in some part."""
-    tables = world.tables if isinstance(world, World) else world.initial_tables
     values = [read.read("value", node) for node in filter(read.is_up, read.nodes(world))]
     for value in values[1:]:
-        if part := first_uncompared(values[0], value, tables.allows):
-            raise ScenarioError(
-                f"{uncompared_text(part)}; or, to accept that, "
-                f'pass allows=["{waiver_for_part(part)}"] to World.of'
-            )
+        reject_ignored_parts("converges", world, values[0], value)
     return True
 
 

@@ -36,7 +36,7 @@ DOUBTS = (
     # The history may be incomplete.
     "unrecorded:REQUEST",
     "no-effect:EXCEPTION",
-    "repairs:ACTION",
+    "repairs:NAME",
     "only-quiescent",
     # A node differs from Python.
     "identity:NAME",
