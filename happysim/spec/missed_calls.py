@@ -65,6 +65,8 @@ def missed_calls(readers: Sequence[HistoryReader], tables: Tables) -> list[Note]
                 missed += _missed_requests(node, calls, traffic)
                 missed += _missed_replies(node, calls, traffic)
             notes += [_doubt(reader.name, node.kind, sent) for sent in missed]
+        for calls in reader.calls:
+            notes += _doubts_on_posts(reader.name, calls, tables, traffic)
     return sorted(notes, key=lambda note: (note.text, note.answer))
 
 
@@ -164,11 +166,13 @@ def _missed_requests(node: NodeProcess, calls: ReadsCalls, traffic: _Traffic) ->
             continue  # A peer has asked for it.
         if operation is not None and is_read(operation):
             is_missed = True
-        elif role is Role.DECLARED and sent.is_call:
-            # It would be an operation, but for an earlier bracket. That may write back.
+        elif is_server and role is Role.DECLARED and sent.is_call:
+            # It would be an operation, but for an earlier bracket. A write may replicate.
             is_missed = has_result(operation) if operation else sent.message in traffic.operations
-        elif is_server or _has_operations(kind):
-            is_missed = False  # It replicates, or writes back.
+        elif is_server:
+            is_missed = False  # It replicates.
+        elif _has_operations(kind):
+            is_missed = _is_operation(sent.message, calls, traffic)
         else:
             is_missed = is_request(sent.message) or (is_first_client and sent.is_call)
         if is_missed:
@@ -214,6 +218,24 @@ def _is_in_other_bracket(sent: Sent, node: NodeProcess, calls: ReadsCalls, table
     lane = re.compile(rf"{re.escape(node.name)}(/\d+)?(~\d+)?")
     own = [call.operation for call in tables.histories.calls() if lane.fullmatch(call.client)]
     return bool(own) and not any(isinstance(operation, calls.grants) for operation in own)
+
+
+def _doubts_on_posts(
+    name: str, calls: ReadsCalls, tables: Tables, traffic: _Traffic
+) -> Iterator[Note]:
+    """Yield a doubt of the property `name` on each request for `calls` that a script has posted."""
+    for script in tables.clients.named(Role.SCRIPT):
+        for sent in tables.processes[tables.slot_of[script]].site.send_log.sent:
+            if sent.place is Place.NONE and _is_operation(sent.message, calls, traffic):
+                request = sent.message.__name__
+                brief = f"{script} posts `{request}` outside the history"
+                note = unexplored(f"{brief}, so {name} does not check it", brief, name)
+                yield doubt(note, "use `call`", waiver=f"unrecorded:{request}")
+
+
+def _is_operation(message: type, calls: ReadsCalls, traffic: _Traffic) -> bool:
+    """Return whether a request of the class `message` is an operation by itself."""
+    return _is_taken(message, calls) or message in traffic.operations
 
 
 def _operation_of(message: type, calls: ReadsCalls) -> type | None:

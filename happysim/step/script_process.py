@@ -235,13 +235,14 @@ class ScriptProcess:
             where, operation = f"script {self.name}, call {number}", Operation(self.name, number)
         sent = freeze_message(asked.message, where)
         self.site.check_receiver(asked.to, asked.message, where)
-        if operation is not None:
-            self.log_call(asked.to, asked.message)
+        if operation is not None or isinstance(asked, Post):
+            self.log_send(asked)
         return asked.to, sent, operation
 
-    def log_call(self, to: str, request: object) -> None:
-        """Add the script's call of `request` to its `SendLog`."""
-        self.site.send_log.sent.add(Sent(UNASKED, to, type(request), Place.OPERATION))
+    def log_send(self, asked: Request | Post) -> None:
+        """Add the script's message `asked` to its `SendLog`."""
+        place = Place.NONE if isinstance(asked, Post) else Place.OPERATION
+        self.site.send_log.sent.add(Sent(UNASKED, asked.to, type(asked.message), place))
 
     def crashes(self, state: ScriptState) -> Iterable[Event]:
         return []

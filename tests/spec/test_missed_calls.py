@@ -19,6 +19,7 @@ from happysim import (
     linearizable,
     message,
     on,
+    post,
     remote,
     simulated,
     state_sets,
@@ -297,7 +298,7 @@ def test_a_read_of_a_node_after_its_upgrade_is_a_doubt():
 # -- the service at work ---------------------------------------------------------------------------
 
 
-def test_the_reads_of_a_bracket_and_a_write_back_after_it_are_no_doubt():
+def test_the_reads_of_a_bracket_are_no_doubt_but_a_write_after_it_is():
     class Repairing(Node):
         async def on_start(self, host):
             host.invoke(Read())
@@ -308,7 +309,22 @@ def test_the_reads_of_a_bracket_and_a_write_back_after_it_are_no_doubt():
         async def ask(self, host):
             return await host.call("primary", Replica.read())
 
-    assert verdict_on(Repairing).holds
+    assert [doubt.waiver for doubt in verdict_on(Repairing).doubts] == ["unrecorded:write"]
+    assert verdict_on(Repairing, allows=["unrecorded:write"]).holds
+
+
+def test_a_write_that_a_client_sends_or_posts_is_a_doubt():
+    class Sends(Node, client=True):
+        async def on_start(self, host):
+            await host.call("primary", Replica.read())
+            host.send("primary", Replica.write(1))
+
+    def posts():
+        yield call("primary", Replica.read())
+        yield post("primary", Replica.write(1))
+
+    for client in Sends, lambda name: Script(name, posts):
+        assert [doubt.waiver for doubt in verdict_on(client).doubts] == ["unrecorded:write"]
 
 
 class Forwarding(Replica):

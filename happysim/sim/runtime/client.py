@@ -147,8 +147,8 @@ class LiveClient:
         where = f"script {self.name}, {about}"
         freeze_message(request.message, where)
         self.process.site.check_receiver(request.to, request.message, where)
-        if operation is not None:
-            self.process.log_call(request.to, request.message)
+        if operation is not None or isinstance(request, Post):
+            self.process.log_send(request)
         message = stable(request.message)
         if self.sockets is None:
             self.routes[request.to].send(message, operation, self.event_queue.now)
