@@ -61,6 +61,11 @@ def has_lanes(kind: Any) -> bool:
     return kind.happysim_routines is not None and "own_lane" in kind.happysim_hidden
 
 
+def is_waiting_client(kind: Any) -> bool:
+    """Return whether the nodes of the class `kind` are clients, and have handlers that wait."""
+    return has_lanes(kind) and kind.happysim_client is not False
+
+
 @cache_by_node_class
 def _uses_invoke(kind: type) -> bool:
     return calls_host(kind, "invoke")

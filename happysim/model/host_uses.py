@@ -49,14 +49,6 @@ def uses_host(function: FunctionType, method: str) -> bool:
     return any(step.argval == method for code in codes for step in _on_host(code, hosts))
 
 
-def may_invoke_twice(function: FunctionType) -> bool:
-    """Return whether one run of `function` can get from a `host.complete` to a `host.invoke`."""
-    code = function.__code__
-    uses = list(_on_host(code, _hosts_of(function)))
-    later = _reached(code, {step.offset for step in uses if step.argval == "complete"}, set())
-    return any(step.argval == "invoke" and step.offset in later for step in uses)
-
-
 def _reached(code: CodeType, starts: Iterable[int], stops: set[int]) -> set[int]:
     """Return the offsets in `code` that can run from the offsets `starts` on, before `stops`."""
     following = _successors(code)

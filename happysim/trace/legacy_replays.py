@@ -25,7 +25,7 @@ from happysim.trace.divergence.legacy_programs import (
 from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_current_texts
 from happysim.trace.file.format import Trace
 from happysim.trace.file.resolve import resolve
-from happysim.trace.file.rules import with_old_wakes
+from happysim.trace.file.rules import with_old_invokes, with_old_wakes
 from happysim.trace.replayed import Replayed
 
 _Replay = Callable[[Trace, Property], Replayed]
@@ -72,6 +72,11 @@ def _under_best_steps(trace: Trace, prop: Property, replay: _Replay) -> Replayed
     best = replay(trace, prop)
     if best.exact:
         return best
+    if older := with_old_invokes(prop, best.run.worlds[0]):
+        best = _with_joined_steps(best, replay(trace, older))
+        if best.exact:
+            return best
+        prop = older  # The rules below are of still earlier releases.
     if older := with_old_names(prop, trace):
         prop = older  # The rules below are of still earlier releases, which had these names too.
         best = min(best, replay(trace, prop), key=_distance)
@@ -97,7 +102,7 @@ def _under_best_steps(trace: Trace, prop: Property, replay: _Replay) -> Replayed
 
 
 def _with_joined_steps(today: Replayed, joined: Replayed) -> Replayed:
-    """Return the better of two replays of a trace. `joined` has followed it `with_old_wakes`."""
+    """Return the better of two replays of a trace. `joined` makes one step of two of today's."""
     if _distance(joined) >= _distance(today):
         return today
     # A property of steps may reject two handlers in one step, although it accepts each.

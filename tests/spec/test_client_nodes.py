@@ -275,17 +275,6 @@ class Silent(Node):
         await host.call("backup", Replica.read())
 
 
-class TwoInOneAction(Node):
-    has_begun: bool = False
-
-    @action(when=lambda self: not self.has_begun)
-    async def go(self, host):
-        self.has_begun = True
-        for _ in range(2):
-            host.invoke(Read())
-            host.complete(await host.call("backup", Replica.read()))
-
-
 class OnTimer(Node, client=True):
     def on_start(self, host):
         host.set_timer("read", seconds=1)
@@ -296,10 +285,9 @@ class OnTimer(Node, client=True):
         host.complete(None)
 
 
-@pytest.mark.parametrize("kind", [TwoInOneAction, OnTimer])
-def test_under_a_timing_a_pass_names_a_client_whose_operations_have_fixed_times(kind):
+def test_under_a_timing_a_pass_names_a_client_whose_operations_have_fixed_times():
     def timed():
-        return World.of(Replica("backup"), kind("r"), timing=Timing(latency=(0, 1)))
+        return World.of(Replica("backup"), OnTimer("r"), timing=Timing(latency=(0, 1)))
 
     assert any("r begin at once" in note for note in check(linearizable(timed, Register())).notes)
 
@@ -347,7 +335,7 @@ class Plain(Node):
 
 
 @pytest.mark.parametrize("kind", [Declared, Recording, Plain])
-def test_no_state_is_quiescent_while_a_client_waits(kind):
+def test_quiescent_checks_a_state_in_which_a_client_waits_forever(kind):
     def lossy():
         return World.of(Server("s"), kind("c"), faults=Faults(drops=1))
 
@@ -359,8 +347,7 @@ def test_no_state_is_quiescent_while_a_client_waits(kind):
     def is_empty(world):
         return world["s"].value is None
 
-    assert check(is_written).holds
-    assert not check(is_written, by=swarm(seed=1, runs=20)).broken
+    assert check(is_written).broken
     assert check(is_empty).broken
 
 

@@ -9,7 +9,7 @@ client. Each open operation has a lane of its own, because tasks may overlap.
 - A call ends with its answer. A declared exception is the answer `Rejected`, as for a script. After
   a timeout, a lost connection or a cancellation its outcome is unknown. Copies that `resend=` sends
   are the same operation.
-- A declared client pauses before an operation's first request, because a client that always calls
+- A client pauses before an operation's first request, because a client that always calls
   at once would hide the runs in which another operation ends first. `host.invoke` cannot wait, so
   its record is held back until the request leaves, unless something could notice that.
 """
@@ -20,7 +20,7 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from happysim.model.answers import AnswerOutcome, outcome_of, response_for
-from happysim.model.client_role import CallAll, has_lanes, lane_name
+from happysim.model.client_role import CallAll, has_lanes, is_waiting_client, lane_name
 from happysim.model.host_uses import may_complete
 from happysim.model.node import own_fields
 from happysim.model.send_log import UNASKED, Place, Sent, cause_in
@@ -39,16 +39,28 @@ class _Held(NamedTuple):
     sends: int
 
 
+def early_start_text(kind: type) -> str:
+    """Return the assumption that a client of the class `kind` has begun an operation at once."""
+    return (
+        f"{kind.__name__} does not pause before each host.invoke, because it does more than call; "
+        "to let it, begin each operation in an @action"
+    )
+
+
 class Recorder(Gatherer):
     """The part of `Scheduler` for the history."""
 
-    __slots__ = ("_held", "is_unprompted")
+    __slots__ = ("_held", "is_unprompted", "pauses")
 
     def __init__(self, node: Any, host: Any) -> None:
         super().__init__(node, host)
         self._held: _Held | None = None
         # Whether this step may come at any moment: it begins an action, or an untimed timer.
         self.is_unprompted = False
+        # Whether the node pauses before its operations.
+        self.pauses = is_waiting_client(node)
+        if self.pauses and host._site.has_old_invokes:
+            self.pauses = bool(node.happysim_client)
 
     # -- brackets --------------------------------------------------------------------------------
 
@@ -106,7 +118,7 @@ class Recorder(Gatherer):
     def _enter(self, task: Task) -> None:
         """Prepare for `task` to go on."""
         self._lane = task.lane
-        if self._node.happysim_client and task.frames[0].label >= 0:
+        if self.pauses and task.frames[0].label >= 0:
             self.before_other_code()
 
     def _leave(self, has_ended: bool) -> int:
@@ -212,10 +224,10 @@ class Recorder(Gatherer):
     # -- the pause before an operation -----------------------------------------------------------
 
     def _may_pause(self) -> bool:
-        """Return whether the running task is of a declared client, and not an action's start."""
+        """Return whether the running task is of a client, and not an action's start."""
         task = self._running
         is_action = type(task.origin) is Origin and task.origin.action is not None
-        return bool(self._node.happysim_client) and not (is_action and task.frames[0].label == 0)
+        return self.pauses and not (is_action and task.frames[0].label == 0)
 
     def _pause_before(self, awaited: Wait) -> Beginning | None:
         """Return the pause of the running task, if `awaited` would begin an operation."""
@@ -270,14 +282,11 @@ class Recorder(Gatherer):
     def _record_late(self, lane: int, operation: Any) -> None:
         """Record a `host.invoke` before which no pause is possible."""
         self._record("invoke", lane, operation)
-        if self._node.happysim_client and not self.is_unprompted:
+        if self.pauses and not self.is_unprompted:
             self._note_early_start()
 
     def _note_early_start(self) -> None:
-        self._host._site.assumed.add(
-            f"{type(self._node).__name__} does not pause before each host.invoke, because it does "
-            "more than call; to let it, begin each operation in an @action"
-        )
+        self._host._site.assumed.add(early_start_text(type(self._node)))
 
     # -- lanes -----------------------------------------------------------------------------------
 

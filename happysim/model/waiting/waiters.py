@@ -31,7 +31,7 @@ from happysim.model.waiting.tasks import (
 class WaitsFor(enum.StrEnum):
     """The host's method that a handler awaits, or else its `TURN` to begin or to go on.
 
-    A declared client also waits to `BEGIN` an operation.
+    A client also waits to `BEGIN` an operation.
     """
 
     BEGIN = "begin"

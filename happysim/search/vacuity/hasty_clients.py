@@ -1,4 +1,8 @@
-"""Notes on the nodes whose calls begin at once, so that no run has a pause before them."""
+"""The nodes whose calls begin at once, so that no run has a pause before them.
+
+A client pauses by itself only at an `await`; see `model/waiting/operations.py`. If a checker of the
+history needs that pause, its lack is a doubt. Otherwise it matters only under a `Timing`.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +10,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from happysim.model.client_role import Role, declaration, role_of
-from happysim.model.host_uses import calls_host, may_invoke_twice
-from happysim.model.note import Note, assumption
+from happysim.model.host_uses import calls_host
+from happysim.model.note import Note, assumption, doubt, unexplored
 from happysim.model.program_node import is_program
 from happysim.model.waiting.methods import methods_named
 from happysim.search.vacuity.sources import is_users
@@ -15,6 +19,7 @@ from happysim.spec.history_readers import calls_read_by
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
+from happysim.step.process import NodeProcess
 from happysim.worlds.tables.tables import Tables
 
 
@@ -24,23 +29,29 @@ def hasty_clients(report: Report, properties: Iterable[Property], tables: Tables
     if not passing or is_of_suite(report.scenario):
         return []
     is_timed = tables.declared.timing is not None
-    if not (is_timed or (any(map(calls_read_by, passing)) and len(tables.clients) > 1)):
+    readers = [prop for prop in passing if calls_read_by(prop) and len(tables.clients) > 1]
+    if not (is_timed or readers):
         return []
     names: dict[type, dict[str, None]] = {}
     for node in tables.nodes:
         for version in (node, *node.upgrades):
-            if not is_program(version.kind) and _calls_at_once(version.kind, is_timed):
+            if not is_program(version.kind) and _calls_at_once(version, is_timed):
                 names.setdefault(version.kind, {})[node.name] = None
-    return [_haste(kind, ", ".join(own)) for kind, own in names.items()]
+    notes = []
+    for kind, own in names.items():
+        brief = f"the calls of {', '.join(own)} begin at once"
+        text = f"{brief}, with no pause before them"
+        if is_timed:
+            notes.append(assumption(f"{text}; to try each moment, {_remedy(kind)}", brief))
+        else:
+            notes += [doubt(unexplored(text, brief, prop.name), _remedy(kind)) for prop in readers]
+    return notes
 
 
-def _haste(kind: type, names: str) -> Note:
-    if kind.happysim_routines is None:  # type: ignore[attr-defined]
-        remedy = "begin each in an @action"
-    else:
-        remedy = f"write {declaration(kind, True)}"
-    brief = f"the calls of {names} begin at once"
-    return assumption(f"{brief}, with no pause before them; to try each moment, {remedy}", brief)
+def _remedy(kind: type) -> str:
+    if role_of(kind).is_client:
+        return "begin each operation in an @action"
+    return f"write {declaration(kind, True)}"
 
 
 def _only_calls(kind: Any) -> bool:
@@ -48,22 +59,22 @@ def _only_calls(kind: Any) -> bool:
     return not kind.happysim_handlers.message_names and calls_host(kind, "call", "call_all")
 
 
-def _calls_at_once(kind: Any, is_timed: bool) -> bool:
-    """Return whether nodes of `kind` call from their start, and cannot pause before they do.
+def _calls_at_once(node: NodeProcess, is_timed: bool) -> bool:
+    """Return whether `node` calls from its start, and cannot pause before it does.
 
     Unless the world `is_timed`, that matters only for the order of the operations in a history.
     """
+    kind: Any = node.kind
     role = role_of(kind)
     handlers = kind.happysim_handlers
-    if handlers.actions:
-        return (
-            is_timed and role is Role.RECORDING and any(map(may_invoke_twice, methods_named(kind)))
-        )
-    if not any(map(is_users, methods_named(kind, ["on_start"]))):
+    if handlers.actions or not any(map(is_users, methods_named(kind, ["on_start"]))):
         return False
     if kind.happysim_routines is None:
         is_punctual = (is_timed and role is Role.DECLARED) or not handlers.timers
         return role.is_client and is_punctual and calls_host(kind, "invoke")
-    if calls_host(kind, "sleep") and not is_timed:
-        return False
-    return role is Role.RECORDING or (is_timed and role is Role.UNDECIDED and _only_calls(kind))
+    if is_timed:
+        return role is Role.UNDECIDED and _only_calls(kind)
+    from happysim.model.waiting import operations  # noqa: PLC0415 - few models need it
+
+    is_early = operations.early_start_text(kind) in node.site.assumed
+    return is_early and not calls_host(kind, "sleep")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from happysim.model.client_role import Role
 from happysim.search.property_checker import bound
 from happysim.search.schedule import Run
 from happysim.spec.constraint import Predicate
@@ -24,6 +25,13 @@ def with_old_wakes(prop: Property, world: World) -> Property | None:
     if not world.tables.has_waiting_handlers:
         return None
     return replace(prop, scenario=replace(prop.scenario, has_old_wakes=True), case_of=prop)
+
+
+def with_old_invokes(prop: Property, world: World) -> Property | None:
+    """Return `prop` without the pauses of undeclared clients, if `world` may have any."""
+    if not (world.tables.has_waiting_handlers and world.tables.clients.named(Role.RECORDING)):
+        return None
+    return replace(prop, scenario=replace(prop.scenario, has_old_invokes=True), case_of=prop)
 
 
 def constraint_of(run: Run, prop: Property) -> Predicate | None:

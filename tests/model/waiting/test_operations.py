@@ -281,7 +281,8 @@ def test_an_operation_that_has_sent_something_is_not_held_back():
         return world_of(Sender("w"), BareReader("r", at="a"))
 
     verdict = check(linearizable(store, Register()))
-    assert verdict.holds
+    assert verdict.withheld.holds
+    assert [doubt.answer for doubt in verdict.doubts] == ["begin each operation in an @action"]
     assert any("Sender does not pause before each host.invoke" in note for note in verdict.notes)
 
 
@@ -296,7 +297,7 @@ def test_an_operation_whose_write_others_can_read_is_not_held_back():
     def store():
         return world_of(Owner("w"), BareReader("r", at="w"))
 
-    assert check(linearizable(store, Register())).holds
+    assert check(linearizable(store, Register())).withheld.holds
 
 
 class Forgetful(Store):
@@ -391,8 +392,24 @@ def test_a_call_before_a_retry_stays_inside_its_bracket():
     assert final_histories(world_of(Client("c"))) == {"c[0] Write(value=1) -> None"}
 
 
-def test_a_node_that_only_records_takes_no_step_before_its_call():
-    assert len(world_of(Recording("c")).in_flight) == 1
+class RecordingReader(Node):
+    at: str
+
+    async def on_start(self, host):
+        host.invoke(Read())
+        host.complete(await host.call(self.at, Store.read()))
+
+
+def recorded(at="b"):
+    return world_of(Recording("w"), RecordingReader("r", at))
+
+
+stale_read = linearizable(recorded, Register())
+
+
+def test_a_node_that_only_records_pauses_too():
+    assert check(stale_read).broken
+    assert check(stale_read.over(recorded, at="a")).holds
 
 
 def test_a_bracket_outlasts_the_timeouts_inside_it():
