@@ -22,6 +22,7 @@ from happysim.search.programs.endless_runs import endless_run
 from happysim.search.stages.after_memory import continued_with_runs
 from happysim.search.stages.bounds import lost_bounds, validated_bounds, with_history_variables
 from happysim.search.stages.checkpoints import saving_checkpoints, with_checkpoint
+from happysim.search.stages.endless_runs import with_endless_runs
 from happysim.search.stages.exceptions import ExceptionStage
 from happysim.search.stages.finer_steps import with_finer_steps_tried
 from happysim.search.stages.follow_ups import (
@@ -165,6 +166,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
 def _complete_report(search: EndedSearch, beyond_bound: bool) -> Report:
     """Return the report of `search` with its notes, and with the results of any runs after it."""
     report = annotated_report(search)
+    report = with_endless_runs(report, search)
     report = checked_for_history(report, search, may_probe=beyond_bound)
     if report.stopped == "memory":  # Single runs need little memory, so they can use the time left.
         report = continued_with_runs(report, search, explore)

@@ -133,7 +133,7 @@ class PropertyChecker:
         self.judges_steps, self.judges_quiescence = bool(self._step_checks), bool(ends)
         self.judges_quiescence |= bool(tables.joint)
         # A kernel does not see that a world is terminal if a permanent partition or cut blocks it.
-        self.may_stay_cut = bool(self._deadlock_checks) and tables.faults.may_stay_cut
+        self.may_stay_cut = tables.faults.may_stay_cut and any(not p.divergence for p, _ in ends)
         self.judges_bounds = within is not None
         self.quiescent_worlds = 0
         # The number of states in which nothing can happen, but a client awaits a response.
@@ -253,12 +253,12 @@ class PropertyChecker:
             self._read.append(((0, "all"),))
             failures = self.divergences(world, self.answers, is_sample=False)
             result = result & ~LOCAL | self.add_findings(index, failures)
-        if self.may_stay_cut and self._deadlock_checks:
-            self._check_reads(self._deadlock_checks[0][0].name, ())
+        if self.may_stay_cut and (checks := [*self._deadlock_checks, *self._quiescent_checks]):
+            self._check_reads(checks[0][0].name, ())
             self._read.append(((0, "all"),))
-            result = result & ~LOCAL | (
-                self._check_deadlocks(index, world) if world.partition or world.cut_links else 0
-            )
+            result &= ~LOCAL
+            if world.partition or world.cut_links:
+                result |= self._check_deadlocks(index, world) | self._check_blocked(index, world)
         return result
 
     def divergences(self, world: World, answers: Answers, is_sample: bool) -> dict[Property, str]:
@@ -281,6 +281,13 @@ class PropertyChecker:
         if not self._deadlock_checks or not world.is_terminal:
             return 0
         return self._evaluate(self._deadlock_checks, index, world) & (FOUND | DONE)
+
+    def _check_blocked(self, index: int, world: World) -> int:
+        """Check `quiescent` properties in `world` if it is terminal although something waits."""
+        if not self._quiescent_checks or not world.is_terminal or world.is_quiescent:
+            return 0
+        checks = [each for each in self._quiescent_checks if each[0].applies_to(world)]
+        return self._evaluate(checks, index, world) & (FOUND | DONE)
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
         """See `Checker.step`."""
@@ -353,6 +360,7 @@ class PropertyChecker:
             self.cut_worlds += 1
             return result
         if not world.is_quiescent:
+            result |= self._check_blocked(index, world)
             self.waiting_worlds += 1
             return result
         checks = self._quiescent_checks

@@ -11,6 +11,7 @@ from happysim.errors import FreezeError
 from happysim.model.choice import Choice, Kind
 from happysim.spec.judging.errors import collect_or_raise
 from happysim.spec.judging.monitor_snapshot import snapshot_of
+from happysim.spec.judging.quiescence import livelock_in
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.refinement import initial_violation, refinements_in
 from happysim.worlds.program_forms import deadlock_in
@@ -46,6 +47,10 @@ class _StateChecker(RunChecker):
         if self.prop.sort is Sort.QUIESCENT and not self.prop.applies_to(world):
             return None
         return self.prop.judge(world)
+
+    def last(self, world: World) -> str | None:
+        # Only the last state is continued, because that is slow, and a deadlock may follow.
+        return None if self.prop.scenario.loose else livelock_in(self.prop, world)
 
 
 @dataclass

@@ -1,4 +1,4 @@
-"""Deadlock detection: no handlers wait in a cycle, and each terminal state is a proper end."""
+"""Deadlock detection: no handlers wait in a cycle, and each run can come to a proper end."""
 
 from __future__ import annotations
 
@@ -14,7 +14,13 @@ from happysim.model.raised import Raised, RaisedReason
 from happysim.model.waiting.text import value_text
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.identity.failed_check import check_in, with_check
-from happysim.spec.judging.quiescence import FINDS_CYCLES, FINDS_DEADLOCKS, handlers_in_cycles
+from happysim.spec.judging.quiescence import (
+    FINDS_CYCLES,
+    FINDS_DEADLOCKS,
+    LIVELOCKS,
+    handlers_in_cycles,
+)
+from happysim.spec.liveness.livelock import Livelocks, wait_text
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
@@ -69,9 +75,12 @@ def no_deadlock(
     locks and calls that only a new fault can break. A cycle is not reported if a timeout, a resend,
     another answer or a `Host.cancel` anywhere in the node's code might break it.
 
-    For any other wait, the whole system must have stopped. If a timer keeps firing or other nodes
-    keep working, use `every_call_is_answered` or `leads_to`. A simulation has stopped if all nodes
-    are up and no event is pending. `smt` does not check for deadlock.
+    If steps go on, as with a heartbeat or a client that polls, a state is a deadlock if no run
+    without new faults leads from it to a terminal state, or to one in which `done(world)` is true
+    and no client waits. So is a state after which a handler stays in one of the above waits.
+
+    A simulation checks only cycles, and a state in which all nodes are up and no event is pending.
+    `smt` does not check for deadlock.
 
     Args:
         scenario: The scenario, as for `always`.
@@ -111,20 +120,32 @@ def no_deadlock(
             reason.raised = blocked[0]
         return with_check(reason, check)
 
+    def unfinished_work(world: World) -> str:
+        unfinished = None if goal is None else goal.ask(goal.function, world)
+        waits = [*_unanswered(world)] if world.tables.clients else []
+        if unfinished is not None:
+            waits.append(unfinished or "done(world) is false")
+        return "; ".join(waits)
+
     terminates_properly.__name__ = name
     terminates_properly.__doc__ = _WITHOUT_DONE if done is None else _WITH_DONE
     terminates_properly.__module__ = getattr(scenario, "__module__", "")
     FINDS_DEADLOCKS.put(terminates_properly, True)
     FINDS_CYCLES.put(terminates_properly, True)
     _HAS_DONE.put(terminates_properly, done is not None)
-    return quiescent(scenario, **arguments)(terminates_properly)
+    prop = quiescent(scenario, **arguments)(terminates_properly)
+    LIVELOCKS.put(terminates_properly, Livelocks(prop.scenario, name, goal, unfinished_work))
+    return prop
 
 
 def lack_of_ends(prop: Property, tables: Tables) -> str:
     """Say why the `no_deadlock` property `prop` is vacuous if no run stops, or return "".
 
-    Nodes and programs that are meant to go on forever pass precisely if no run stops.
+    Nodes and programs that are meant to go on forever pass precisely if no run stops. Without a
+    `Timing`, the search for livelocks decides about runs that do not stop.
     """
+    if tables.declared.timing is None:
+        return ""
     has_clients = bool(tables.clients) or len(tables.record_batches) > 1
     if tables.has_programs or not (has_clients or _HAS_DONE.of(prop.function)):
         return ""
@@ -161,17 +182,13 @@ def _waiting_handlers(world: World, is_done: bool) -> Iterator[str]:
             # A `gather` waits only for its parts, which are listed too.
             is_harmless = is_done and waiter.waits_for is waiters.WaitsFor.UNTIL
             if not is_harmless and waiter.waits_for is not waiters.WaitsFor.GATHER:
-                yield _wait_text(name, waiter)
+                yield wait_text(name, waiter)
 
 
 def _cycle_texts(cycle: list[tuple[str, Waiter]]) -> Iterator[str]:
     for name, waiter in cycle:
         if waiter.call is not None or waiter.waits_for == "lock":
-            yield _wait_text(name, waiter)
-
-
-def _wait_text(name: str, waiter: Waiter) -> str:
-    return f"{name} waits in {waiter.place.method} for {waiter.awaited}"
+            yield wait_text(name, waiter)
 
 
 def _blocked_programs(world: World) -> Iterator[Raised]:

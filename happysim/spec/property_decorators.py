@@ -108,12 +108,11 @@ def quiescent(
     In a quiescent state, no message in flight would change anything, no timer is pending, no action
     is enabled and no client script is waiting. Faults may still be possible, and a crashed node
     need not have restarted, so check `NodeView.is_up` if that matters. A message that its receiver
-    ignored counts as delivered. A message behind a partition that never heals is still in flight,
-    so such a state is not checked, and the verdict warns of that.
+    ignored counts as delivered. The function is also checked in each state in which a run has
+    stopped for good, although a client waits or a lasting partition holds a message back.
 
-    The verdict reports the states in which a client waits forever, but does not fail on them: use
-    `no_deadlock` for that. It also says if the first thousand states contain a run that never
-    becomes quiescent. A proof over sets of states looks for neither, and says so.
+    If no run without new faults leads from some state to a state that is checked, the verdict of a
+    search is `Unknown`, unless the scenario has `allows=["endless-runs"]`.
 
     Args:
         scenario: The scenario, as for `always`.

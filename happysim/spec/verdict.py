@@ -105,12 +105,13 @@ class Holds(Verdict):
         start: The name of the initial state of `schedule`, if the scenario has several.
         proved: True if a solver proved the property instead of visiting states.
         reduction: The state space reduction that was used, or an empty string.
-        waiting: For a `quiescent` property, the number of states that were not checked because a
-            client is deadlocked: it waits for a response, and only faults are enabled.
-        endless: For a `quiescent` property, a cycle of steps that never reaches quiescence, if one
-            was found.
+        waiting: For `converges`, the number of states that were not checked because a client is
+            deadlocked: it waits for a response, and only faults are enabled.
+        endless: For `converges`, and for a `quiescent` property of programs, a cycle of steps that
+            never reaches quiescence, if one was found.
         assumed: Further assumptions, such as the fairness and the view of a liveness property.
         run_kind: For the engine: whether `schedule` is untimed, timed or simulated.
+        all_runs_end: For the engine: True if no run can go on forever without new faults.
     """
 
     bounds: str = ""
@@ -122,6 +123,7 @@ class Holds(Verdict):
     endless: tuple[Choice, ...] = ()
     assumed: str = ""
     run_kind: RunKind | None = field(default=None, compare=False, kw_only=True)
+    all_runs_end: bool = field(default=False, compare=False, kw_only=True)
 
     @property
     def rules(self) -> RunRules:

@@ -157,7 +157,7 @@ class _WaitForGraph:
 
 
 def note_on_cycles(name: str, tables: Tables) -> Note:
-    """Return the note for a pass of the `no_deadlock` called `name`: what it has not checked."""
+    """Return what the `no_deadlock` called `name` has not checked, if it sought no livelock."""
     doubts = dict.fromkeys(_doubts(tables)) if may_have_cycles(tables) else {}
     text = f"while other steps go on, {name} finds only cycles of locks and calls"
     if has_conditions(tables):

@@ -14,6 +14,11 @@ def ends_by_repeating(world: object) -> bool:
     return isinstance(world, World) and world.happysim_phase() is RunPhase.REPEATED
 
 
+def ends_at_horizon(world: object) -> bool:
+    """Return whether the horizon of its daemons has cut a searched run in `world`."""
+    return isinstance(world, World) and world.happysim_phase() is RunPhase.CUT
+
+
 def cycle_of(world: World) -> Iterator[World]:
     """Yield each state that the daemons repeat, if that has ended the run in `world`."""
     tables = world.tables

@@ -83,10 +83,10 @@ def acceptor_crashes(kind: type[PaxosNode] = PaxosNode) -> World:
 
 
 @bounded(by=bfs(), within=max_round(1, n1=2), max_depth=sized(12, None))
-def proposer_crashes(kind: type[PaxosNode] = PaxosNode) -> World:
+def proposer_crashes(kind: type[PaxosNode] = PaxosNode, allows: tuple[str, ...] = ()) -> World:
     """n1 may crash and lose unsynced writes. After a restart it proposes again."""
     faults = Faults(crashes=1, crashable=("n1",), unsynced_loss=True)
-    return cluster(3, kind=kind, proposals=("x",), faults=faults)
+    return cluster(3, kind=kind, proposals=("x",), faults=faults, allows=allows)
 
 
 partial_broadcast = slow(with_partial_sends(proposer_crashes, __name__, "partial_broadcast"))
@@ -198,8 +198,9 @@ promises_are_kept_through_a_crash_of_the_proposer = promises_are_kept.over(parti
 bystanders_ask = slow(retry_is_scheduled.over(bystander))
 # Undecided nodes ask for as long as the decision is delayed, so this needs fairness.
 everyone_learns_by_asking = slow(eventually(bystander)(everyone_learns.function))
+# After some crashes, a run can become quiescent only if the assumption allows a second proposer.
 everyone_learns_after_a_crash = bounded(assuming=only_n1_proposes)(
-    everyone_learns.over(partial_broadcast)
+    everyone_learns.over(partial_broadcast, allows=("endless-runs",))
 )
 
 

@@ -91,7 +91,8 @@ def walk_by_hand(scenario: happysim.Scenario) -> Walk:
         if len(walk.states) > _STATES_MAX:
             walk.cut_at = state.depth + 1
             break
-        if state.world.is_quiescent and state.depth < (bounds.max_depth or sys.maxsize):
+        has_ended = state.world.is_quiescent or state.world.is_terminal
+        if has_ended and state.depth < (bounds.max_depth or sys.maxsize):
             walk.ends.append(state)
         for choice in state.world.choices():
             # A search may take a crash inside a handler as the handler and then a crash.

@@ -67,6 +67,7 @@ def test_a_new_stage_returns_notes_and_not_a_report():
         # These search on, and may find a violation or a witness.
         "stages/after_memory.py",
         "stages/beyond_bound.py",
+        "stages/endless_runs.py",
         "stages/exceptions.py",
         "stages/past_exceptions.py",
         "vacuity/required.py",

@@ -113,7 +113,7 @@ class Comparison:
             return {(before, after) for before, after in pairs if before != after}
         worlds = {after for _, after in steps}
         if self.sort == "quiescent":
-            worlds = {world for world in worlds if world.is_quiescent}
+            worlds = {world for world in worlds if world.is_quiescent or world.is_terminal}
         return set(map(self._observe, worlds))
 
     def compare(self, namings=tuple(Naming)):

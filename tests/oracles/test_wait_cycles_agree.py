@@ -185,7 +185,7 @@ def test_only_lasting_waits_are_reported_and_each_deadlock_is_found(setting):
             # With faults, a call may also wait forever without a cycle.
             assert is_found == any(lasting.values()), seed
         prop = no_deadlock(design, seed=seed, setting=setting)
-        assert check(prop, by=bfs(), workers=1).broken == is_found, seed
+        assert check(prop, by=bfs(), workers=1).broken == any(lasting.values()), seed
         verdicts[is_found] += 1
     assert verdicts[True]
     assert verdicts[False]

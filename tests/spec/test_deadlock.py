@@ -256,7 +256,7 @@ def test_waiting_for_a_restart_or_a_heal_is_not_a_deadlock():
 def test_it_shares_a_search_with_quiescent_properties():
     never = quiescent(service, answers=False)(lambda world: False)
     report = explore(unanswered.scenario, unanswered, never)
-    assert (report[unanswered].broken, report[never].unknown) == (True, True)
+    assert (report[unanswered].broken, report[never].broken) == (True, True)
 
 
 def test_done_must_be_a_function():

@@ -29,9 +29,9 @@ from happysim import (
     swarm,
     uniform,
 )
-from happysim.model.note import NoteKind
 from happysim.model.waiting.interruptions import interruptions_in
 from happysim.networks import duplicating, ordered, tcp
+from happysim.spec.wait_cycles import note_on_cycles
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
@@ -223,10 +223,10 @@ def test_a_cancel_of_another_method_hides_no_cycle():
 
 
 @pytest.mark.parametrize("kind", [Cancels, CancelsInAHelper, CancelsByName, CancelsInAField])
-def test_a_cycle_that_a_cancel_may_end_is_not_reported_and_the_pass_says_so(kind):
+def test_a_cycle_that_a_cancel_may_end_is_not_reported(kind):
     verdict = check(no_deadlock(accounts, kind=kind), by=bfs())
     assert verdict.holds
-    (note,) = [note for note in verdict.notes if note.kind is NoteKind.ASSUMPTION]
+    note = note_on_cycles("no_deadlock", verdict.of.scenario.tables)
     assert f"host.cancel({kind.__name__}." in note
 
 
@@ -294,7 +294,7 @@ def test_a_cycle_that_another_message_may_end_is_not_reported(kind, network, dou
     prop = no_deadlock(accounts, kind=kind, network=network)
     verdict = check(prop, by=bfs(), max_worlds=2000)
     assert not verdict.broken
-    assert any(doubt in note for note in verdict.notes)
+    assert doubt in note_on_cycles(prop.name, prop.scenario.tables)
 
 
 def test_a_simulated_copy_of_a_request_is_waited_for():

@@ -152,12 +152,13 @@ def test_a_cut_holds_one_direction_back_until_it_is_mended(how: Any) -> None:
     assert cut.after("mend a -> b", "deliver a -> b Hello()")["b"].heard == {"a"}
 
 
-def test_a_message_behind_a_cut_prevents_quiescence() -> None:
+def test_a_message_behind_a_cut_prevents_quiescence_while_it_can_be_mended() -> None:
     @quiescent(greeters)
     def all_arrived(world: World) -> bool:
         return all(len(each.heard) == 2 for each in world.nodes(Greeter))
 
-    assert check(all_arrived.over(greeters, mends=0), by=bfs()).holds
+    assert check(all_arrived, by=bfs()).holds
+    assert check(all_arrived.over(greeters, mends=0), by=bfs()).broken
 
 
 def test_a_scenario_without_cuts_keeps_its_text_budgets_and_costs() -> None:

@@ -1,6 +1,6 @@
 """Finds a run that never becomes quiescent: a cycle of states without faults.
 
-A `quiescent` property says nothing about such runs, so its verdict shows one.
+If there is none, all runs end, and `stages/endless_runs.py` has nothing to do.
 
 In a cycle, each process returns to its local state, and each delivered message is sent again. There
 are few local steps, so those that cannot be in any cycle are quickly eliminated. In most
@@ -9,70 +9,91 @@ terminating protocols that is all of them. Global states are searched only if so
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from functools import cache
 
 from happysim.content.strong_components import components
 from happysim.kernel.contract import Model, Numbers
 from happysim.model.choice import Choice
-from happysim.worlds.tables.rows import FREE, IGNORED, Effect, Move
+from happysim.worlds.symmetry.symmetry import Symmetry
+from happysim.worlds.tables.rows import FREE, IGNORED, Move, Numbering
 from happysim.worlds.tables.tables import Tables
 
 # The most states to search. This runs in Python after the main search, and must add little time.
 _WORLDS_MAX = 1_000
 
-# For each process: the strongly connected component of each local state.
-LocalComponents = list[list[int]]
 
+def may_repeat(tables: Tables, histories: bool, symmetry: Symmetry | None) -> bool:
+    """Return False if no cycle without faults can be made of the local steps in `tables`.
 
-def cyclic_components(tables: Tables, histories: bool) -> LocalComponents:
-    """Return, by process, the strongly connected component of each local state.
-
-    Only steps that could be in a fault-free cycle count, and [] means that there is no such cycle.
-    Call it after a search. With `histories`, a step that extends the clients' history cannot be in
-    a cycle.
+    Call it after a complete search, which has used that `symmetry`. With `histories`, a step that
+    extends the clients' history cannot be in a cycle.
     """
-    found: LocalComponents = [[] for _ in tables.processes]
+    # A search by fields has left most local states out of the tables.
+    if tables.joint or tables.first_states or (symmetry and tables.tracks_connections):
+        return True
+    shapes = _Shapes(tables, symmetry)
     left = [
-        [each for each in tables.free_effects(slot) if _may_repeat(each[2], histories)]
-        for slot in range(len(found))
+        (shapes.of_state(slot, before), shapes.of_state(slot, effect.state), message, effect)
+        for slot in range(len(tables.processes))
+        for before, message, effect in tables.free_effects(slot)
+        if effect.state >= 0 and not (histories and effect.record)
     ]
-    while True:
-        sent = set[int]()
-        for slot, steps in enumerate(left):
-            after: list[list[int]] = [[] for _ in tables.states[slot].values]
-            for before, _, effect in steps:
-                after[before].append(effect.state)
-            place = found[slot] = components(after)
-            left[slot] = [each for each in steps if place[each[0]] == place[each[2].state]]
-            for _, _, effect in left[slot]:
-                sent.update(effect.own)
-                for _, batch in effect.sends:
-                    sent.update(tables.batches.values[batch])
-        before_this = sum(map(len, left))
-        if tables.network.kind != "duplicating":  # there, a message can be delivered repeatedly
-            left = [[each for each in steps if each[1] < 0 or each[1] in sent] for steps in left]
-        if not any(left):
-            return []
-        if sum(map(len, left)) == before_this:
-            return found
+    while left:
+        count = len(left)
+        successors: list[list[int]] = [[] for _ in shapes.states.values]
+        for before, after, _, _ in left:
+            successors[before].append(after)
+        component = components(successors)
+        left = [step for step in left if component[step[0]] == component[step[1]]]
+        if tables.network.kind != "duplicating":  # There, a message can be delivered repeatedly.
+            sent = {shapes.of_message(m) for *_, effect in left for m in tables.sent_by(effect)}
+            left = [step for step in left if step[2] < 0 or shapes.of_message(step[2]) in sent]
+        if len(left) == count:
+            return True
+    return False
 
 
-def _may_repeat(effect: Effect, histories: bool) -> bool:
-    return effect.state >= 0 and not (histories and effect.record)
+class _Shapes:
+    """Local states and messages without the parts that change outside a process's own steps.
+
+    Those are the connections, which a peer changes too, and the names that `symmetry` permutes.
+    """
+
+    def __init__(self, tables: Tables, symmetry: Symmetry | None) -> None:
+        self._tables = tables
+        self._symmetry = symmetry
+        self._symmetric = [slot for slots in symmetry.sets for slot in slots] if symmetry else []
+        self.states = Numbering()
+        self.of_state = cache(self._of_state)
+        self.of_message = cache(self._of_message)
+
+    def _of_state(self, slot: int, state: int) -> int:
+        if symmetry := self._symmetry:
+            views = (symmetry.state_signature(slot, state, other) for other in self._symmetric)
+            return self.states.number(tuple(sorted(views)))
+        if self._tables.tracks_connections:
+            value = self._tables.states[slot].values[state]
+            return self.states.number((slot, value._replace(network=None)))
+        return self.states.number((slot, state))
+
+    def _of_message(self, message: int) -> Hashable:
+        if symmetry := self._symmetry:
+            views = (symmetry.envelope_signature(message, other) for other in self._symmetric)
+            return tuple(sorted(views))
+        return message
 
 
 def endless_cycle(
     model: Model,
     starts: Sequence[Numbers],
-    local_components: LocalComponents | None,
     histories: bool,
     is_outside: Callable[[Numbers], bool],
 ) -> list[Choice]:
     """Return the steps of a cycle without faults that is reachable from `starts`, or [].
 
-    If `local_components` is given, each process stays within one of these strongly connected
-    components of its local states. `histories` says whether the clients' history is part of a
-    state. The search gives up after `_WORLDS_MAX` states.
+    `histories` says whether the clients' history is part of a state. The search gives up after
+    `_WORLDS_MAX` states.
     """
     # Search depth first along steps that may be in a cycle. Queue the targets of the others.
     waiting, visited = list(starts), set[Numbers]()
@@ -81,7 +102,7 @@ def endless_cycle(
         if start in visited or is_outside(start):
             continue
         visited.add(start)
-        path = [_steps(model, start, local_components, histories)]
+        path = [_steps(model, start, histories)]
         taken = list[Choice]()
         place = {start: 0}
         while path:
@@ -102,12 +123,12 @@ def endless_cycle(
                 visited.add(after)
                 place[after] = len(path)
                 taken.append(choice)
-                path.append(_steps(model, after, local_components, histories))
+                path.append(_steps(model, after, histories))
     return []
 
 
 def _steps(
-    model: Model, numbers: Numbers, local_components: LocalComponents | None, histories: bool
+    model: Model, numbers: Numbers, histories: bool
 ) -> Iterator[tuple[Choice | None, Numbers]]:
     """Yield (choice, next world) for each step from the world `numbers`.
 
@@ -128,9 +149,6 @@ def _steps(
                 after[target] = model.put(target, after[target], batch)
             known = model.record(history, move.record) if histories and move.record else history
             may_return = move.cost in (FREE, IGNORED)
-            if local_components is not None:
-                at, to = model.state(slot, cell), model.state(slot, move.cell)
-                may_return = may_return and local_components[slot][at] == local_components[slot][to]
             yield move.choice if may_return else None, (*after, paid, known)
     for moved in model.ledger_moves(fault_state):
         yield None, (*cells, moved, history)

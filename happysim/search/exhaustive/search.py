@@ -27,7 +27,7 @@ from happysim.search.checked_search import CheckedSearch, Progress
 from happysim.search.exhaustive.dead_messages import ReducedModel, objection_to_reducing
 from happysim.search.exhaustive.dict_order import dict_order_hint
 from happysim.search.exhaustive.kernel_path import choices_along, enabled_raising_choice
-from happysim.search.exhaustive.nontermination import cyclic_components, endless_cycle
+from happysim.search.exhaustive.nontermination import endless_cycle, may_repeat
 from happysim.search.exhaustive.partitions import UNUSED_BUDGETS, WithoutPartitions, left_out_text
 from happysim.search.exhaustive.traversal import Traversal
 from happysim.search.exhaustive.verdict import verdicts_without_finding
@@ -179,7 +179,9 @@ class Exhaustive(CheckedSearch):
         self._plan = plan
         found = self.decided | self._verdicts_found(exploration, plan, is_shortest)
         rest = [prop for prop in self.properties if prop not in found]
-        found |= verdicts_without_finding(self, rest, exploration, lambda: self.endless_cycle)
+        found |= verdicts_without_finding(
+            self, rest, exploration, lambda: self.endless_cycle, lambda: self.may_repeat
+        )
         verdicts: dict[Property, Verdict] = {}
         for prop in self.properties:
             verdict = found[prop]
@@ -454,14 +456,14 @@ class Exhaustive(CheckedSearch):
         return self._schedule_to(found, again)
 
     @cached_property
+    def may_repeat(self) -> bool:
+        """False if the steps of this complete search show that no run can repeat its states."""
+        return may_repeat(self.tables, self.history, self.symmetry)
+
+    @cached_property
     def endless_cycle(self) -> Sequence[Choice]:
         """The steps of a cycle that a run can repeat forever, if a short search finds one."""
-        # With symmetry reduction, some local states were seen on only one of the processes. A
-        # search by fields has left most of them out of the tables.
-        is_local = not (self.symmetry or self.tables.joint or self.tables.first_states)
-        is_local = is_local and not self.tables.tracks_connections  # Peers change those too.
-        local_components = cyclic_components(self.tables, self.history) if is_local else None
-        if local_components == []:
+        if not self.may_repeat:
             return ()
         model = self.as_model(self.reduced or self.tables)
         checker = self.checker_of([])
@@ -475,7 +477,7 @@ class Exhaustive(CheckedSearch):
             return bool(checker.world(0, numbers) & OUTSIDE)
 
         with self.setting_uses_up():
-            found = endless_cycle(model, starts, local_components, self.history, is_outside)
+            found = endless_cycle(model, starts, self.history, is_outside)
         self.misses += self.tables.misses - misses  # do not count these calls for the search
         return found
 

@@ -37,11 +37,13 @@ def verdicts_without_finding(
     properties: Sequence[Property],
     exploration: Exploration,
     endless_cycle: Callable[[], Sequence[Choice]],
+    may_repeat: Callable[[], bool],
 ) -> dict[Property, Verdict]:
     """Return the verdicts on `properties`, which the exhaustive `search` has not decided by a run.
 
     `exploration` has its counts. `endless_cycle` returns the steps of a cycle that keeps a run from
-    becoming quiescent, or none. It is called only if a verdict needs it.
+    becoming quiescent, or none. `may_repeat` returns False if there is no such cycle. They are
+    called only if a verdict needs them.
     """
     if exploration.stopped is not None:
         return {prop: _stopped_verdict(search, prop, exploration) for prop in properties}
@@ -52,8 +54,14 @@ def verdicts_without_finding(
         if prop in search.checker.converging:
             verdicts[prop] = _convergence_verdict(search, verdict, exploration)
         else:
-            repeated = endless_cycle() if exploration.complete else ()
-            verdicts[prop] = _quiescent_verdict(search, verdict, repeated)
+            # For the others, `stages/endless_runs.py` asks whether a cycle has an exit.
+            shows_cycle = not prop.is_of_deadlock and (
+                prop.divergence or search.tables.has_programs
+            )
+            repeated = endless_cycle() if shows_cycle and exploration.complete else ()
+            is_finite = not (exploration.depth_limited or exploration.outside)
+            holds = replace(verdict, all_runs_end=is_finite and not may_repeat())
+            verdicts[prop] = _quiescent_verdict(search, holds, repeated)
     return verdicts
 
 
@@ -129,6 +137,8 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
             return replace(holds, notes=(vacuity_doubt(note, holds.of, FOR_ENDLESS_RUNS),))
         stops = str(holds.of.__doc__) if checked or waiting else "no run ever stops"
         return replace(holds, notes=(info(stops),))
+    if not holds.of.divergence:
+        waiting = 0  # Those that are terminal were checked.
     if checked:
         worlds = "1 quiescent state was" if checked == 1 else f"{checked:,} quiescent states were"
         notes = [info(f"{worlds} checked")]

@@ -16,6 +16,7 @@ from happysim.search.explore import explore
 from happysim.search.schedule import initial_world
 from happysim.search.shrinking.deadline import Deadline, beat
 from happysim.search.shrinking.same_failure import SameFailure
+from happysim.search.stages.endless_runs import without_endless_runs
 from happysim.search.state_limits import limits_for
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.verdict_run import run_of
@@ -89,6 +90,11 @@ def _within_its_faults(scenario: Scenario, schedule: tuple[Choice, ...]) -> Scen
     return Scenario(lambda: worlds, errors=scenario.errors)
 
 
+def _is_livelock(verdict: Broken) -> bool:
+    world = run_of(verdict).world
+    return not (world.tables.has_programs or verdict.of.applies_to(world))
+
+
 def _is_any_state(world: World) -> bool:
     return True
 
@@ -96,7 +102,8 @@ def _is_any_state(world: World) -> bool:
 def _search(scenario: Scenario, prop: Property, **options: Any) -> Report:
     """Call `explore`, and pass on Ctrl-C, which would otherwise end only this one search."""
     options |= {"beyond_bound": False, "past_exceptions": False}
-    report = explore(scenario, prop, progress=beat, **options)
+    with without_endless_runs():
+        report = explore(scenario, prop, progress=beat, **options)
     if report.stopped == "interrupt":
         raise KeyboardInterrupt
     return report
@@ -115,6 +122,8 @@ def shortest(
     Return the one found, or else `best`, which is marked `shortest` if the search was exhaustive.
     If it was not, the strategy `by` is tried too. The result has the same `failure`.
     """
+    if best.of.is_of_deadlock and _is_livelock(best):
+        return best  # The searches below do not look for those.
     found = _shortest_of_any_kind(best, within, worlds, by, deadline)
     if found.schedule == best.schedule or failure.accepts_verdict(found):
         return found

@@ -75,7 +75,7 @@ class Extent:
         after = self._combination(after)
         for check in self._checks:
             assert check.prop is not None
-            if check.prop.sort is Sort.QUIESCENT and not real.is_quiescent:
+            if check.prop.sort is Sort.QUIESCENT and not check.prop.applies_to(real):
                 continue
             if check.prop.sort is not Sort.STEP_ALWAYS:
                 if not check.has_passed(after):

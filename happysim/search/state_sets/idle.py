@@ -1,13 +1,12 @@
 """Proves a `quiescent` property as an invariant of the combinations in which each process is idle.
 
-A process is idle if it has no step of its own but a fault. Each quiescent state is such a
-combination, also one with a node that is down. A caller that retries has a timer, and so is not
-idle. But a message may be in flight, so a failed check is no violation.
+A process is idle if it has no step of its own but a fault. Each quiescent or terminal state is such
+a combination, also one with a node that is down or a client that waits. A caller that retries has a
+timer, and so is not idle. But a message may be in flight, so a failed check is no violation.
 """
 
 from __future__ import annotations
 
-from happysim.model.note import info
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.vacuity.reached import Reached
 from happysim.search.vacuity.sample import sample
@@ -17,10 +16,6 @@ from happysim.worlds.world import World
 
 NEEDS_MESSAGES = "it may be false while each node waits for a message in flight"
 NEVER_QUIESCENT = "no run has reached a quiescent state"
-IDLE_NOTE = info(
-    "it holds whenever no node has a timer or an action, whatever is in flight; "
-    "runs that never become quiescent, or in which a client waits forever, were not looked for"
-)
 
 
 def is_checked_when_idle(prop: Property) -> bool:

@@ -167,10 +167,7 @@ class LocalGraph:
         return known
 
     def is_idle(self, slot: int, state: int) -> bool:
-        """Return whether process `slot` can be in `state` while the whole system is quiescent."""
-        value = self.tables.states[slot].values[self.number_in_tables(slot, state)]
-        if getattr(value, "waiting", False):  # A script waits for an answer.
-            return False
+        """Return whether process `slot` can be in `state` while the whole system has stopped."""
         steps = self.transitions(slot, state, NONE)
         return all(step.effect is None or step.is_fault or step.effect.idle for step in steps)
 

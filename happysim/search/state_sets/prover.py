@@ -23,7 +23,6 @@ from happysim.search.state_sets.declined import Declined
 from happysim.search.state_sets.extent import Extent
 from happysim.search.state_sets.growth import Growth
 from happysim.search.state_sets.idle import (
-    IDLE_NOTE,
     NEVER_QUIESCENT,
     is_checked_when_idle,
     reaches_quiescence,
@@ -438,11 +437,7 @@ class Prover(CheckedSearch):
             reduction=self.reduction_text(self.explored(None)),
             notes=(coverage_note(self._graph), *unused),
         )
-        verdicts = gate.verdicts_on(properties, covered)
-        for prop, verdict in verdicts.items():
-            if verdict.holds and is_checked_when_idle(prop):
-                verdicts[prop] = replace(verdict, notes=(*verdict.notes, IDLE_NOTE))
-        return verdicts
+        return gate.verdicts_on(properties, covered)
 
     def reduction_text(self, exploration: Exploration) -> str:
         return f"in {count_of(exploration.worlds, 'set')} of states" if exploration.complete else ""

@@ -340,7 +340,10 @@ class Follower:
 
     def wrong_after(self, points: Sequence[Point]) -> str | None:
         """Return the property's message if the run through `points` violates it."""
-        return points[-1].wrong
+        last = points[-1]
+        if last.wrong is None and last.moment.raised is None and self.prop.is_of_deadlock:
+            return self._checker.last(self._whole(last.moment))
+        return last.wrong
 
     def checked(self, before: Point, moment: Moment) -> Point | None:
         """Check the step from `before` to `moment`. Return None if it leaves the constraint."""

@@ -111,9 +111,9 @@ def vacuity_notes(
 
 
 def _skipped_behind_cuts(properties: Sequence[Property]) -> Iterator[Note]:
-    """Warn that a search does not check `quiescent` while a lasting partition holds a message."""
+    """Warn that a search does not check `converges` while a lasting partition holds a message."""
     for prop in properties:
-        if prop.sort is Sort.QUIESCENT and not prop.is_of_deadlock:
+        if prop.divergence:
             yield unexplored(
                 f"{prop.name} was not checked in states in which a partition or a cut that never "
                 "heals holds a message back; check those with no_deadlock(done=...)",
@@ -219,7 +219,7 @@ def _limits_of_waits(passing: Sequence[Property], tables: Tables, is_simulated: 
 
     notes = []
     for prop in passing:
-        if prop.is_of_deadlock:
+        if prop.is_of_deadlock and (is_simulated or tables.has_programs):
             notes.append(wait_cycles.note_on_cycles(prop.name, tables))
         elif prop.is_of_liveness and not is_simulated and wait_cycles.has_conditions(tables):
             is_named = any(is_wake(step) for rule in prop.liveness.rules for step in rule.steps)

@@ -4,14 +4,20 @@ from __future__ import annotations
 
 from typing import Any
 
+from happysim.errors import NoClock
 from happysim.sandbox.function_marks import FunctionMark
+from happysim.spec.judging.errors import PropertyError
 from happysim.spec.judging.judged import Judged
-from happysim.worlds.daemon_ends import cycle_of, ends_by_repeating
+from happysim.worlds.daemon_ends import cycle_of, ends_at_horizon, ends_by_repeating
+from happysim.worlds.timed_world import TimedWorld
+from happysim.worlds.world import World
 
 # Marks on the function of a property. Of `no_deadlock`.
 FINDS_DEADLOCKS: FunctionMark[bool] = FunctionMark("happysim_finds_deadlocks", default=False)
 # Of `no_deadlock`: it is also checked in each state in which handlers wait in a cycle.
 FINDS_CYCLES: FunctionMark[bool] = FunctionMark("happysim_finds_cycles", default=False)
+# Of `no_deadlock`: its `Livelocks`, from `liveness/livelock.py`.
+LIVELOCKS: FunctionMark[Any] = FunctionMark("happysim_livelocks", default=None)
 # Of `converges`: its `Divergence`, from `convergence/divergence.py`.
 DIVERGENCE: FunctionMark[Any] = FunctionMark("happysim_divergence", default=None)
 
@@ -25,7 +31,24 @@ def is_final_for(prop: Judged, world: Any) -> bool:
         return True
     if ends_by_repeating(world):
         return world.is_quiescent and _is_constant(prop, world)
-    return bool(world.is_quiescent)
+    if world.is_quiescent:
+        return True
+    # A client waits forever, or a lasting partition holds a message back.
+    return divergence is None and bool(world.is_terminal) and not ends_at_horizon(world)
+
+
+def livelock_in(prop: Judged, world: World) -> str | None:
+    """Return the message of the `no_deadlock` property `prop`, if `world` is a livelock."""
+    livelocks = LIVELOCKS.of(prop.function)
+    if livelocks is None or world.tables.has_programs or world.is_terminal:
+        return None
+    if isinstance(world, TimedWorld) and world.tables.declared.timing is None:
+        return None  # It is the state of a simulation, which has other faults.
+    try:
+        answer = livelocks.judge(world)
+    except (NoClock, PropertyError):
+        return None  # A search reports these errors, if it gets that far.
+    return answer if isinstance(answer, str) else None
 
 
 def seeks_cycles(prop: Judged, tables: Any) -> bool:

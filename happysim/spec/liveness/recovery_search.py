@@ -68,17 +68,21 @@ class _Results:
 
 
 class RecoverySearch:
-    """Searches for fault-free runs to `goal`, visiting at most `worlds_max` states each time."""
+    """Searches for fault-free runs to `goal`, visiting at most `worlds_max` states each time.
 
-    def __init__(self, goal: Property, worlds_max: int) -> None:
+    It tries a timed run after the first `nearby` of them.
+    """
+
+    def __init__(self, goal: Property, worlds_max: int, nearby: int = _NEARBY) -> None:
         self.goal, self.worlds_max = goal, worlds_max
+        self._nearby = nearby
         self._results: WeakKeyDictionary[Tables, _Results] = WeakKeyDictionary()
         # These keep their tables alive, so only the latest are kept.
         self._timed: tuple[DeadStates, MemoizedProperty] | None = None
         self._budget: Budget | None = None
 
     def __reduce__(self) -> tuple[object, ...]:
-        return RecoverySearch, (self.goal, self.worlds_max)
+        return RecoverySearch, (self.goal, self.worlds_max, self._nearby)
 
     def renew(self) -> None:
         """Discard the cached steps, which keep the tables of a search alive."""
@@ -193,7 +197,7 @@ class RecoverySearch:
                     return True
             return False
 
-        nearby = min(_NEARBY, self.worlds_max)
+        nearby = min(self._nearby, self.worlds_max)
         if finds_goal(nearby):
             return True
         if self._budget is not None and self._budget.is_out_of_time():

@@ -20,6 +20,7 @@ from happysim import (
     quiescent,
     remote,
     replay,
+    simulated,
     step_always,
     swarm,
     unfair,
@@ -227,8 +228,9 @@ def test_a_waiter_does_not_starve_because_its_condition_is_true_only_now_and_the
     assert check(weaker, by=bfs(), workers=1).broken
 
 
-def test_a_pass_of_no_deadlock_says_that_a_condition_may_block_beside_other_steps():
-    found = check(no_deadlock(lambda: World.of(LockServer("lock"), LockUser("a"))), workers=1)
+def test_a_simulation_of_no_deadlock_says_that_a_condition_may_block_beside_other_steps():
+    prop = no_deadlock(lambda: World.of(LockServer("lock"), LockUser("a")))
+    found = check(prop, by=simulated(runs=1, until=5), workers=1)
     (note,) = [note for note in found.notes if "stays in host.until" in note]
     assert note.kind is NoteKind.ASSUMPTION
 

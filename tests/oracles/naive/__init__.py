@@ -29,7 +29,7 @@ from happysim.model.node import Node
 from happysim.model.script import Script
 from happysim.spec.property import Property, Sort
 from happysim.worlds.world import World
-from tests.oracles.naive.state import NEW, Client, Local, Setup, State
+from tests.oracles.naive.state import DOWN, NEW, Client, Local, Setup, State
 from tests.oracles.naive.steps import Instead, acted, durable, ignored, successors
 
 
@@ -153,15 +153,18 @@ class _Search:
 
     def expand(self, state: State, depth: int, at_limit: bool) -> None:
         """Take every step from `state`. At the depth limit, only check for quiescence."""
-        ended = True
+        ended = is_terminal = True
         for own, after in successors(state):
             ended = ended and not own
+            is_terminal = is_terminal and (not own or after is Instead.HELD_BACK)
             if not at_limit:
                 self.take(state, after, depth)
         for after in ignored(state) if self.uses_up and not at_limit else ():
             self.found.steps += self.visit(after, depth + 1)
         if ended and not any(getattr(each, "waiting", False) for each in state.locals):
             self.found.quiescent += 1
+            self.ask(self.of_ends, depth - 1, state)
+        elif is_terminal and not _can_be_repaired(state):
             self.ask(self.of_ends, depth - 1, state)
 
     def take(self, state: State, after: State | Instead, depth: int) -> None:
@@ -173,6 +176,12 @@ class _Search:
         elif after is Instead.RAISED:
             self.found.steps += 1
             self.found.broken.setdefault("no_handler_raises", depth)
+
+
+def _can_be_repaired(state: State) -> bool:
+    """Return whether a node of `state` can restart, or its partition can heal."""
+    is_down = any(isinstance(local, Local) and local.status == DOWN for local in state.locals)
+    return (is_down and state.can_pay("restarts")) or bool(state.cut and state.can_pay("heals"))
 
 
 def explore(

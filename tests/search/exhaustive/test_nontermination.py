@@ -1,4 +1,4 @@
-"""If some runs become quiescent and others go on forever, the verdict says so."""
+"""If some runs become quiescent and others go on forever, but can stop, there is nothing to say."""
 
 from __future__ import annotations
 
@@ -84,19 +84,11 @@ def everyone_is_in(world: World) -> bool:
     return world["b0"].is_in
 
 
-FOR_EVER = "some runs never become quiescent, because they can repeat: "
-
-
 @pytest.mark.parametrize("by", [bfs(), dfs(), bfs(reduce=True), bfs(memory="fingerprint")])
-def test_a_run_that_never_becomes_quiescent_is_reported(by: Policy) -> None:
+def test_a_cycle_with_an_exit_is_not_reported(by: Policy) -> None:
     verdict = check(everyone_is_in, by=by)
-    assert verdict.holds
-    assert "; some runs never become quiescent)" in str(verdict)
-    assert verdict.notes[0] == "1 quiescent state was checked"
-    assert verdict.notes[1] in {
-        FOR_EVER + "deliver shop -> b0 Answer(is_open=False), deliver b0 -> shop IsItOpen()",
-        FOR_EVER + "deliver b0 -> shop IsItOpen(), deliver shop -> b0 Answer(is_open=False)",
-    }
+    assert (verdict.holds, verdict.all_runs_end) == (True, False)
+    assert verdict.notes == ("1 quiescent state was checked",)
 
 
 @pytest.mark.parametrize(
@@ -108,15 +100,15 @@ def test_a_run_that_never_becomes_quiescent_is_reported(by: Policy) -> None:
     ],
     ids=["two", "two that are alike", "within a bound"],
 )
-def test_an_endless_run_is_reported_however_states_are_counted(prop: Property) -> None:
+def test_a_cycle_is_seen_however_states_are_counted(prop: Property) -> None:
     verdict = check(prop)
     assert verdict.holds
-    assert any(note.startswith(FOR_EVER) for note in verdict.notes)
+    assert not verdict.all_runs_end
 
 
 @pytest.mark.parametrize("faults", [{}, {"crashes": unlimited, "crashable": ("shop",)}])
-def test_endless_faults_alone_are_not_reported(faults: dict[str, Any]) -> None:
+def test_endless_faults_alone_are_not_a_cycle(faults: dict[str, Any]) -> None:
     prop = everyone_is_in.over(shopping, patience=2, faults=faults)
     verdict = check(quiescent(prop.scenario)(lambda world: True))
     assert verdict.holds
-    assert not any(note.startswith(FOR_EVER) for note in verdict.notes)
+    assert verdict.all_runs_end

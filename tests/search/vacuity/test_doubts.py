@@ -25,7 +25,6 @@ from happysim import (
     linearizable,
     message,
     monitor,
-    no_deadlock,
     on,
     reachable,
     simulated,
@@ -182,7 +181,6 @@ IN_ALL_RUNS = {
 OTHERS = {
     "there is no step": lambda allows: always(of(Still("a"))(allows))(is_positive),
     "was ever answered": lambda allows: linearizable(DEAF(allows), Register()),
-    "no run ever stopped": lambda allows: no_deadlock(DEAF(allows)),
     "no later state": lambda allows: eventually(COUNTER(allows))(is_positive),
     "true in every state": lambda allows: eventually_always(COUNTER(allows))(is_positive),
     "anything to wait for": lambda allows: leads_to(COUNTER(allows), when=leads)(is_two),

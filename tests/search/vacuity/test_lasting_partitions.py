@@ -1,4 +1,4 @@
-"""`quiescent` skips the states behind a partition that never heals, and says so."""
+"""`quiescent` checks the states behind a partition that never heals."""
 
 from __future__ import annotations
 
@@ -44,26 +44,21 @@ def all_have_heard(world):
     return all(node.has_heard for node in world.nodes())
 
 
-def warns(verdict):
-    return any(note.is_caveat and "never heals" in note for note in verdict.notes)
-
-
 @pytest.mark.parametrize(
-    "by", [None, bfs(), dfs(), uniform(1, runs=20), guided(runs=20, workers=1)], ids=str
+    "by", [None, bfs(), dfs(), uniform(1, runs=20), guided(runs=200, workers=1)], ids=str
 )
 @pytest.mark.parametrize("faults", [Faults(partitions=2, heals=1), Faults(cuts=1, mends=0)])
-def test_a_pass_warns_if_links_may_stay_cut(faults, by):
+def test_a_message_that_stays_cut_off_is_a_violation(faults, by):
     verdict = check(quiescent(pair(faults))(all_have_heard), by=by)
-    assert not verdict.broken
-    assert warns(verdict)
+    assert verdict.broken
 
 
 @pytest.mark.parametrize("faults", [Faults(partitions=1), Faults(cuts=unlimited)])
-def test_nothing_is_skipped_if_all_links_can_heal(faults):
-    assert not warns(check(quiescent(pair(faults))(all_have_heard)))
+def test_a_state_is_not_checked_if_its_links_can_heal(faults):
+    assert check(quiescent(pair(faults))(all_have_heard)).holds
 
 
 def test_no_deadlock_checks_those_states():
     scenario = pair(Faults(partitions=1, heals=0))
     assert check(no_deadlock(scenario, done=all_have_heard)).broken
-    assert not warns(check(no_deadlock(scenario, done=lambda world: bool(world.nodes()))))
+    assert check(no_deadlock(scenario, done=lambda world: bool(world.nodes()))).holds

@@ -78,7 +78,7 @@ def test_a_trigger_that_is_never_true_and_a_run_that_never_stops(period, is_time
     sizes = {"period": period, "is_timed": is_timed}
     waits = leads_to(service, when=leads, **sizes)(leads)
     assert lacks_in(within_budget(waits)) == ["it never had anything to wait for"]
-    assert lacks_in(within_budget(no_deadlock(service, **sizes))) == ["no run ever stopped"]
+    assert check(no_deadlock(service, **sizes), max_worlds=100).broken
 
 
 @pytest.mark.slow
