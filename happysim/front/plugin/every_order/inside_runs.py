@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import operator
 import socket
 import sys
 import unittest
@@ -193,30 +194,23 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
 
 
 def _set_up(name: str, fixture: partial[Any], ends: list[Any], is_movable: bool) -> Any:
-    """Return the value of the plain `fixture`, and add its teardown to `ends`.
-
-    If it `is_movable` and fails, it may need the real system, so the run is aborted.
-    """
+    """Return the value of the plain `fixture`, and add its teardown to `ends`."""
     known = len(ends)
-    try:
-        value = fixture()
-        if inspect.isgeneratorfunction(fixture):
-            _run().at_end.append(partial(_close, value))
-            ends.append((False, partial(_finish, name, value)))
-            value = next(value)
-    except Exception as error:
-        if not is_movable:
-            raise
-        _abort(ProgramError(f"the fixture `{name}` fails inside a run: {error!r}"))
-    if is_movable:
-        ends[known:] = [(False, partial(_tear_down, name, end)) for _, end in ends[known:]]
+    call: Callable[..., Any] = partial(_call_movable, name) if is_movable else operator.call
+    value = call(fixture)
+    if inspect.isgeneratorfunction(fixture):
+        _run().at_end.append(partial(_close, value))
+        finish = partial(_finish, name, value)
+        value = call(partial(next, value))
+        ends.append((False, finish))
+    ends[known:] = [(False, partial(call, end)) for _, end in ends[known:]]
     return value
 
 
-def _tear_down(name: str, end: Callable[[], Any]) -> None:
-    """Call `end`, a teardown of the movable fixture `name`. Abort the run if it needs a server."""
+def _call_movable(name: str, part: Callable[[], Any]) -> Any:
+    """Call a `part` of the movable fixture `name`. Abort the search if it needs a real server."""
     try:
-        end()
+        return part()
     except Exception as error:
         if not finds_no_server(error):
             raise

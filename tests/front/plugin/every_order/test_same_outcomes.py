@@ -293,6 +293,22 @@ def test_passed_fixture_needs_the_real_system(number):
 def test_failed_after_a_fixture_that_needs_the_real_system(number):
     assert number == 2
 
+@pytest.fixture(scope="module")
+def port():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        descriptor = os.dup(listener.fileno())
+        number = listener.getsockname()[1]
+    yield number
+    os.close(descriptor)
+
+@pytest.fixture
+def cleaned(port):
+    yield
+    socket.create_connection(("127.0.0.1", port)).close()
+
+def test_passed_teardown_needs_a_real_server(cleaned):
+    pass
+
 @pytest.fixture
 def broken():
     raise ValueError
