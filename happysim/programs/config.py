@@ -102,6 +102,8 @@ class ProgramConfig:
     poll_us: int = 0
     # For the worker of a suite: whether it may exit with any status, because of a fault.
     may_exit: bool = False
+    # Whether it is a test of pytest: any exit fails it, and an unclosed file or socket warns.
+    is_test: bool = False
     # For a suite: the seconds up to which a deadline of TCP is recorded; see `tcp_deadlines.py`.
     tcp_deadline_max: float = 0
     # Whether a simulation lets a spinning thread wait until something else runs.

@@ -7,6 +7,7 @@ import errno
 import socket
 import struct
 import sys
+import warnings
 from asyncio import selector_events
 from collections.abc import Callable
 from functools import partialmethod
@@ -112,7 +113,10 @@ class Socket(socket.socket):
 
     def __del__(self) -> None:
         if "endpoint" in vars(self) and not self.network.loop.is_over:
+            is_leaked = not self._closed and self.network.loop.is_entered
             self._real_close()
+            if is_leaked and self.network.loop.config.is_test:
+                warnings.warn(f"unclosed {self!r}", ResourceWarning, stacklevel=2)
 
     def __hash__(self) -> int:
         """Hash by the descriptor, so that a set of sockets has one order in all runs."""

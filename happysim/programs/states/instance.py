@@ -182,7 +182,7 @@ class Instance(SwappedRun):
             self.has_exited = True
             if self.config.may_exit:
                 note_set_aside(self.config, error, "ended a worker")
-            elif error.code:
+            elif error.code or self.config.is_test:
                 loop.failure = error
         if loop.aborted_by is not None:
             if type(loop.aborted_by) is NeedsThread:

@@ -111,7 +111,7 @@ class Search:
         # Built once, so that every run and the counterexample start at the same clock time.
         made = program(item.originalname, main, **own)
         line = order_options.allows_line(test.is_marked)
-        config = replace(made.happysim_config, allows_line=line)
+        config = replace(made.happysim_config, allows_line=line, is_test=True)
         vars(made)["happysim_config"] = config
         programs = self.programs = made, *real_servers.servers_of(options)
         self.has_faults = bool(world.get("faults") or own.get("cancels") or own.get("cuts"))

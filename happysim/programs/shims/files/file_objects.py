@@ -9,6 +9,7 @@ from __future__ import annotations
 import importlib
 import io
 import os
+import warnings
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any
@@ -48,9 +49,19 @@ def _finalize(file: Any) -> None:
     """
     disk = getattr(here.sandbox, "disk", None)
     if disk is not None and file in disk.files:
+        is_leaked = False
         # The real finalizer ignores these errors too.
         with overriding(disk, "is_finalizing", True), suppress(OSError, ValueError):
+            is_leaked = not file.closed and _raw_of(file).closefd
             file.close()
+        if is_leaked and disk.loop.config.is_test:
+            warnings.warn(f"unclosed file {file!r}", ResourceWarning, stacklevel=2)
+
+
+def _raw_of(file: Any) -> Any:
+    """Return the unbuffered file below `file`."""
+    buffer = getattr(file, "buffer", file)
+    return getattr(buffer, "raw", buffer)
 
 
 def _like_real(name: str) -> type:

@@ -128,6 +128,18 @@ def test_skipped_example(flag):
 """
 
 EXITS = """
+@pytest.mark.parametrize("status", [None, 0, 1])
+def test_failed_exit(status):
+    sys.exit(status)
+
+async def test_failed_exit_in_a_coroutine():
+    sys.exit(0)
+
+async def test_failed_exit_of_a_task():
+    async def exits():
+        sys.exit(0)
+    await asyncio.create_task(exits())
+
 def test_passed_expected_exit():
     with pytest.raises(SystemExit):
         sys.exit(0)
@@ -188,11 +200,18 @@ def test_failed_finalizer(kind):
 def test_passed_ignored_finalizer():
     Noisy(ResourceWarning)
 
+@pytest.mark.parametrize("mode", ["w", "wb"])
+def test_failed_open_file(tmp_path, mode):
+    (tmp_path / "log").open(mode)
+
 def test_passed_closed_file(tmp_path):
     (tmp_path / "log").write_text("a")
 
 def test_passed_closed_socket():
     socket.socket().close()
+
+def test_failed_open_socket():
+    socket.socket()
 
 def test_passed_file_of_a_socket():
     with socket.socket() as made:
