@@ -23,7 +23,9 @@ BY_HASH = "in time, by hash"
 # The options of `program` that are 0 in the first search and 1 in a second, if they are left out.
 CUTS = "cuts"
 PREEMPTIONS = "preemptions"
-FINER_OPTIONS = (CUTS, PREEMPTIONS)
+# That search also crashes programs between the changes of their files. No option turns that off.
+FILE_CHANGES = "file changes"
+FINER_OPTIONS = (CUTS, FILE_CHANGES, PREEMPTIONS)
 # Those that are 1, while the scenario of a second search makes its worlds.
 FINER_STEPS: ContextVar[tuple[str, ...]] = ContextVar("FINER_STEPS", default=())
 

@@ -115,7 +115,8 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
             is several times faster, and `unlimited` tries every interleaving.
         window: The number of unread bytes at which a writer's `drain()` starts to wait.
         folder: The folder or file that survives the program's crashes, and that `files` shows. It
-            is on a virtual disk, so the real files do not change.
+            is on a virtual disk, so the real files do not change. A crash may come after each
+            change of a file there.
         daemon: Whether this program may run forever, as a server or a worker does. After the other
             programs have ended, daemons go on until they are idle, only repeat their states, or
             reach their `horizon`. Under a liveness property they never stop.
@@ -154,7 +155,7 @@ def program(  # noqa: PLR0913 - each is a keyword that a user sets alone
     main = _main_of(target, arguments, where)
     _reject_green_threads(where)
     given = {CUTS: cuts, PREEMPTIONS: preemptions}
-    left_out = frozenset(option for option in FINER_OPTIONS if given[option] is None)
+    left_out = frozenset(option for option in FINER_OPTIONS if given.get(option) is None)
     cuts = 0 if cuts is None else cuts
     preemptions = 0 if preemptions is None else preemptions
     counts = {"cancels": cancels, "cuts": cuts, "overlaps": overlaps, "window": window}

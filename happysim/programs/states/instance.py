@@ -27,6 +27,7 @@ from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED, Scheduler
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import isolate_fixture
+from happysim.programs.shims.files.crash_points import CrashPoint
 from happysim.programs.shims.files.virtual_disk import Disk, VirtualDisk
 from happysim.programs.shims.table import install_shims
 from happysim.programs.shims.unseeded_generators import redirect
@@ -164,6 +165,7 @@ class Instance(SwappedRun):
         loop.may_fire, loop.may_arrive = bool(may_fire), bool(may_arrive)
         network.sent, network.written, loop.clock.answers = [], {}, {}
         self.sandbox.begin_step()
+        self.take_crash_points()  # Those of a step that was replayed.
         UNCAUGHT.steps += 1
         self.has_turned = kind not in (PACKET, DUE)
         try:
@@ -219,7 +221,7 @@ class Instance(SwappedRun):
     def _begin(self, disk: Disk) -> None:
         config, loop, reachable = self.config, self.loop, self.isolation.reachable
         if config.folder:
-            self.sandbox.disk = sandboxed(None, VirtualDisk, loop, disk)
+            self.sandbox.disk = sandboxed(None, VirtualDisk, self.sandbox, disk)
         server_link.prepare(self.sandbox)
         for fixture in reachable.captures:
             isolate_fixture(self.sandbox, fixture)
@@ -285,6 +287,11 @@ class Instance(SwappedRun):
             for key, (_, payload) in list(loop.pending.items()):
                 if type(payload) is list:
                     loop.take(key)
+
+    def take_crash_points(self) -> tuple[CrashPoint, ...]:
+        """Return the moments of the last step at which a crash leaves other files."""
+        disk = self.sandbox.disk
+        return () if disk is None or disk.crash_points is None else disk.crash_points.take()
 
     def cancellable(self) -> list[Task]:
         """Return the tasks that `cancels` may cancel, if the loop is between iterations."""

@@ -236,7 +236,8 @@ class LiveSteps:
         self._names.append(after.name)
         if not self._lingers:
             sandboxed(instance.sandbox, self._evaluate_accessors, after, instance)
-        return Step(after, move, origins, move.sent, move.records, None, instance.is_polling)
+        outputs = move.sent, move.records, None, instance.is_polling
+        return Step(after, move, origins, *outputs, crash_points=instance.take_crash_points())
 
     def _evaluate_accessors(self, local: LiveLocal, instance: Instance) -> None:
         if not self.accessors or instance.config.is_app:

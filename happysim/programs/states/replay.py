@@ -16,6 +16,7 @@ from happysim.programs.internal_errors import own_error, rejection
 from happysim.programs.net.connection_numbers import Numbering, renumber
 from happysim.programs.packets import Packet
 from happysim.programs.scheduler import Scheduler
+from happysim.programs.shims.files.crash_points import CrashPoint
 from happysim.programs.states.error_location import with_location
 from happysim.programs.states.instance import DUE, Instance
 from happysim.programs.states.local_state import LocalState, Move
@@ -55,6 +56,7 @@ class Step(NamedTuple):
     is_polling: bool = False
     # The renumbering of connections. It applies to all packets in flight, including `sent`.
     numbering: Numbering | None = None
+    crash_points: tuple[CrashPoint, ...] = ()
 
 
 def happen(

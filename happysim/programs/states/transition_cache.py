@@ -184,6 +184,7 @@ class TransitionCache:
                     move = Recorded(local, local, step_input, tuple(answers), [], {})
                     move.error = error
                     return Step(local, move, error=error)
+                crash_points = instance.take_crash_points()
                 move, is_kept = sandboxed(None, self._record, instance, local, step_input, answers)
                 places = {key: at for at, key in enumerate(keys)}
                 origins = tuple([places.get(key, -1) for key in instance.keys])
@@ -200,7 +201,7 @@ class TransitionCache:
         ):
             self._check(after)
         outputs = move.sent, move.records, None, instance.is_polling, move.numbering
-        return Step(after, move, origins, *outputs)
+        return Step(after, move, origins, *outputs, crash_points)
 
     def _nearest(self, local: LocalState) -> tuple[Instance | None, list[Move]]:
         """Return an instance for a step from `local`, or None, and the steps to replay first."""

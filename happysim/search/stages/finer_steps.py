@@ -1,8 +1,9 @@
-"""The second search of programs, with one preemption and one partial read.
+"""The second search of programs, with one preemption, one partial read, and crashes inside steps.
 
 These multiply the states, and make each step slower. So they are tried only after the search
-without them has found nothing, and only if that one has started a thread or delivered a segment
-of a stream. A proof needs both searches to end. If the second does not, the result is a sample.
+without them has found nothing, and only if that one has started a thread, delivered a segment
+of a stream, or changed a file that survives a crash. A proof needs both searches to end. If the
+second does not, the result is a sample.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Any
 
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, doubt, sampled
-from happysim.model.program_form import CUTS, PREEMPTIONS, Untried
+from happysim.model.program_form import CUTS, FILE_CHANGES, PREEMPTIONS, Untried
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
@@ -36,8 +37,12 @@ _CPU_SECONDS_MIN = 5.0
 _FINAL_STOPS = "interrupt", "seconds", "turn", "memory", "worker", "disk", "disk full"
 # The limits of a strategy that count its runs or the steps of all of them.
 _SIZES = "runs", "steps_max", "run_steps"
-_FIRST_HAS_ENDED = sampled("no run without a preemption or a partial read violates it")
-_NAMES = {PREEMPTIONS: "a preemption", CUTS: "a partial read"}
+_FIRST_HAS_ENDED = sampled("the first search has ended without a violation")
+_NAMES = {
+    PREEMPTIONS: "a preemption",
+    CUTS: "a partial read",
+    FILE_CHANGES: "a crash among file changes",
+}
 
 
 def with_finer_steps_tried(
@@ -155,8 +160,9 @@ class _SecondSearch:
 
     def _with_doubt(self, problem: str) -> Report:
         note = Note(NoteKind.UNEXPLORED, f"no search could try {self._what}: {problem}")
-        written = " and ".join(f"{option}=0" for option in self._options)
-        return self._first.with_warnings([doubt(note, f"pass {written} to program")])
+        zeros = " and ".join(f"{option}=0" for option in self._options if option != FILE_CHANGES)
+        answer = f"pass {zeros} to program" if zeros else "remove that cause, or the crashes"
+        return self._first.with_warnings([doubt(note, answer)])
 
     def _limits(self) -> Bounds:
         """Return the limits: those of a proof again, and a part of those of a sample."""

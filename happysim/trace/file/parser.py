@@ -221,7 +221,7 @@ class _Parser:
         """Parse `value`, that of the header `finer steps` if there is one."""
         options = () if value is None else tuple(value.split(", "))
         if not set(options) <= set(FINER_OPTIONS):
-            why = f"expected `finer steps: {', '.join(FINER_OPTIONS)}` or one of those"
+            why = f"expected `finer steps: {', '.join(FINER_OPTIONS)}` or some of those"
             raise self.fail(f"{why}, not {value!r:.20}", self.places["finer steps"])
         return options
 

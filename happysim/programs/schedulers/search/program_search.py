@@ -382,12 +382,6 @@ class ProgramSearch(Control):
             for name in self.caches
             if name in (config := self._config(name)).daemons and not config.scripts
         ]
-        if "crashes" in self._spent:
-            found.append(
-                assumption(
-                    "programs only crashed while they were waiting", "crashes only while waiting"
-                )
-            )
         found += self._unused_budgets()
         if self.faults.stales:
             found.append(STALE_LIMIT)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import copy
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 from hashlib import blake2b
 from operator import attrgetter
@@ -26,6 +26,8 @@ from happysim.programs.schedulers.search.global_state import Burst, GlobalState,
 from happysim.programs.schedulers.search.picks import Mode, Picks
 from happysim.programs.schedulers.search.search_scheduler import SearchScheduler
 from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, pending_events
+from happysim.programs.shims.files.crash_points import CRASHES_MIDWAY, GOES_THROUGH, CrashPoint
+from happysim.programs.shims.files.disk_image import NAMES_SURVIVE, names_after_crash
 from happysim.programs.shims.files.virtual_disk import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import LocalState
@@ -291,6 +293,8 @@ class Transition(SearchScheduler):
         if has_crashed and disk:
             if self._inject("wipes", "the disk is there", "the disk is wiped"):
                 disk = tuple(each for each in disk[:1] if not each.contents)
+            if (ways := names_after_crash(disk)).keys() - {NAMES_SURVIVE}:
+                disk = self._pick(ways)
             disk = tuple(self._after_crash(each) if each.contents else each for each in disk)
         cache = self.caches[name]
         self.programs[name] = cache.down(disk)
@@ -330,6 +334,8 @@ class Transition(SearchScheduler):
             if step.error is not None:
                 self._after_exception(name, step.error)
                 return
+            if step.crash_points and self._crashes_midway(name, step.crash_points):
+                return
             self._apply(name, step)
             after = step.after
             if not after.is_busy:
@@ -351,6 +357,26 @@ class Transition(SearchScheduler):
                 may_overlap = may_cancel = False
                 may_fire, may_arrive = self._enabled_now(name, may_overlap)
             kind, what = GO_ON, None
+
+    def _crashes_midway(self, name: str, points: Sequence[CrashPoint]) -> bool:
+        """Choose whether `name` crashes at one of the `points` of its step, and if so crash it."""
+        faults = self._config.faults
+        unstarted = {name, *(other for other, _ in self.unstarted)}
+        others = (local for other, local in self.programs.items() if other not in unstarted)
+        down = sum(not (local.is_up or local.is_done) for local in others)
+        is_spared = name not in (faults.crashable or [name]) or down >= faults.down_max
+        if is_spared or not self._has("crashes"):
+            return False
+        if self.picks.choose((GOES_THROUGH, CRASHES_MIDWAY), PickKind.FAULT) == GOES_THROUGH:
+            return False
+        point: CrashPoint = self._pick({point.text: point for point in points})
+        ends = dict.fromkeys(point.ends, 0)
+        self.programs[name] = LocalState("", ends=ends, disk=point.disk, calls=point.calls)
+        self.records += point.records
+        for packet in point.sent:
+            self._send(packet)
+        self.crash(name)
+        return True
 
     def _apply(self, name: str, step: Step) -> None:
         """Apply the new state, timers and packets of `step`, which the program `name` took."""

@@ -42,6 +42,8 @@ from happysim.programs.schedulers.simulation.channel import (
     LosslessChannel,
     Segment,
 )
+from happysim.programs.shims.files.crash_points import CrashPoint
+from happysim.programs.shims.files.disk_image import names_after_crash, present
 from happysim.programs.shims.files.virtual_disk import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import LocalState
@@ -220,9 +222,10 @@ class _HandlerScheduler(Scheduler):
                 self._send(Packet(_IS_BACK, End(node.name, peer, 0, 0, True)))
         node.own, node.tasks = self.local.name, self.local.tasks
         if not self.local.is_done:
-            disk = tuple(
-                self._after_crash(each) if each.contents else each for each in self.local.disk
-            )
+            disk, *undone = names_after_crash(self.local.disk).values()
+            if undone:
+                disk = self.choose([disk, *undone])
+            disk = tuple(self._after_crash(each) if each.contents else each for each in disk)
             self.local = node.happysim_down(disk)
             self._step(BEGIN, disk)
 
@@ -352,14 +355,15 @@ class _HandlerScheduler(Scheduler):
         step = node._cache.step(before, step_input, self)
         if step.error is not None:
             raise step.error.with_traceback(None)
+        recorded = self._sync_at(step.crash_points)
         after = self.local = step.after
         self._count_costs(kind)
         node.own, node.tasks, node.lanes = after.name, after.tasks, " ".join(after.calls)
         node.polls = node.polls + 1 if after.is_busy else 0
         node.disk = after.disk
         if after.disk or node.file != {}:
-            node.file = {each.name: True for each in after.disk if any(each.contents[-1:])}
-        for record in step.records:
+            node.file = {each.name: True for each in present(after.disk) if any(each.contents[-1:])}
+        for record in step.records[recorded:]:
             self.host._record_for(*record)
         if kind == PACKET or step.sent:
             node.short_timers, node.spin = 0, ("", 0)
@@ -377,6 +381,20 @@ class _HandlerScheduler(Scheduler):
                 self._send(packet)
         elif after.cancellable and self._injects("cancels", self.config.cancels):
             self.plan(0, 0, CANCEL, None)
+
+    def _sync_at(self, points: Sequence[CrashPoint]) -> int:
+        """Let the node crash at each of the `points` of a step. Return how many records they have.
+
+        The packets of that step are then lost.
+        """
+        recorded = 0
+        for point in points:
+            for record in point.records[recorded:]:
+                self.host._record_for(*record)
+            recorded = len(point.records)
+            self.node.disk, self.node.lanes = point.disk, " ".join(point.calls)
+            self.host.sync()
+        return recorded
 
     def _count_costs(self, kind: str) -> None:
         """Count an event of `kind` for the budget, before the node takes the files after it."""

@@ -142,7 +142,7 @@ def _call(
     `paths` are the names of the parameters whose values an `OSError` includes.
     """
     try:
-        return sandboxed(None, lambda: emulate(disk_of(sandbox), *args, **kwargs))
+        return sandboxed(None, _on_disk, sandbox, emulate, args, kwargs)
     except IsReal:
         error: Exception | None = None
     except (OSError, NotEmulated) as raised:
@@ -162,6 +162,14 @@ def _call(
     if sandbox.disk is not None and real.__name__ in ("open", "dup"):
         sandbox.disk.real_descriptors.add(found)
     return found
+
+
+def _on_disk(sandbox: ProgramSandbox, emulate: Callable[..., Any], args: Any, kwargs: Any) -> Any:
+    disk = disk_of(sandbox)
+    try:
+        return emulate(disk, *args, **kwargs)
+    finally:
+        disk.after_change()
 
 
 def _open_dbm(sandbox: ProgramSandbox, real: Any, *args: Any, **kwargs: Any) -> Any:

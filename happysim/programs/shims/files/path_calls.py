@@ -75,7 +75,7 @@ def _vacant(disk: VirtualDisk, found: str) -> str:
 
 def _changed(disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool) -> tuple[Any, Node]:
     """Prepare a change to the metadata of `path`. Return its real path or descriptor, and inode."""
-    disk.changed()
+    disk.drop_snapshot()
     if isinstance(path, int) and (file := disk.file(path)).node is not None:
         return file.real, file.node
     found = _existing(disk, path, dir_fd, follows, changes=True)
@@ -287,7 +287,7 @@ def _utime(disk: VirtualDisk, path: Any, times: Any = None, **kwargs: Any) -> No
     now_ns = disk.now_ns()
     given = kwargs.get("ns") or [round(each * 1e9) for each in times or ()] or (now_ns, now_ns)
     node.times = given[0], given[1], now_ns
-    disk.changed()
+    disk.drop_snapshot()
 
 
 def _chdir(disk: VirtualDisk, path: Any) -> None:

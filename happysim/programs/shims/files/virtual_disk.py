@@ -21,12 +21,14 @@ from typing import Any
 from zlib import crc32
 
 from happysim.model.note import assumption
+from happysim.model.program_form import FILE_CHANGES, Untried
 from happysim.programs.fidelity import system as rows
 from happysim.programs.frames import callers, is_aside, package_of
 from happysim.programs.loop import Loop
 from happysim.programs.net.approximations import DESCRIPTORS_MAX
 from happysim.programs.shims.files import shared_paths
-from happysim.programs.shims.files.disk_image import Disk, File, after_crash, first_disk
+from happysim.programs.shims.files.crash_points import CrashPoints
+from happysim.programs.shims.files.disk_image import Disk, File, after_crash, first_disk, present
 from happysim.programs.shims.files.inodes import Node, OpenFile, virtual_status
 from happysim.programs.shims.files.overlay import (
     HAS_OVERLAY,
@@ -40,7 +42,9 @@ from happysim.programs.shims.files.overlay import (
     system,
     write_file,
 )
+from happysim.programs.shims.files.unsynced_names import Listing, UnsyncedNames
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
+from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.real_files import CHECKED
 from happysim.sandbox.virtual_system import FIRST_PID, WALL_START_NS
 
@@ -61,6 +65,11 @@ _MADE_UP = 1 << 40
 _ONE_ORDER = assumption(
     "all folders of a run were listed in the same order", "one order for all folders"
 )
+_ONLY_BETWEEN_STEPS = assumption(
+    "no crash came right after a change of a file",
+    "crashes only while waiting",
+    detail=Untried(FILE_CHANGES),
+)
 _DURABLE_NAMES = assumption(
     "a crash did not undo the creation, renaming or deletion of a file", "durable file names"
 )
@@ -73,7 +82,7 @@ class IsReal(Exception):
 def disk_of(sandbox: Any) -> VirtualDisk:
     """Return the virtual disk of the run in `sandbox`, and create it on first use."""
     if sandbox.disk is None:
-        sandbox.disk = VirtualDisk(sandbox.loop, ())
+        sandbox.disk = VirtualDisk(sandbox, ())
     disk: VirtualDisk = sandbox.disk
     return disk
 
@@ -97,7 +106,8 @@ class VirtualDisk:
     methods outside the program's sandbox.
     """
 
-    def __init__(self, loop: Loop, disk: Disk) -> None:
+    def __init__(self, sandbox: Any, disk: Disk) -> None:
+        loop: Loop = sandbox.loop
         self.loop, self.overlay = loop, Overlay(self._copied)
         self.declared = loop.config.folder and os.path.realpath(loop.config.folder)
         self.open: dict[int, OpenFile] = {}
@@ -124,6 +134,18 @@ class VirtualDisk:
         # The cached result of `_scan`, until something changes, and its second part at the start.
         self._scanned: tuple[Disk, list[Any]] | None = None
         self._first_rest: list[Any] = []
+        # The declared folder at the last `_scan`.
+        self._last_image = disk
+        self._listing: Listing = []
+        # Only the second search of a program that may crash has these.
+        self.crash_points: CrashPoints | None = None
+        self._unsynced_names: UnsyncedNames | None = None
+        config = loop.config
+        self._may_crash = bool(self.declared and (config.faults.crashes or config.may_crash))
+        if self._may_crash and FILE_CHANGES in config.left_out.intersection(config.finer_options):
+            self.crash_points = CrashPoints(weakref.proxy(sandbox))
+            if config.faults.unsynced_loss is True:
+                self._unsynced_names = UnsyncedNames()
 
     # -- paths -----------------------------------------------------------------------------------
 
@@ -133,7 +155,7 @@ class VirtualDisk:
         shared_paths.record_folder(self.loop, self.declared)
         for suffix in ("", *BESIDE):
             self.overlay.claim(self.declared + suffix)
-        for name, contents, _, link in disk:
+        for name, contents, _, link in present(disk):
             path = self.declared + "".join(name.partition("/")[1:])
             real, first = self.overlay.root + path, status_of(path)
             if link:
@@ -246,14 +268,42 @@ class VirtualDisk:
             shared_paths.note_own_disk(self.loop)
             if not is_temporary:
                 shared_paths.record(self.loop, shared_paths.CHANGES, path)
+        self.before_change(path)
         self._scanned = None
         if is_entry:
-            if config.faults.tracks_writes and self._is_declared(path):
-                self.loop.note(_DURABLE_NAMES)
             real = overlay.own_tree(path)
-            self.touch(self.node_at(parent_of(path)))
+            folder = self.node_at(parent_of(path))
+            if self._is_declared(path):
+                self._before_change_of_name(folder)
+            self.touch(folder)
             return real
         return overlay.own(path)
+
+    def before_change(self, path: str) -> None:
+        """Note that `path` is about to change, if a crash may come between two changes."""
+        if not (self._may_crash and self._is_declared(path)):
+            return
+        if self.crash_points is not None:
+            self.crash_points.before(f"a change of {self._name_of(path)}", self.image())
+        elif FILE_CHANGES in self.loop.config.left_out:
+            self.loop.note(_ONLY_BETWEEN_STEPS)
+
+    def _before_change_of_name(self, folder: Node) -> None:
+        config = self.loop.config
+        may_undo = config.faults.unsynced_loss is True and FILE_CHANGES in config.left_out
+        if self._unsynced_names is not None:
+            self._unsynced_names.before(self._listing, folder)
+        elif config.faults.tracks_writes and not may_undo:
+            self.loop.note(_DURABLE_NAMES)
+
+    def after_change(self, is_sync: bool = False) -> None:
+        """Note that a file operation has ended, which may have called `before_change`."""
+        if self.crash_points is None or not self.crash_points.is_under_way:
+            return
+        self._scan()
+        if self._unsynced_names is not None and self._unsynced_names.after(self._listing):
+            self._scanned = None
+        self.crash_points.after(self.image(), is_sync)
 
     def names(self, path: str) -> list[str]:
         """List the folder `path`. The scheduler chooses between ascending and descending order."""
@@ -331,9 +381,18 @@ class VirtualDisk:
             now_ns = self.now_ns()
             node.times = node.times[0], now_ns, now_ns
 
-    def changed(self) -> None:
-        """Drop the cached snapshot of the disk, because a file's metadata or a database changes."""
+    def drop_snapshot(self) -> None:
+        """Drop the cached snapshot of the disk, because a file's metadata changes."""
         self._scanned = None
+
+    def changed(self) -> None:
+        """Record that a statement of SQLite may have committed."""
+        self._scanned = None
+        if self.crash_points is not None:
+            self.crash_points.before("a commit", self._last_image)
+            sandboxed(None, self.after_change)
+        elif self._may_crash and FILE_CHANGES in self.loop.config.left_out:
+            self.loop.note(_ONLY_BETWEEN_STEPS)
 
     def virtual_stat(self, status: os.stat_result, node: Node | None) -> os.stat_result:
         """Return the real `status` as the program sees it. `node` is None for an unchanged file."""
@@ -371,20 +430,33 @@ class VirtualDisk:
         faults = self.loop.config.faults
         if faults.fills and self.loop.scheduler.is_disk_full():
             raise failure(errno.ENOSPC)
+        if path:
+            self.before_change(path)
         if (faults.tracks_writes or faults.images_kept) and path and self._is_declared(path):
             node.unsynced.append(self.content(path, node)[0])
         self.touch(node)
 
     def sync(self, node: Node | None) -> None:
-        """Emulate `os.fsync`: a crash can no longer revert `node` to its unsynced contents."""
-        if node is not None and node.unsynced:
+        """Emulate `os.fsync`: a crash can no longer revert `node` to its unsynced contents.
+
+        For a folder, it can no longer undo the changes of its names.
+        """
+        if node is None:
+            return
+        self.after_change()  # A write may sync itself.
+        if self.crash_points is not None:
+            self.crash_points.before("a sync", self.image())
+        if self._unsynced_names is not None and self._unsynced_names.sync(node):
+            self._scanned = None
+        if node.unsynced:
             if self.loop.config.faults.images_kept:
                 node.older = node.unsynced[0]
             node.unsynced, self._scanned = [], None
+        self.after_change(is_sync=True)
 
     def sync_all(self) -> None:
         """Emulate `os.sync`."""
-        for node in self._nodes.values():
+        for node in [*self._nodes.values()]:
             self.sync(node)
 
     # -- descriptors -----------------------------------------------------------------------------
@@ -440,6 +512,10 @@ class VirtualDisk:
     def _is_declared(self, path: str) -> bool:
         return bool(self.declared) and is_below(path, self.declared)
 
+    def _name_of(self, path: str) -> str:
+        """Return the name that `path`, which is in the declared folder, has in a snapshot."""
+        return os.path.basename(self.loop.config.folder) + path[len(self.declared) :]
+
     def _entries(self) -> Iterator[tuple[str, os.stat_result, Node]]:
         found = dict(sorted(self.overlay.walk()))
         for path, status in found.items():
@@ -453,7 +529,8 @@ class VirtualDisk:
             return self._unmounted, []
         if self._scanned is not None:
             return self._scanned
-        disk, rest, overlay = [], list[Any](), self.overlay
+        listing: Listing = []
+        rest, overlay = list[Any](), self.overlay
         for path, status, node in self._entries():
             if path in overlay.merged and node.first == (node.times, node.mode):
                 continue
@@ -474,12 +551,17 @@ class VirtualDisk:
                 )
             )
             if self._is_declared(path):
-                name = os.path.basename(self.loop.config.folder) + path[len(self.declared) :]
                 is_tracked = self.loop.config.faults.tracks_writes and not node.is_database
                 earlier = node.unsynced if is_tracked else ()
-                disk.append(File(name, () if data is None else (*earlier, data), node.older, link))
+                contents = () if data is None else (*earlier, data)
+                listing.append((File(self._name_of(path), contents, node.older, link), node))
         deleted = [each for each in overlay.owned if not overlay.status(each) and status_of(each)]
-        self._scanned = tuple(sorted(disk)), rest + sorted(deleted)
+        disk = sorted(file for file, _ in listing)
+        if self._unsynced_names is not None:
+            disk += self._unsynced_names.earlier_files(listing)
+        self._listing = listing
+        self._last_image = tuple(disk)
+        self._scanned = self._last_image, rest + sorted(deleted)
         return self._scanned
 
     def image(self) -> Disk:

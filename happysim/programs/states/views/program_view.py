@@ -11,6 +11,7 @@ from typing import Any
 from happysim.programs.net.asgi.server import is_serving
 from happysim.programs.net.tcp_deadlines import has_tcp_deadline
 from happysim.programs.scheduler import UNSCHEDULED
+from happysim.programs.shims.files.disk_image import present
 from happysim.programs.states.instance import BEGIN, DUE, GO_ON, Instance
 from happysim.programs.states.live_steps import LiveLocal
 from happysim.programs.states.local_state import LocalState
@@ -143,7 +144,7 @@ class ProgramView:
     @property
     def files(self) -> dict[str, bytes]:
         """The contents of the files in the program's `folder`, by relative path."""
-        files = [each for each in self._local.disk if each.contents]
+        files = [each for each in present(self._local.disk) if each.contents]
         found = {each.name.split("/", 1)[-1]: each.contents[-1] for each in files}
         self._logged("files", found)
         return found

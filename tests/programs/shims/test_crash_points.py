@@ -1,0 +1,182 @@
+"""A crash can come after each change of a file, and can undo the changes of unsynced names."""
+
+import asyncio
+import os
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from happysim import (
+    Faults,
+    Node,
+    World,
+    always,
+    bfs,
+    check,
+    no_deadlock,
+    pct,
+    program,
+    simulated,
+)
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
+
+pytestmark = pytest.mark.usefixtures("finer_steps")
+
+
+def save(name, text, syncs_folder=False):
+    with Path("vault/new").open("w") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    Path("vault/new").replace(f"vault/{name}")
+    if syncs_folder:
+        folder = os.open("vault", os.O_RDONLY)
+        os.fsync(folder)
+        os.close(folder)
+
+
+def load(name, default=""):
+    path = Path("vault", name)
+    return path.read_text() if path.exists() else default
+
+
+async def saves_two_files():
+    assert load("ann") == load("bob")
+    await asyncio.sleep(1)
+    save("ann", "1")
+    save("bob", "1")
+    await asyncio.sleep(1)
+
+
+async def saves_one_file():
+    assert load("both") in ("", "1 1")
+    await asyncio.sleep(1)
+    save("both", "1 1")
+    await asyncio.sleep(1)
+
+
+async def inserts(commits_each):
+    with closing(sqlite3.connect("vault/bank.db")) as database:
+        database.execute("create table if not exists entries (amount)")
+        assert not database.execute("select total(amount) from entries").fetchone()[0]
+        for amount in -1, 1:
+            database.execute("insert into entries values (?)", [amount])
+            if commits_each:
+                database.commit()
+        database.commit()
+
+
+def alone(main, *arguments, others=(), **faults):
+    bank = program("bank", main, *arguments, folder="vault")
+    return World.of(bank, *others, faults=Faults(crashes=1, **faults))
+
+
+def two_files():
+    return alone(saves_two_files)
+
+
+is_atomic = no_deadlock(two_files, name="is_atomic")
+
+
+def verdict_on(main, *arguments, by=None, **options):
+    return check(no_deadlock(lambda: alone(main, *arguments, **options)), by=by or bfs())
+
+
+def test_a_crash_falls_between_two_writes_and_its_trace_replays(pytestconfig):
+    verdict = check(is_atomic, by=bfs())
+    assert verdict.broken
+    text = dumps(trace_of(verdict))
+    assert "after a change of vault/ann" in text
+    assert replay(loads(text), pytestconfig.rootpath).as_recorded
+
+
+async def keeps_saving():
+    assert load("ann") == load("bob")
+    for number in range(20):
+        await asyncio.sleep(1)
+        save("ann", str(number))
+        save("bob", str(number))
+
+
+@pytest.mark.slow
+def test_random_runs_and_simulations_crash_there_too():
+    assert check(is_atomic, by=pct(runs=200)).broken
+    assert verdict_on(keeps_saving, by=simulated(runs=160, until=20, workers=1)).broken
+
+
+def test_it_falls_there_beside_a_node_but_not_in_a_program_that_is_spared():
+    class Idle(Node):
+        pass
+
+    assert verdict_on(saves_two_files, others=[Idle("idle")]).broken
+    assert not verdict_on(saves_two_files, others=[Idle("idle")], crashable=["idle"]).broken
+
+
+@pytest.mark.parametrize("unsynced_loss", [False, True])
+def test_an_atomic_replacement_is_proved(unsynced_loss):
+    assert verdict_on(saves_one_file, unsynced_loss=unsynced_loss).exhaustive
+
+
+def test_a_crash_falls_between_two_commits_but_not_inside_one():
+    assert verdict_on(inserts, True, unsynced_loss=True).broken
+    assert verdict_on(inserts, False, unsynced_loss=True).holds
+
+
+async def serves(order, syncs_folder):
+    class Server(asyncio.DatagramProtocol):
+        def connection_made(self, transport):
+            self.transport = transport
+
+        def datagram_received(self, data, sender):
+            for step in order:
+                if step == "save":
+                    save("order", "pear", syncs_folder)
+                else:
+                    self.transport.sendto(b"ok", sender)
+
+    loop = asyncio.get_running_loop()
+    transport, _ = await loop.create_datagram_endpoint(Server, local_addr=("bank", 80))
+    with closing(transport):
+        await asyncio.Event().wait()
+
+
+async def orders():
+    answered = asyncio.Event()
+
+    class Client(asyncio.DatagramProtocol):
+        def datagram_received(self, data, sender):
+            answered.set()
+
+    loop = asyncio.get_running_loop()
+    transport, _ = await loop.create_datagram_endpoint(Client, remote_addr=("bank", 80))
+    with closing(transport):
+        transport.sendto(b"pear")
+        await asyncio.sleep(1)
+    return answered.is_set()
+
+
+@pytest.mark.parametrize(
+    ("order", "syncs_folder", "unsynced_loss", "holds"),
+    [
+        (("save", "answer"), False, False, True),
+        (("answer", "save"), False, False, False),
+        (("save", "answer"), False, True, False),
+        (("save", "answer"), True, True, True),
+    ],
+)
+def test_what_was_answered_survives(order, syncs_folder, unsynced_loss, holds):
+    def shop():
+        bank = program("bank", serves, order, syncs_folder, folder="vault", daemon=True)
+        faults = Faults(crashes=1, crashable=["bank"], unsynced_loss=unsynced_loss)
+        return World.of(bank, program("client", orders), faults=faults)
+
+    def is_saved(world):
+        return not world["client"].result or world["bank"].files == {"order": b"pear"}
+
+    verdict = check(always(shop)(is_saved), by=bfs())
+    assert verdict.holds if holds else verdict.broken
