@@ -66,6 +66,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     assuming: Callable[[World], bool] | None = None,
     beyond_bound: bool = True,
     past_exceptions: bool = True,
+    is_of_test: bool = False,
 ) -> Report:
     """Explore the state space of a scenario once, check properties, and return a `Report`.
 
@@ -107,6 +108,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
             programs with the preemption and the partial read that they get by default.
         past_exceptions: Whether an exception is followed by a smaller search for violations on the
             runs that avoid it, and on those in which it crashes its node.
+        is_of_test: For the engine: whether this is one of the many searches of `every_order`.
     """
     for prop in properties:
         check_property(prop)
@@ -151,7 +153,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     if endless := endless_run(report, bounds, _search_again):
         report = replace(report, verdicts={**report.verdicts, **endless})
     if beyond_bound:
-        report = with_finer_steps_tried(report, bounds, progress, _search_again)
+        report = with_finer_steps_tried(report, bounds, progress, _search_again, is_of_test)
     report = with_checkpoint(report, destinations)
 
     # 5. No proof stands beside a doubt.

@@ -136,7 +136,6 @@ class Budget:
         on_overrun: Is called once for each reason to go on.
         on_pause: Is called often between two turns of the engine, when other work may be done.
         replay_seconds: The time of the saved runs that were replayed first. It counts for the cap.
-        finer_share: The part of it that may go to preemptions and partial reads after a proof.
         work: The work so far.
         outlook: The last one that the engine has given.
         keeps_growing: Whether a field seems to grow forever, or None if no run has shown that. It
@@ -159,7 +158,6 @@ class Budget:
     on_overrun: Callable[[Overrun], None] | None = None
     on_pause: Callable[[], None] | None = None
     replay_seconds: float = 0.0
-    finer_share: float = field(default=1 / 2, init=False)
     work: int = field(default=0, init=False)
     outlook: Outlook = field(default=Outlook.UNCLEAR, init=False)
     keeps_growing: bool | None = field(default=None, init=False)

@@ -34,6 +34,8 @@ class Network:
         # By whether it is for datagrams, and the port.
         self.bound: dict[tuple[bool, Port], Endpoint] = {}
         self.sent: list[Packet] = []
+        # Whether the program has begun a TLS handshake.
+        self.has_tls = False
         # The number of bytes sent in this step, by the end that they go to.
         self.written: dict[End, int] = {}
         # Whether client ports are allocated, and how many were after their connection closed; see

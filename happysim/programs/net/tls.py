@@ -88,6 +88,7 @@ class _Session:
     def do_handshake(self, block: bool = False) -> None:
         if self.is_agreed:
             return
+        self.network.has_tls = True
         if not self.server_side and not self.token:
             self._offer()
         expected = CLIENT_HELLO if self.server_side else SERVER_HELLO

@@ -1,4 +1,4 @@
-"""Records that a search could have split a segment, so that a second search tries that."""
+"""Decides which segments a program may get in two parts, if the user has left out `cuts`."""
 
 from __future__ import annotations
 
@@ -8,11 +8,18 @@ from happysim.programs.config import ProgramConfig
 from happysim.programs.packets import End
 
 
-def note_untried_cut(config: ProgramConfig, end: End) -> None:
-    """Note that the program of `config` gets a whole segment at `end`, if it has no `cuts` yet.
+def cuts_at(config: ProgramConfig, end: End, has_tls: bool) -> int:
+    """Return the budget of cuts for a segment to `end`, and note if a second search has more.
 
-    The reply of a real server does not count, because only its driver reads that.
+    By default no segment is split for a program that `has_tls`, because a real record arrives
+    whole, and an emulated one is plain text. Neither is the reply of a real server, which only its
+    driver reads.
     """
-    if not config.cuts and CUTS in config.left_out and end.server not in config.servers:
+    if CUTS not in config.left_out:
+        return config.cuts
+    if has_tls or end.server in config.servers:
+        return 0
+    if not config.cuts:
         text = f"no segment of a stream to program {config.name} was split"
         config.notes.assumptions.add(assumption(text, "no partial reads", detail=Untried(CUTS)))
+    return config.cuts

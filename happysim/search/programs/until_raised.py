@@ -11,9 +11,6 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import ScenarioLike, scenario_of
 from happysim.spec.verdict import Verdict
 
-# A session has hundreds of tests, and most of them use a tiny part of their budget.
-_FINER_SHARE = 1 / 40
-
 
 def until_raised(scenario: ScenarioLike, **options: Any) -> tuple[Verdict, Report]:
     """Search `scenario` until a handler or a program raises. Return the verdict and the report.
@@ -22,9 +19,7 @@ def until_raised(scenario: ScenarioLike, **options: Any) -> tuple[Verdict, Repor
     """
     subject = scenario_of(scenario)
     prop = no_handler_raises(subject)
-    if (budget := options.get("budget")) is not None:
-        budget.finer_share = _FINER_SHARE
-    report = explore(subject, prop, **options)
+    report = explore(subject, prop, is_of_test=True, **options)
     broken = [each for each in report.verdicts.values() if each.broken]
     verdict = (*broken, report[prop])[0]
     return replace(verdict, notes=(*verdict.notes, *report.notes)), report

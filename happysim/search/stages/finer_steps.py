@@ -9,7 +9,7 @@ second does not, the result is a sample.
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
@@ -30,6 +30,12 @@ from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
 
 # The part of the work of a sample that is added to it.
 _SHARE = 1 / 4
+# The part of a budget that may follow a proof. A session has hundreds of tests, and most of them
+# use a tiny part of theirs.
+_SPARE_SHARE = 1 / 2
+_SPARE_SHARE_OF_TEST = 1 / 40
+# For a test with `max_worlds` in place of a budget: the nominal CPU seconds for each such state.
+_SECONDS_PER_STATE = 0.002
 # The least budget, in nominal CPU seconds, and the least cap on its CPU time.
 _BUDGET_MIN = 0.25
 _CPU_SECONDS_MIN = 5.0
@@ -46,7 +52,7 @@ _NAMES = {
 
 
 def with_finer_steps_tried(
-    report: Report, bounds: Bounds, progress: Progress | None, search: Search
+    report: Report, bounds: Bounds, progress: Progress | None, search: Search, is_of_test: bool
 ) -> Report:
     """Return `report` with the results of a second `search`, if its programs call for one."""
     options = sorted({note.detail.option for note in report.notes if _is_untried(note)})
@@ -62,7 +68,8 @@ def with_finer_steps_tried(
     if announcer_of(progress):
         # It knows only the properties of the first search.
         progress = FilteredProgress(progress, lambda _: True)
-    return _SecondSearch(report, properties, options, bounds).joined_report(search, progress)
+    second = _SecondSearch(report, properties, options, bounds, is_of_test)
+    return second.joined_report(search, progress)
 
 
 def _is_untried(note: Note) -> bool:
@@ -87,11 +94,17 @@ class _SecondSearch:
     """The search for `properties` with the finer steps of `options`, after the `first` one."""
 
     def __init__(
-        self, first: Report, properties: Sequence[Property], options: Sequence[str], bounds: Bounds
+        self,
+        first: Report,
+        properties: Sequence[Property],
+        options: Sequence[str],
+        bounds: Bounds,
+        is_of_test: bool,
     ) -> None:
         self._first = first
         self._options = options
         self._bounds = bounds
+        self._is_of_test = is_of_test
         self._scenario = with_finer_steps(first.scenario, options)
         self._copies = {prop: self._copy_of(prop) for prop in properties}
         self._has_proof = any(first[prop].holds for prop in properties)
@@ -178,15 +191,22 @@ class _SecondSearch:
 
     def _budget(self) -> Budget | None:
         given = self._bounds.budget
+        states = self._bounds.max_worlds
         if given is None:
-            return None
+            is_priced = self._is_of_test and capabilities(self._bounds.by).has_all_searches
+            return _final_budget(states * _SECONDS_PER_STATE) if is_priced and states else None
         if given.wants_proof and self._has_proof:
             return Budget(given.seconds, wants_proof=True, on_pause=given.on_pause)
         used = given.work / SECOND
-        spare = min(given.finer_share * given.seconds, given.seconds - used)
-        seconds = max(_BUDGET_MIN, _SHARE * used, spare)
-        cpu_seconds = max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
-        return FinalBudget(seconds, on_pause=given.on_pause, cpu_seconds=cpu_seconds)
+        share = _SPARE_SHARE_OF_TEST if self._is_of_test else _SPARE_SHARE
+        spare = min(share * given.seconds, given.seconds - used)
+        return _final_budget(max(_SHARE * used, spare), given.on_pause)
+
+
+def _final_budget(seconds: float, on_pause: Callable[[], None] | None = None) -> FinalBudget:
+    seconds = max(_BUDGET_MIN, seconds)
+    cpu_seconds = max(_CPU_SECONDS_MIN, CAP_FACTOR * SLOW_MODELS * seconds)
+    return FinalBudget(seconds, on_pause=on_pause, cpu_seconds=cpu_seconds)
 
 
 def _verdict_on_exceptions(report: Report) -> Verdict | None:

@@ -9,10 +9,12 @@ from pathlib import Path
 import pytest
 
 from happysim import (
+    Crash,
     Faults,
     Node,
     World,
     always,
+    at,
     bfs,
     check,
     no_deadlock,
@@ -95,18 +97,29 @@ def test_a_crash_falls_between_two_writes_and_its_trace_replays(pytestconfig):
     assert replay(loads(text), pytestconfig.rootpath).as_recorded
 
 
-async def keeps_saving():
-    assert load("ann") == load("bob")
-    for number in range(20):
-        await asyncio.sleep(1)
-        save("ann", str(number))
-        save("bob", str(number))
+@pytest.mark.slow
+def test_random_runs_crash_there_too():
+    assert check(is_atomic, by=pct(runs=200)).broken
+
+
+async def keeps_saving(syncs_folder):
+    assert load("marker") or not load("journal")
+    with Path("vault/journal").open("a") as journal:
+        journal.truncate(0)
+        save("other", "1", syncs_folder=True)
+        save("marker", "1", syncs_folder)
+        journal.write("marked")
+        journal.flush()
+        os.fsync(journal.fileno())
+    await asyncio.sleep(100)
 
 
 @pytest.mark.slow
-def test_random_runs_and_simulations_crash_there_too():
-    assert check(is_atomic, by=pct(runs=200)).broken
-    assert verdict_on(keeps_saving, by=simulated(runs=160, until=20, workers=1)).broken
+@pytest.mark.parametrize("syncs_folder", [False, True])
+def test_a_simulation_undoes_a_rename(syncs_folder):
+    by = simulated(runs=40, until=5, faults=[at(1, Crash("bank"), lasting=1)], workers=1)
+    verdict = verdict_on(keeps_saving, syncs_folder, by=by, unsynced_loss=True)
+    assert verdict.broken is not syncs_folder
 
 
 def test_it_falls_there_beside_a_node_but_not_in_a_program_that_is_spared():

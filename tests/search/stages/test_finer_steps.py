@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import queue
+import ssl
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
@@ -115,6 +116,29 @@ def test_the_repaired_programs_are_proved():
 @pytest.mark.parametrize("scenario", [shop, greeter])
 def test_random_runs_and_simulations_meet_them_too(scenario, by):
     assert check(no_deadlock(scenario), by=by).broken
+
+
+def test_a_record_of_tls_is_not_split():
+    async def greet(reader, writer):
+        writer.write(b"hi")
+        writer.close()
+
+    async def serves():
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        async with await asyncio.start_server(greet, "server", 443, ssl=context) as server:
+            await server.serve_forever()
+
+    async def reads():
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        reader, writer = await asyncio.open_connection("server", 443, ssl=context)
+        with closing(writer):
+            assert await reader.read(2) == b"hi"
+
+    def secure():
+        server = program("server", serves, overlaps=0, cuts=0, daemon=True)
+        return World.of(server, program("client", reads, overlaps=0), allows=["certificates"])
+
+    assert check(no_deadlock(secure), by=bfs()).holds
 
 
 def test_a_world_that_was_made_earlier_meets_them_too():

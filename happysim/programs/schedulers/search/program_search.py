@@ -20,7 +20,7 @@ from happysim.model.splits import LISTED_NODES_MAX, drawn_partitions_note, sides
 from happysim.programs import packets
 from happysim.programs.config import US_PER_S, ProgramConfig, seconds
 from happysim.programs.errors import ProgramError
-from happysim.programs.net.untried_cuts import note_untried_cut
+from happysim.programs.net.untried_cuts import cuts_at
 from happysim.programs.packets import Packet
 from happysim.programs.schedulers.search.branches import branches
 from happysim.programs.schedulers.search.control import Control
@@ -299,12 +299,11 @@ class ProgramSearch(Control):
         name = packet.end.owner
         is_segment, is_datagram = packet.kind == packets.DATA, packet.kind == packets.DATAGRAM
         if is_segment and len(packet.data) > 1:
-            cuts = self._config(name).cuts
+            config = self._config(name)
+            cuts = cuts_at(config, packet.end, state.programs[config.names.index(name)].has_tls)
             if state.spent.count(f"cuts {name}") < cuts:
                 yield Option(f"{text}, cut", Transition.cut, (at,))
-            if not cuts and CUTS in self._config(name).left_out:
-                note_untried_cut(self._config(name), packet.end)
-            elif not cuts:
+            if not cuts and CUTS not in config.left_out:
                 self.notes.assumptions.add(
                     assumption(
                         "no segment of a stream was split; set program(..., cuts=1) to check "
@@ -313,7 +312,7 @@ class ProgramSearch(Control):
                         detail="cuts",
                     )
                 )
-            elif len(packet.data) > CUT_EVERYWHERE_MAX:
+            elif cuts and len(packet.data) > CUT_EVERYWHERE_MAX:
                 self.notes.assumptions.add(
                     assumption(
                         "long segments were only split near their ends and in the middle",

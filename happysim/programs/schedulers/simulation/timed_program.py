@@ -28,7 +28,7 @@ from happysim.programs.config import seconds
 from happysim.programs.internal_errors import own_errors_rejected
 from happysim.programs.net import os_rules
 from happysim.programs.net.node_messages import letter, send_letter
-from happysim.programs.net.untried_cuts import note_untried_cut
+from happysim.programs.net.untried_cuts import cuts_at
 from happysim.programs.packets import End, Packet, Port
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import Scheduler
@@ -42,7 +42,6 @@ from happysim.programs.schedulers.simulation.channel import (
     LosslessChannel,
     Segment,
 )
-from happysim.programs.shims.files.crash_points import CrashPoint
 from happysim.programs.shims.files.disk_image import names_after_crash, present
 from happysim.programs.shims.files.virtual_disk import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
@@ -355,7 +354,6 @@ class _HandlerScheduler(Scheduler):
         step = node._cache.step(before, step_input, self)
         if step.error is not None:
             raise step.error.with_traceback(None)
-        recorded = self._sync_at(step.crash_points)
         after = self.local = step.after
         self._count_costs(kind)
         node.own, node.tasks, node.lanes = after.name, after.tasks, " ".join(after.calls)
@@ -363,7 +361,7 @@ class _HandlerScheduler(Scheduler):
         node.disk = after.disk
         if after.disk or node.file != {}:
             node.file = {each.name: True for each in present(after.disk) if any(each.contents[-1:])}
-        for record in step.records[recorded:]:
+        for record in step.records:
             self.host._record_for(*record)
         if kind == PACKET or step.sent:
             node.short_timers, node.spin = 0, ("", 0)
@@ -381,20 +379,6 @@ class _HandlerScheduler(Scheduler):
                 self._send(packet)
         elif after.cancellable and self._injects("cancels", self.config.cancels):
             self.plan(0, 0, CANCEL, None)
-
-    def _sync_at(self, points: Sequence[CrashPoint]) -> int:
-        """Let the node crash at each of the `points` of a step. Return how many records they have.
-
-        The packets of that step are then lost.
-        """
-        recorded = 0
-        for point in points:
-            for record in point.records[recorded:]:
-                self.host._record_for(*record)
-            recorded = len(point.records)
-            self.node.disk, self.node.lanes = point.disk, " ".join(point.calls)
-            self.host.sync()
-        return recorded
 
     def _count_costs(self, kind: str) -> None:
         """Count an event of `kind` for the budget, before the node takes the files after it."""
@@ -596,6 +580,9 @@ class _HandlerScheduler(Scheduler):
             self._send(packet)
         self._announce(sorted(self.local.ports, key=repr), [peer])
 
+    def _cuts_at(self, end: End) -> int:
+        return cuts_at(self.config, end, self.local.has_tls)
+
     def _arrive(self, packet: Packet) -> None:
         kind, end, data, _ = packet
         has_travelled = self.config.is_on_links and end.other.owner != self.node.name
@@ -604,12 +591,10 @@ class _HandlerScheduler(Scheduler):
             self.node.ports[bool(end.number), end.port] = end.client
         elif kind == packets.ROOM:
             self.node.written.pop(end.other, None)
-        elif kind == packets.DATA and data[1:] and self._injects("cuts", self.config.cuts):
+        elif kind == packets.DATA and data[1:] and self._injects("cuts", self._cuts_at(end)):
             cut = 1 + self.sample(len(data) - 1)
             self.plan(*latency, PACKET, packet._replace(data=data[:cut]))
             packet = packet._replace(data=data[cut:])
-        elif kind == packets.DATA and data[1:]:
-            note_untried_cut(self.config, end)
         if kind not in (_LISTENS, _IS_BACK, ABANDONED):
             self.plan(*latency, PACKET, packet)
 
