@@ -59,15 +59,20 @@ pass_doubts.doubt_about = lambda trace, *rest: doubt_about(
 )
 
 # Programs get `cuts=0` and `preemptions=0` as if those were written out, because most tests are
-# about something else, and count states. The fixture `finer_steps` gives them the real defaults.
-_PROGRAM_MODULE = import_module("happysim.programs.program")
-_PROGRAM_MODULE.FINER_OPTIONS = ()
+# about something else, and count states. Nor does a second search follow for files or adopted
+# objects. The fixture `finer_steps` restores the real defaults.
+_WITH_FINER_OPTIONS = [
+    import_module(f"happysim.{name}") for name in ("programs.program", "search.stages.finer_steps")
+]
+for _module in _WITH_FINER_OPTIONS:
+    _module.FINER_OPTIONS = ()
 
 
 @pytest.fixture
 def finer_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let the programs that a test creates meet a preemption and a partial read by default."""
-    monkeypatch.setattr(_PROGRAM_MODULE, "FINER_OPTIONS", FINER_OPTIONS)
+    """Give the programs and objects that a test creates their second search."""
+    for module in _WITH_FINER_OPTIONS:
+        monkeypatch.setattr(module, "FINER_OPTIONS", FINER_OPTIONS)
 
 
 # With the default threshold, garbage collection takes a tenth of the test time.

@@ -7,6 +7,7 @@ handler finds in its fields and messages iterate in a canonical order instead.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Iterator, Set
 from typing import Any, ClassVar
 
@@ -96,7 +97,8 @@ class StableSet(set[Any]):
         if sandbox is not None and len(self) > 1:
             sandbox.note_set_order()
         if sandbox is not None and sandbox.copies_iterators:
-            return _SizeCheckingIterator(self)
+            is_reversed = len(self) > 1 and sandbox.reverses(set.__iter__(self), sys._getframe(1))
+            return _SizeCheckingIterator(self, is_reversed)
         for sort in _Ordering.faster:
             return _while_same_size(self, sort(set.__iter__(self)))
         return _while_same_size(self, in_order(set.__iter__(self), _Ordering.text))
@@ -164,9 +166,10 @@ class _SizeCheckingIterator:
 
     __slots__ = ("_elements", "_rest", "_size")
 
-    def __init__(self, elements: StableSet) -> None:
+    def __init__(self, elements: StableSet, is_reversed: bool) -> None:
+        order = listed_in_order(elements)
         self._elements: StableSet | None = elements
-        self._rest, self._size = iter(listed_in_order(elements)), len(elements)
+        self._rest, self._size = iter(order[::-1] if is_reversed else order), len(elements)
 
     def __iter__(self) -> Iterator[Any]:
         return self
@@ -193,11 +196,14 @@ class StableFrozenSet(frozenset[Any]):
     _order: list[Any]
 
     def __iter__(self) -> Iterator[Any]:
-        if here.sandbox is not None and len(self) > 1:
-            here.sandbox.note_set_order()
+        sandbox = here.sandbox if len(self) > 1 else None
+        if sandbox is not None:
+            sandbox.note_set_order()
         order = getattr(self, "_order", None)
         if order is None:
             order = self._order = in_order(frozenset.__iter__(self), _Ordering.text)
+        if sandbox is not None and sandbox.copies_iterators:
+            return iter(order[::-1] if sandbox.reverses(order, sys._getframe(1)) else order)
         return iter(order)
 
     def __reduce__(self) -> tuple[type, tuple[list[Any]]]:

@@ -97,10 +97,6 @@ class ProgramControl(Protocol):
         """True if a program's threads may be preempted between two lines."""
 
     @property
-    def finer_options(self) -> tuple[str, ...]:
-        """The options that are 1 for each program that leaves them out; see `FinerScenario`."""
-
-    @property
     def stops_daemons(self) -> bool:
         """True if a run may stop while a daemon, other than a real server, could go on."""
 

@@ -25,7 +25,10 @@ CUTS = "cuts"
 PREEMPTIONS = "preemptions"
 # That search also crashes programs between the changes of their files. No option turns that off.
 FILE_CHANGES = "file changes"
-FINER_OPTIONS = (CUTS, FILE_CHANGES, PREEMPTIONS)
+# And it gives adopted objects other values of their large draws, and another order of their sets.
+DRAWS = "draws"
+SET_ORDERS = "set orders"
+FINER_OPTIONS = (CUTS, DRAWS, FILE_CHANGES, PREEMPTIONS, SET_ORDERS)
 # Those that are 1, while the scenario of a second search makes its worlds.
 FINER_STEPS: ContextVar[tuple[str, ...]] = ContextVar("FINER_STEPS", default=())
 

@@ -10,7 +10,7 @@ from operator import or_
 from typing import Any, NamedTuple
 
 from happysim.model.faults import Faults
-from happysim.model.program_form import FILE_CHANGES, FINER_STEPS
+from happysim.model.program_form import CUTS, FINER_STEPS, PREEMPTIONS
 from happysim.model.raised import Tolerated
 from happysim.model.site import OLD_NAMES, OLD_PACE, RAISES_IF_ENDLESS, TOLERATED
 from happysim.model.submission import Submission
@@ -178,7 +178,9 @@ def in_one_world(configs: Sequence[ProgramConfig], **world: Any) -> list[Program
 
 def _with_finer_steps(config: ProgramConfig) -> ProgramConfig:
     options = FINER_STEPS.get()
-    ones: dict[str, Any] = dict.fromkeys(config.left_out.intersection(options) - {FILE_CHANGES}, 1)
+    ones: dict[str, Any] = dict.fromkeys(
+        config.left_out.intersection(options, (CUTS, PREEMPTIONS)), 1
+    )
     return replace(config, finer_options=options, **ones) if options else config
 
 

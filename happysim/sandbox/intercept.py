@@ -18,10 +18,10 @@ import os
 import sys
 import threading
 from builtins import id
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager, suppress
 from functools import cache, lru_cache, partial, reduce, update_wrapper, wraps
-from types import ModuleType
+from types import FrameType, ModuleType
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from happysim.errors import HappysimError
@@ -98,6 +98,10 @@ class Sandbox:
 
     def note_set_order(self) -> None:
         """Record that the code iterates over a set whose order happysim has chosen."""
+
+    def reverses(self, elements: Iterable[object], caller: FrameType) -> bool:
+        """Return whether `caller` iterates over the set of `elements` in reverse order."""
+        return False
 
 
 class _Here(threading.local):

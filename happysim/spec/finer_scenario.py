@@ -1,4 +1,4 @@
-"""A scenario whose programs take finer steps: with one preemption, one partial read, or both.
+"""A scenario whose programs or adopted objects take finer steps, such as one preemption.
 
 A search tries those after the runs without them; see `search/stages/finer_steps.py`. The steps
 of the two searches differ, so a trace says to which it belongs.
@@ -15,12 +15,13 @@ from typing import Any
 from happysim.model.program_form import PREEMPTIONS, SEARCHED, finer_steps
 from happysim.model.program_node import is_program
 from happysim.spec.scenario import Scenario
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 
 @dataclass(frozen=True)
 class FinerScenario(Scenario):
-    """A scenario in which each program that leaves out one of `options` gets 1 for it."""
+    """A scenario with these `options` among `FINER_OPTIONS`."""
 
     options: tuple[str, ...] = field(default=(), kw_only=True)
 
@@ -37,7 +38,7 @@ class FinerScenario(Scenario):
 
     def _in_form(self, world: World) -> World:
         tables = world.tables
-        if tables.in_form is None or tables.programs is None or tables.first != world.numbers:
+        if tables.in_form is None or tables.first != world.numbers:
             return super()._in_form(world)
         # The cache of `in_form` may be shared with the search without the finer steps.
         build = inspect.unwrap(tables.in_form)
@@ -48,7 +49,7 @@ class FinerScenario(Scenario):
                 made: World = build(form)
             return made
 
-        if not tables.programs.finer_options:  # The function has returned a world that it keeps.
+        if not finer_options_in(tables):  # The function has returned a world that it keeps.
             world = in_form(SEARCHED)
         world.tables.in_form = in_form
         return super()._in_form(world)
@@ -64,8 +65,13 @@ def with_finer_steps(scenario: Scenario, options: Iterable[str]) -> Scenario:
 
 
 def finer_options(scenario: Scenario) -> tuple[str, ...]:
-    """Return the options of `program` that `scenario` sets to 1 if they are left out."""
+    """Return the kinds of finer steps that `scenario` has."""
     return scenario.options if isinstance(scenario, FinerScenario) else ()
+
+
+def finer_options_in(tables: Tables) -> tuple[str, ...]:
+    """Return the `finer_options` with which `tables` were built."""
+    return next((process.site.finer_options for process in tables.processes), ())
 
 
 def is_between_lines(scenario: Scenario, world: Any) -> bool:

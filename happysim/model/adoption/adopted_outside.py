@@ -15,15 +15,18 @@ from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import DeterminismError, FreezeError, ProtocolError, SearchRestart
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
+from happysim.model.adoption.set_orders import follows_hash_seed, ignores_order, is_reversed_at
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import MAY_ACCUSE, assumption, doubt, unexplored
+from happysim.model.program_form import DRAWS, SET_ORDERS, Untried
 from happysim.model.site import OLD_CLOCKS
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
 from happysim.sandbox.output import Output, mute_streams
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox, how_to_allow, is_free
 from happysim.sandbox.virtual_system import (
     FIRST_PID,
+    FLOAT_OUTCOMES,
     OUTCOMES_MAX,
     UPTIME_NS,
     WALL_START_NS,
@@ -65,8 +68,17 @@ LOOP_ADVICE = (
 RANDOMNESS_ASSUMED = unexplored(
     "only one outcome was tried for some random draws of adopted objects"
 )
+UNTRIED_DRAWS = unexplored(
+    "only one outcome was tried for the large random draws of adopted objects",
+    detail=Untried(DRAWS),
+)
 SET_ORDER_ASSUMED = assumption(
     "only one iteration order was tried for the sets of adopted objects", "one order of sets"
+)
+_UNTRIED_ORDERS = assumption(
+    "only one iteration order was tried for the sets of strings of adopted objects",
+    "one order of sets",
+    detail=Untried(SET_ORDERS),
 )
 PID_ASSUMED = doubt(
     unexplored("all adopted objects had the same process id", detail=MAY_ACCUSE),
@@ -84,6 +96,15 @@ PROXY_MODULES = frozenset(
     }
 )
 _MUTED = Output()
+# The values of a large draw in a second search, and how many draws of one call get them.
+_NAMED = "least", "middle", "greatest"
+_NAMED_DRAWS_MAX = 4
+# Such a value is moved by less than this part of the outcomes, and less than this many. Code may
+# use a draw as an id, so two of them must rarely be equal.
+_SHIFT_PART = 1 << 12
+_SHIFT_MAX = 1 << 24
+# Among the recorded draws of a call: its sets had the reverse order.
+_REVERSED = -1
 # The least that both `datetime` and the float of `time.time()` can show.
 MOMENT_NS = 1000
 
@@ -131,7 +152,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     effects: Sized = ()
     # See `Snapshot.of`. It applies to what a connected object sends and saves.
     interns = True
-    _readings = 0
+    _readings = _named_draws = 0
     # By kind of rejected call. The object has no host, so the advice for handlers would not help.
     _ADVICE: ClassVar[dict[str, str]] = {
         "time": "an adopted object can read the clocks of `time` and `datetime`",
@@ -159,7 +180,9 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self.seeded = outside.seeded.copy() if outside.seeded else None
         self.drawn: list[int] = []
         self._seed, self._outer = seed, here.sandbox
-        self._replayed = None if repeated is None else iter(repeated)
+        recorded = tuple(repeated or ())
+        self._was_reversed = _REVERSED in recorded
+        self._replayed = None if repeated is None else filter(_REVERSED.__ne__, recorded)
         self.is_replayed = repeated is not None
         mute_streams(())
 
@@ -215,6 +238,11 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             frame = frame.f_back
         return None
 
+    @property
+    def _is_of_node(self) -> bool:
+        """True if a node of a world makes the call, and not a replica of the suite for CRDTs."""
+        return self._host is not None and bool(self._host._site.receivers)
+
     def permit(self, reach: InterceptedCall) -> None:
         try:
             if self._outer is not None:
@@ -238,10 +266,23 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         if self._outer is not None:
             self._outer.block(wait)
 
-    def note_set_order(self) -> None:
+    def reverses(self, elements: Iterable[object], caller: FrameType) -> bool:
         # A repeated call has been noted before, and a value has no host to search the stack for.
-        if self._asks_host:
+        if not self._asks_host:
+            return self._was_reversed and not ignores_order(caller) and follows_hash_seed(elements)
+        if self._host is None or ignores_order(caller):
+            return False
+        if not (self._is_of_node and follows_hash_seed(elements)):
             self._assume(SET_ORDER_ASSUMED)
+            return False
+        site = self._host._site
+        if SET_ORDERS not in site.finer_options:
+            self._assume(_UNTRIED_ORDERS)
+            return False
+        is_reversed = is_reversed_at(site)
+        if is_reversed and _REVERSED not in self.drawn:
+            self.drawn.append(_REVERSED)
+        return is_reversed
 
     @cached_property
     def _polling(self) -> Polling:
@@ -345,12 +386,29 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         if host is not None and outcomes <= OUTCOMES_MAX:
             found = host.choose(range(outcomes))
         else:
-            self._assume(RANDOMNESS_ASSUMED)
             self.draws += 1
             seed = int(digest(f"{host.name if host else ''} {self._seed} {self.draws}"), 16)
             found = random.Random(seed).getrandbits(outcomes.bit_length() + 32) % outcomes
+            found = self._varied(found, outcomes)
         self.drawn.append(found)
         return found
+
+    def _varied(self, usual: int, outcomes: int) -> int:
+        """Return the `usual` value of a large draw, or in a second search one of three others."""
+        host = self._host
+        is_token = outcomes > FLOAT_OUTCOMES  # such as a UUID
+        if host is None or not self._is_of_node or is_token:
+            self._assume(RANDOMNESS_ASSUMED)
+            return usual
+        if DRAWS not in host._site.finer_options:
+            self._assume(UNTRIED_DRAWS)
+            return usual
+        if self._named_draws == _NAMED_DRAWS_MAX:
+            return usual
+        self._named_draws += 1
+        shift = usual % max(1, min(outcomes // _SHIFT_PART, _SHIFT_MAX))
+        values = shift, outcomes // 2 + shift, outcomes - 1 - shift
+        return values[_NAMED.index(host.choose(_NAMED))]
 
     def _assume(self, text: str) -> None:
         if self._host is not None:

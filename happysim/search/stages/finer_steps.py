@@ -4,23 +4,36 @@ These multiply the states, and make each step slower. So they are tried only aft
 without them has found nothing, and only if that one has started a thread, delivered a segment
 of a stream, or changed a file that survives a crash. A proof needs both searches to end. If the
 second does not, the result is a sample.
+
+Likewise adopted objects get other values of their large draws, and another order of their sets.
+Those are never all, so their result is always a sample.
 """
 
 from __future__ import annotations
 
 import math
+import sys
 from collections.abc import Callable, Sequence
 from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
 from happysim.errors import HappysimError
 from happysim.model.note import Note, NoteKind, doubt, sampled
-from happysim.model.program_form import CUTS, FILE_CHANGES, PREEMPTIONS, Untried
+from happysim.model.program_form import (
+    CUTS,
+    DRAWS,
+    FILE_CHANGES,
+    FINER_OPTIONS,
+    PREEMPTIONS,
+    SET_ORDERS,
+    Untried,
+)
 from happysim.search.checked_search import FilteredProgress, Progress
 from happysim.search.programs.endless_runs import Search, endless_run
 from happysim.search.stages.past_exceptions import exception_in, without_proofs
 from happysim.spec.budget import CAP_FACTOR, SECOND, SLOW_MODELS, Budget, BudgetSample, FinalBudget
-from happysim.spec.finer_scenario import finer_options, with_finer_steps
+from happysim.spec.finer_scenario import finer_options, finer_options_in, with_finer_steps
+from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.missing_proof import MissingProof, Remedy
 from happysim.spec.policy import announcer_of, capabilities
 from happysim.spec.property import Property, Sort
@@ -43,28 +56,43 @@ _CPU_SECONDS_MIN = 5.0
 _FINAL_STOPS = "interrupt", "seconds", "turn", "memory", "worker", "disk", "disk full"
 # The limits of a strategy that count its runs or the steps of all of them.
 _SIZES = "runs", "steps_max", "run_steps"
-_FIRST_HAS_ENDED = sampled("the first search has ended without a violation")
+_FIRST_HAS_ENDED = sampled("the first search is complete, and the second is a sample")
 _NAMES = {
     PREEMPTIONS: "a preemption",
     CUTS: "a partial read",
     FILE_CHANGES: "a crash among file changes",
+    DRAWS: "other large draws",
+    SET_ORDERS: "other orders of sets",
 }
+_OF_OBJECTS = DRAWS, SET_ORDERS
+# After a search that has ended and is no proof: the factor on its states, and so many more.
+_GROWTH = 4
+_SPARE_STATES = 1000
 
 
 def with_finer_steps_tried(
     report: Report, bounds: Bounds, progress: Progress | None, search: Search, is_of_test: bool
 ) -> Report:
     """Return `report` with the results of a second `search`, if its programs call for one."""
-    options = sorted({note.detail.option for note in report.notes if _is_untried(note)})
     properties = [prop for prop in report.verdicts if _is_open(prop, report[prop])]
+    notes = [*report.notes, *(note for prop in properties for note in report[prop].notes)]
+    untried = {note.detail.option for note in notes if _is_untried(note)}
+    options = [option for option in FINER_OPTIONS if option in untried]
     if not (options and properties) or finer_options(report.scenario) or _is_final(report, bounds):
         return report
+    if of_objects := [_NAMES[option] for option in options if option in _OF_OBJECTS]:
+        why = f"the runs with {' or '.join(of_objects)} of an object can only be sampled"
+        report = _as_samples(report, properties, MissingProof(why, Remedy.MORE_RUNS), bounds)
+        # A draw that is least forever is no fair one, so it must not keep a goal from being met.
+        properties = [prop for prop in properties if not _needs_fairness(prop)]
     if PREEMPTIONS in options:
         # A monitor would remember the half-made updates of a preempted thread.
         monitors = [prop for prop in properties if prop.sort is Sort.MONITOR]
         properties = [prop for prop in properties if prop not in monitors]
         why = f"a monitor meets no preemption unless its programs have {PREEMPTIONS}=1"
         report = _as_samples(report, monitors, MissingProof(why, Remedy.MORE_RUNS), bounds)
+    if not properties:
+        return report
     if announcer_of(progress):
         # It knows only the properties of the first search.
         progress = FilteredProgress(progress, lambda _: True)
@@ -72,13 +100,17 @@ def with_finer_steps_tried(
     return second.joined_report(search, progress)
 
 
-def _is_untried(note: Note) -> bool:
-    return isinstance(note.detail, Untried)
+def _is_untried(note: str) -> bool:
+    return isinstance(note, Note) and isinstance(note.detail, Untried)
 
 
 def _is_open(prop: Property, verdict: Verdict) -> bool:
     """Return whether finer steps could violate `prop`, on which the first search gave `verdict`."""
     return not verdict.broken and prop.sort is not Sort.REACHABLE
+
+
+def _needs_fairness(prop: Property) -> bool:
+    return prop.is_of_liveness or continues_states(prop)
 
 
 def _is_final(report: Report, bounds: Bounds) -> bool:
@@ -123,8 +155,9 @@ class _SecondSearch:
             endless = endless_run(second, bounds, search)
         except HappysimError as error:
             return self._with_doubt(str(error).partition("\n")[0])
-        programs = self._scenario.tables.programs if second.worlds else None
-        if programs is not None and not programs.finer_options:
+        if second.worlds and not finer_options_in(self._scenario.tables):
+            if not self._has_proof:
+                return self._first
             return self._with_doubt("the scenario returns a world that was made earlier")
         return self._joined(replace(second, verdicts={**second.verdicts, **endless}))
 
@@ -163,6 +196,7 @@ class _SecondSearch:
             seconds=first.seconds + second.seconds,
             complete=first.complete and second.complete,
             stopped=second.stopped if is_stopped else first.stopped,
+            warnings=tuple(note for note in first.warnings if not _is_untried(note)),
             held_fixed=tuple(dict.fromkeys(note for note in assumed if not _is_untried(note))),
         )
         return report.with_warnings([note for note in doubts if note not in report.held_fixed])
@@ -173,8 +207,10 @@ class _SecondSearch:
 
     def _with_doubt(self, problem: str) -> Report:
         note = Note(NoteKind.UNEXPLORED, f"no search could try {self._what}: {problem}")
-        zeros = " and ".join(f"{option}=0" for option in self._options if option != FILE_CHANGES)
-        answer = f"pass {zeros} to program" if zeros else "remove that cause, or the crashes"
+        zeros = " and ".join(
+            f"{option}=0" for option in (CUTS, PREEMPTIONS) if option in self._options
+        )
+        answer = f"pass {zeros} to program" if zeros else "remove that cause"
         return self._first.with_warnings([doubt(note, answer)])
 
     def _limits(self) -> Bounds:
@@ -186,6 +222,9 @@ class _SecondSearch:
             bounds = replace(bounds, seconds=left if bounds.has_time_limit else Turn(left))
         if self._has_proof:
             return bounds
+        if first.stopped is None and not first.runs:
+            states = min(_GROWTH * first.worlds + _SPARE_STATES, bounds.max_worlds or sys.maxsize)
+            return replace(bounds, max_worlds=states)
         states = bounds.max_worlds and math.ceil(_SHARE * bounds.max_worlds)
         return replace(bounds, by=_smaller(bounds.by), max_worlds=states)
 

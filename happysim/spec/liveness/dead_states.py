@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterator
 from typing import Literal, NamedTuple
 
-from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED
+from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED, UNTRIED_DRAWS
 from happysim.model.choice import Choice
 from happysim.spec.continuation_rule import ContinuationRule
 from happysim.spec.liveness.continuation import Continuation, Demand, Ending, Start, Steps
@@ -192,7 +192,7 @@ class DeadStates:
         if rounds * len(run.taken) <= _STEPS_FOR_TIMEOUTS * run.rounds:
             again = self.run(start, trial, RUNS, round(rounds))
             return again.ending is None and self.has_failed(again, round(rounds))
-        if is_random or RANDOMNESS_ASSUMED in run.tables.assumptions:
+        if is_random or not {RANDOMNESS_ASSUMED, UNTRIED_DRAWS}.isdisjoint(run.tables.assumptions):
             self.undecided += 1
             self._suspect(run, TOO_LONG)
             return False

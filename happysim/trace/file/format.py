@@ -60,6 +60,7 @@ With `exceptions: crash`, a step that raises crashes its node, and the run goes 
 
 With `finer steps: cuts, preemptions`, each program that leaves out those options has 1 for them.
 With `file changes` there, it may crash inside a step, and lose the unsynced changes of names.
+With `draws` or `set orders`, adopted objects get other outcomes of those.
 
 `search: 540 runs` is the size of the search that found the bug (`spec/search_size.py`), and
 `setup` has digests of the scenario (`setup.py`). They decide whether a pass gets a warning. They do

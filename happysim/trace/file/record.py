@@ -13,6 +13,7 @@ from happysim.search.schedule import Run
 from happysim.search.verdict_run import run_of
 from happysim.spec.declarations.discovery import unnamed_in
 from happysim.spec.failure_kinds import reason_at_deadline
+from happysim.spec.finer_scenario import finer_options_in
 from happysim.spec.identity.failed_check import check_in
 from happysim.spec.property import NO_RAISE, Property, Sort
 from happysim.spec.run_rules import RunKind
@@ -90,7 +91,7 @@ def record(  # noqa: PLR0913 - each is a keyword, and a line of the header
         is_stuck=bool(run.hot and run.stall),
         form=ON_LINKS if run.worlds[0].tables.declared.is_implied else "",
         hash_seeds=_HASH_SEEDS if run.worlds[0].tables.has_programs else 0,
-        finer_options=() if programs is None else programs.finer_options,
+        finer_options=finer_options_in(run.worlds[0].tables),
         has_draws=programs is not None and programs.draws_by_site,
         after_raise=run.worlds[0].tables.after_raise,
         call_seconds=run.worlds[0].tables.call_seconds,

@@ -206,7 +206,7 @@ def test_it_is_a_sample_if_only_the_first_search_ends():
     prop = no_deadlock(shop, has_lock=True)
     report = explore(prop.scenario, prop, by=bfs(), max_worlds=first.worlds + 1)
     assert report[prop].is_sampled
-    assert "a preemption" in report[prop].reason
+    assert any("a preemption" in note for note in report[prop].notes)
     assert gate.passes(report, prop)
 
 

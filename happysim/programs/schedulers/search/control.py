@@ -66,10 +66,6 @@ class Control(ProgramControl):
         return any(cache.config.preemptions for cache in self.caches.values())
 
     @property
-    def finer_options(self) -> tuple[str, ...]:
-        return next(iter(self.caches.values())).config.finer_options
-
-    @property
     def stops_daemons(self) -> bool:
         return any(each.config.daemons for each in self.caches.values())
 

@@ -1,0 +1,102 @@
+"""An unmodified object meets three values of a large draw, and two orders of a set."""
+
+import random
+import uuid
+
+import pytest
+
+from happysim import World, always, bfs, check, explore, uniform
+from happysim.sans_io import Timeout, connect
+from happysim.spec import gate
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
+
+pytestmark = pytest.mark.usefixtures("finer_steps")
+
+CHOICES = {
+    "rarely": lambda member: random.random() < 0.001,
+    "almost always": lambda member: random.uniform(1, 2) < 1.999,
+    "timeout": lambda member: 150 <= random.randint(150, 300) <= 300,
+    "float id": lambda member: random.random(),
+    "int id": lambda member: random.getrandbits(32),
+    "uuid": lambda member: uuid.uuid4().hex,
+    "first": lambda member: next(iter(member.names)),
+    "first frozen": lambda member: next(iter(member.frozen)),
+    "twice": lambda member: list(member.names) == list(member.names),
+    "least": lambda member: min(member.names),
+    "sorted": lambda member: sorted(member.names, reverse=True)[0],
+    "first int": lambda member: next(iter(member.numbers)),
+}
+
+
+class Member:
+    def __init__(self, name, how):
+        self.names = {"a", "b", "c"}
+        self.frozen = frozenset(self.names)
+        self.numbers = {1, 2}
+        self.how = how
+        self.chosen = None
+        self.outbox = []
+
+    def receive(self, message): ...
+
+    def choose(self):
+        self.chosen = CHOICES[self.how](self)
+
+
+def pair(how):
+    choose = Timeout("choose", when=lambda member: member.chosen is None)
+    server = connect(
+        lambda name: Member(name, how), receive="receive", outbox="outbox", timeouts=[choose]
+    )
+    return World.of(server("a"), server("b"))
+
+
+def chosen_in(world):
+    return [node.impl.chosen for node in world.nodes() if node.impl.chosen is not None]
+
+
+@always(pair, how="first")
+def agree(world):
+    return len(set(chosen_in(world))) <= 1
+
+
+def differ(world):
+    return len(set(chosen_in(world))) == len(chosen_in(world))
+
+
+@pytest.mark.parametrize("how", ["rarely", "almost always", "first", "first frozen"])
+def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
+    verdict = check(agree.over(pair, how=how), by=bfs())
+    assert verdict.broken
+    assert check(agree.over(pair, how=how), by=uniform(runs=40, workers=1)).broken
+    if how == "first":
+        text = dumps(trace_of(check(agree, by=bfs())))
+        assert replay(loads(text), pytestconfig.rootpath).as_recorded
+
+
+@pytest.mark.parametrize(
+    ("how", "condition"),
+    [
+        ("timeout", agree.function),
+        ("twice", agree.function),
+        ("float id", differ),
+        ("int id", differ),
+    ],
+)
+def test_correct_code_passes_as_a_sample(how, condition):
+    prop = always(pair, how=how)(condition)
+    report = explore(prop.scenario, prop, by=bfs())
+    assert report[prop].is_sampled
+    assert gate.passes(report, prop)
+
+
+@pytest.mark.parametrize("how", ["least", "sorted", "first int"])
+def test_an_order_that_cannot_differ_leaves_the_proof(how):
+    assert check(agree.over(pair, how=how), by=bfs()).exhaustive
+
+
+def test_a_uuid_is_not_varied():
+    assert check(always(pair, how="uuid")(differ), by=bfs()).holds
