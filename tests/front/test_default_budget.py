@@ -407,7 +407,7 @@ def test_pytest_says_why_each_sample_has_no_proof(pytester, option):
         "note: test_p.py: test_beats: proved while every `heard` of Follower is at most 1; "
         "no proof, because `heard` of Follower keeps growing; for a verdict of Holds, write "
         "@bounded(within=lambda world: all(each.heard <= 1 for each in world.nodes(Follower))) "
-        "above `def beating`; bugs beyond a bound are not found "
+        "above `def beating`; runs beyond a bound are only sampled "
         "note: test_p.py: test_counts: no proof, because the model seems finite but too large; "
         "for a proof, use fewer nodes, faults or operations "
         "happysim: 2 sampled, no violation"

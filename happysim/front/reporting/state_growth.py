@@ -67,7 +67,7 @@ def proved_bound_in(report: Report) -> str:
         text += ", and import `bounded` from happysim"
     if proofs[0].beyond:
         text += f"; {', '.join(proofs[0].beyond)} must then have a scenario without that bound"
-    return f"{text}; bugs beyond a bound are not found"
+    return f"{text}; runs beyond a bound are only sampled"
 
 
 def _queued_copies(scenario: Scenario) -> str:
@@ -98,7 +98,7 @@ def growth_in(scenario: Scenario, properties: Sequence[Property] = ()) -> str:
         return _growth_in_suite(scenario, tables)
     why = _growth(scenario, tables, properties)
     if why:
-        why += "; bugs beyond a bound are not found"
+        why += "; runs beyond a bound are only sampled"
     if why and any(each.sort is Sort.EVENTUALLY for each in properties):
         why += (
             ". A bound would hide a livelock in which it keeps growing: for a ballot or a "

@@ -105,7 +105,7 @@ def test_a_field_that_grows_is_named_and_its_bound_ends_the_search(
     said = why(scenario)
     assert said.startswith(what)
     line = re.search(
-        r"@(bounded\(.*\)) above `def (\w+)`; bugs beyond a bound are not found$", said
+        r"@(bounded\(.*\)) above `def (\w+)`; runs beyond a bound are only sampled$", said
     )
     assert line
     assert line[2] == scenario.__name__
