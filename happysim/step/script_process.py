@@ -15,6 +15,7 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.errors import DeterminismError, HappysimError, ProtocolError, is_error
 from happysim.model.caught_errors import watch_caught_errors
+from happysim.model.commands import Rejected
 from happysim.model.message import freeze_message
 from happysim.model.script import (
     CHOOSE,
@@ -138,6 +139,21 @@ class ScriptProcess:
                     "depends on state outside the script, such as a global. The search cannot "
                     "save or restore that state; keep it in a node, and call that"
                 ) from error
+
+    def may_retry(self, state: ScriptState) -> bool:
+        """Return whether the last call in `state` has failed, and the next one may repeat it."""
+        answers = state.answers
+        following = self._step(answers).asked
+        for count in reversed(range(len(answers))):
+            asked = self._step(answers[:count]).asked
+            if isinstance(asked, Request):
+                answer = thaw(answers[count])
+                if not (answer is False or isinstance(answer, TimedOut | Rejected)):
+                    return False
+                if isinstance(following, Request):
+                    return bool(following.message == asked.message)
+                return following is not None
+        return False
 
     def calls_sent(self, state: ScriptState) -> int:
         """Return the number of calls that the script has sent in `state`."""

@@ -6,6 +6,8 @@ pass, because what follows may be a new write. A bug still shows once the writer
 A stopped step may belong to a write that has begun if
 
 - it is the timeout or the resend of a call;
+- it is a step of a script whose last call has failed, unless it sends another request;
+- a trial that loses a request, or what that has caused, sees the writer repeat it by this step;
 - it ends a sleep, unless a run without faults has that sleep between two writes; or
 - its writer is seen to replicate by itself: it sends one request to a further replica, and the
   replicas agree only after that.
@@ -25,18 +27,23 @@ from happysim.spec.convergence.prompt_run import GivenUp, PromptRun
 from happysim.spec.convergence.replicas import Point, Replicas
 from happysim.spec.convergence.updates import Source
 from happysim.spec.convergence.writes import first_point, until_given_up
-from happysim.step.local_step import Event
+from happysim.step.local_step import UP, Event
+from happysim.step.script_process import ScriptProcess
 from happysim.worlds.tables.renumber import with_faults
 
 # The rounds within which a write that goes on must have come to a step that is stopped.
 _ROUNDS = 8
 # The most steps and rounds for which a trial follows one writer.
 _TRIAL_STEPS = 24
+# The most steps and rounds within which a writer must repeat a request that was lost.
+_RETRY_STEPS = 6
 # A trial asks only whether the replicas become equal.
 _TRIAL_EFFORT = Effort(8, ends_when_equal=True)
 
 # The slot of a node, and the file and line of one of its waits.
 _Place = tuple[int, str, int]
+# The same in each state: the slot of a node, and the name of its timer or the place of its wait.
+_StepName = tuple[object, ...]
 
 
 class _Step(NamedTuple):
@@ -45,10 +52,17 @@ class _Step(NamedTuple):
 
 
 class _Habits(NamedTuple):
-    """The sleeps that lie `between_writes`, and the slots of the writers that are `replicating`."""
+    """What the writers were seen to do.
+
+    Attributes:
+        between_writes: The sleeps that lie between two writes.
+        replicating: The slots of the writers that send a request to several replicas.
+        retries: The steps by which writers repeat a request that has failed.
+    """
 
     between_writes: set[_Place]
     replicating: set[int]
+    retries: set[_StepName]
 
 
 class UnfinishedWrites:
@@ -84,6 +98,15 @@ class UnfinishedWrites:
     def _may_continue_write(self, run: _StoppedRun, step: _Step) -> bool:
         if _is_retry(step):
             return True
+        tables = self._replicas.tables
+        process = tables.processes[step.slot]
+        if isinstance(process, ScriptProcess):
+            state = tables.states[step.slot].values[run.states[step.slot]]
+            is_timeout = state.waiting and isinstance(step.cause, Event)
+            if is_timeout or process.may_retry(state):
+                return True
+        elif run.name_of(step) in self._habits.retries and not run.is_idle(step):
+            return True
         if sleep := run.sleep_of(step):
             return sleep not in self._habits.between_writes
         return self.replicates(step.slot)
@@ -103,7 +126,7 @@ class UnfinishedWrites:
         stopped = Replicas(rule, replicas.subject, replicas.updates)
         unstopped = Replicas(rule, replicas.subject, None)
         agreement = Agreement(stopped)
-        habits = _Habits(set(), set())
+        habits = _Habits(set(), set(), set())
         for slot in sorted({source.slot for source in self._sources}):
             with tables.using_up(True), until_given_up():
                 run = _StoppedRun(stopped, unstopped, _start_alone(stopped, slot))
@@ -151,6 +174,8 @@ def _follow_writer(run: _StoppedRun, slot: int, agreement: Agreement, habits: _H
             if envelope.source == slot and envelope.target in agreement.replicas.steps.replicas:
                 receiver = receivers.setdefault(envelope.message, envelope.target)
                 has_repeated |= receiver != envelope.target
+        with until_given_up():
+            habits.retries.update(_retrying_steps(run, slot))
         was_apart = is_apart
         run.drain()
         is_apart = not agreement.outcome(run.point, _TRIAL_EFFORT).answer.passes
@@ -175,6 +200,38 @@ def _follow_writer(run: _StoppedRun, slot: int, agreement: Agreement, habits: _H
         run.resume(steps[0])
 
 
+def _retrying_steps(run: _StoppedRun, slot: int) -> set[_StepName]:
+    """Return the steps by which the node at `slot` repeats its requests in `run`, if they fail."""
+    requests = run.requests_of(slot)
+    if not requests:
+        return set()
+    without_loss = _steps_to_repeat(run.copy(), slot, requests)
+    found: set[_StepName] = set()
+    for has_arrived in False, True:
+        lossy = run.copy()
+        lossy.lose_messages(has_arrived)
+        steps = _steps_to_repeat(lossy, slot, requests)
+        if steps != without_loss:  # Otherwise it only makes the same write twice.
+            found.update(steps)
+    return found
+
+
+def _steps_to_repeat(run: _StoppedRun, slot: int, requests: set[object]) -> list[_StepName]:
+    """Return the steps by which the node at `slot` sends one of `requests` next, or else []."""
+    names = []
+    for _ in range(_RETRY_STEPS):
+        run.drain()
+        steps = [step for step in run.stopped_steps() if step.slot == slot]
+        if not steps:
+            run.take_round()
+            continue
+        names.append(run.name_of(steps[0]))
+        run.resume(steps[0])
+        if sent := run.requests_of(slot):
+            return names if sent & requests else []
+    return []
+
+
 class _StoppedRun(PromptRun):
     """A run of `replicas` that knows which steps of the `unstopped` replicas it leaves out."""
 
@@ -184,6 +241,41 @@ class _StoppedRun(PromptRun):
         self._unstopped = unstopped
         # The messages that would have made a stopped writer go on.
         self._held: list[_Step] = []
+
+    def copy(self) -> _StoppedRun:
+        """Return a run that goes on from the present state."""
+        return _StoppedRun(self._replicas, self._unstopped, self.point)
+
+    def requests_of(self, slot: int) -> set[object]:
+        """Return the contents of the messages in flight from the node at `slot`."""
+        tables = self._replicas.tables
+        if isinstance(tables.processes[slot], ScriptProcess):
+            return set()  # Its state shows whether it retries.
+        envelopes = (tables.envelopes.values[message] for message in self.flight)
+        return {envelope.message for envelope in envelopes if envelope.source == slot}
+
+    def lose_messages(self, has_arrived: bool) -> None:
+        """Lose the messages in flight, or, if each `has_arrived`, those that they cause."""
+        envelopes = self._replicas.tables.envelopes.values
+        for message in list(self.flight) if has_arrived else ():
+            slot = envelopes[message].target
+            if self._replicas.status(slot, self.states[slot]) == UP:
+                self._take(slot, message)
+        self.flight = []
+
+    def name_of(self, step: _Step) -> _StepName:
+        """Return a name for `step` that does not depend on the state."""
+        for run in self._runs_of(step):
+            place = run.waiter.place
+            return step.slot, run.waiter.waits_for, place.file, place.line
+        if isinstance(step.cause, int):
+            return step.slot, self._replicas.steps.runs.class_of(step.cause)
+        return step.slot, name_of(step.cause.what)  # type: ignore[arg-type]
+
+    def is_idle(self, step: _Step) -> bool:
+        """Return whether `step` is that of a plain handler, and sends nothing."""
+        outcomes = self._unstopped.steps.outcomes(step.slot, self.states[step.slot], step.cause)
+        return not (self._runs_of(step) or any(sent for _, sent in outcomes))
 
     def take_round(self) -> None:
         """Take a round, except at the writers whose next step is the delivery of a message."""

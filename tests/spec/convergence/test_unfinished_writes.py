@@ -4,7 +4,21 @@ from contextlib import suppress
 
 import pytest
 
-from happysim import Faults, Node, Script, World, bfs, call, check, remote, simulated
+from happysim import (
+    Faults,
+    Node,
+    Script,
+    TimedOut,
+    World,
+    bfs,
+    call,
+    check,
+    message,
+    on,
+    remote,
+    simulated,
+    sleep,
+)
 from happysim.invariants import converges
 
 
@@ -133,3 +147,120 @@ class Insisting(Node):
 def test_nor_is_a_client_between_its_attempts(updates):
     nodes = [Forwarding("a"), Store("b"), Insisting("user")]
     assert is_unfinished(verdict_of(nodes, updates, drops=1))
+
+
+class Reporting(Forwarding):
+    @remote
+    async def try_write(self, host):
+        self.value = 1
+        try:
+            await host.call("b", Store.put(1), timeout=1)
+        except TimeoutError:
+            return False
+        return True
+
+
+class Hasty(Reporting):
+    """Answers before the backup has the write, so no retry makes up for a loss."""
+
+    async def write(self, host):
+        self.value = 1
+        host.send("b", Store.put(1))
+
+    async def try_write(self, host):
+        await self.write(host)
+        return True
+
+
+def retry_after_a_timeout():
+    for _ in range(2):
+        response = yield call("a", Forwarding.write(), timeout=1)
+        if not isinstance(response, TimedOut):
+            return
+        yield sleep(1)
+
+
+def retry_after_a_denial():
+    while not (yield call("a", Reporting.try_write())):
+        pass
+
+
+class DeclaredInsisting(Insisting, client=True):
+    pass
+
+
+class SleepingFirst(Node):
+    async def on_start(self, host):
+        for _ in range(2):
+            await host.sleep(1)
+            with suppress(TimeoutError):
+                return await host.call("a", Forwarding.write(), timeout=1)
+        return None
+
+
+class Polling(Node, client=True):
+    async def on_start(self, host):
+        while not await host.call("a", Reporting.try_write()):
+            pass
+
+
+RETRYING = {
+    "script": lambda: Script("user", retry_after_a_timeout),
+    "denied script": lambda: Script("user", retry_after_a_denial),
+    "declared": lambda: DeclaredInsisting("user"),
+    "one sleep": lambda: SleepingFirst("user"),
+    "denied node": lambda: Polling("user"),
+}
+
+
+@pytest.mark.parametrize("updates", ["user", (Forwarding.write, Reporting.try_write)])
+@pytest.mark.parametrize("client", RETRYING)
+def test_a_client_that_repeats_a_failed_request_is_not_accused(client, updates):
+    user = RETRYING[client]()
+    assert is_unfinished(verdict_of([Reporting("a"), Store("b"), user], updates, drops=1))
+    assert verdict_of([Hasty("a"), Store("b"), user], updates, drops=1).broken
+
+
+@message
+class Write:
+    pass
+
+
+@message
+class Done:
+    pass
+
+
+class Link(Store):
+    is_hasty: bool = False
+
+    @on(Write)
+    def write(self, host, sender, write):
+        self.value = 1
+        if self.name == "a":
+            host.send("b", write)
+        if self.name == "b" or self.is_hasty:
+            host.send("user", Done())
+
+
+class Ticking(Node):
+    is_done: bool = False
+
+    def on_start(self, host):
+        self.tick(host)
+
+    @on.timer("tick")
+    def tick(self, host):
+        host.set_timer("tick")
+        if not self.is_done:
+            host.send("a", Write())
+
+    @on(Done)
+    def finish(self, host, sender, done):
+        self.is_done = True
+
+
+def test_nor_is_one_whose_timer_repeats_it():
+    others = [Link("b"), Ticking("user")]
+    assert is_unfinished(verdict_of([Link("a"), *others], "user", drops=1))
+    assert verdict_of([Link("a", is_hasty=True), *others], "user", drops=1).broken
