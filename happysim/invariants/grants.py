@@ -143,6 +143,25 @@ class Grants:
                 "grant=, the remote method or the class of the request that gets the lock"
             )
 
+    def reject_denials(self, first: Grant, second: Grant) -> None:
+        """Raise `ScenarioError` if one of two grants that are out of order may be a denial."""
+        if self._grant is None or callable(self._token):
+            return
+        for grant, other in (second, first), (first, second):
+            if _may_be_denial(grant, other):
+                raise ScenarioError(
+                    f"{_NAME}: the result {shown(grant.span.call.result)} may be a denial, unlike "
+                    f"{shown(other.span.call.result)}; pass token=, a function of the result that "
+                    "gives its token, or None if it is not a grant"
+                )
+
+    def advice_on_zero(self, first: Grant, second: Grant) -> str:
+        """Return a suffix for the violation by two grants, if the result 0 may be a denial."""
+        is_bare = self._grant is not None and self._token is None
+        if is_bare and second.span.call.result == 0 and first.token != 0:
+            return "; if 0 is a denial, pass token=lambda result: result or None"
+        return ""
+
     def reject_other_locks(self, first: Grant, second: Grant) -> None:
         """Raise `ScenarioError` if two grants that are out of order may be of different locks."""
         one = _command_in(first.span.call.operation)
@@ -160,6 +179,18 @@ class Grants:
                     f'gave {shown(second.token)}; pass lock="{name}" if each counts on its own, or '
                     "lock=lambda result: None if they share a counter"
                 )
+
+
+def _may_be_denial(grant: Grant, other: Grant) -> bool:
+    """Return whether the result of `grant` differs from that of `other` as a denial would."""
+    result = grant.span.call.result
+    theirs = other.span.call.result
+    if result == -1:
+        return isinstance(theirs, int) and theirs >= 0
+    if type(result) is not type(theirs):
+        return is_dataclass(result)
+    names = _field_names(result) or getattr(result, "_fields", ())
+    return any(getattr(result, name) is False and getattr(theirs, name) is True for name in names)
 
 
 def _may_name_lock(argument: Any, grant: Grant) -> bool:
@@ -228,7 +259,9 @@ def _default_token(result: Any) -> Any:
     if not lacks_field("token", result):
         return read_result(_NAME, "token", "token", result)
     if isinstance(result, tuple | list):
-        if any(part is None or isinstance(part, bool) for part in result):
+        # A float beside a number is the end of a lease, which would hide a repeated token.
+        has_time = any(isinstance(part, float) for part in result[1:])
+        if has_time or any(part is None or isinstance(part, bool) for part in result):
             raise ScenarioError(
                 f"{_NAME}: the result {shown(result)} is not a token; pass token=, a function of "
                 "the result that gives its token, or None if it is not a grant"

@@ -125,8 +125,9 @@ def fencing_monotonic(  # noqa: PLR0913 - its two forms have different accessors
         grants.reject_unclear(world, found)
         for first, second in _of_one_lock(found):
             if violation := token_violation(first, second):
+                grants.reject_denials(first, second)
                 grants.reject_other_locks(first, second)
-                return violation
+                return violation + grants.advice_on_zero(first, second)
         return True
 
     def holders(world: World) -> list[tuple[str, str]]:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import is_dataclass
 from types import FunctionType
 from typing import Any
 
@@ -31,6 +32,8 @@ from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.tables import Tables
 
 _BRACKET = "record each such call with host.invoke and host.complete"
+# The names of the messages by which a server may give its lock to a client that has been waiting.
+_HANDOVER = re.compile("grant|acquired|hand_?o|your_?turn", re.IGNORECASE)
 
 # A process, and a `Sent.cause` of its sends.
 _Cause = tuple[str, str]
@@ -67,6 +70,7 @@ def missed_calls(readers: Sequence[HistoryReader], tables: Tables) -> list[Note]
             notes += [_doubt(reader.name, node.kind, sent) for sent in missed]
         for calls in reader.calls:
             notes += _doubts_on_posts(reader.name, calls, tables, traffic)
+            notes += _doubts_on_handovers(reader.name, calls, traffic)
     return sorted(notes, key=lambda note: (note.text, note.answer))
 
 
@@ -218,6 +222,28 @@ def _is_in_other_bracket(sent: Sent, node: NodeProcess, calls: ReadsCalls, table
     lane = re.compile(rf"{re.escape(node.name)}(/\d+)?(~\d+)?")
     own = [call.operation for call in tables.histories.calls() if lane.fullmatch(call.client)]
     return bool(own) and not any(isinstance(operation, calls.grants) for operation in own)
+
+
+def _doubts_on_handovers(name: str, calls: ReadsCalls, traffic: _Traffic) -> Iterator[Note]:
+    """Yield a doubt of the property `name` on each grant that is sent apart from any answer."""
+    clients = {node.name for node in traffic.nodes if role_of(node.kind) is Role.DECLARED}
+    for server in traffic.nodes:
+        # If clients record a grant by hand, they may complete it at such a message.
+        requests = traffic.operations.intersection(server.site.messages)
+        if not any(issubclass(request, calls.grants) for request in requests):
+            continue
+        for sent in server.site.send_log.sent:
+            if sent.to not in clients or sent.message in server.site.messages:
+                continue
+            message = sent.message.__name__
+            if (
+                _HANDOVER.search(message)
+                and is_dataclass(sent.message)
+                and field_names(sent.message)
+            ):
+                brief = f"{server.kind.__name__} sends `{message}` outside the history"
+                note = unexplored(f"{brief}, so {name} does not check it", brief, name)
+                yield doubt(note, GRANT_BRACKET, waiver=f"unrecorded:{message}")
 
 
 def _doubts_on_posts(

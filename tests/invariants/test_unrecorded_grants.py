@@ -2,7 +2,7 @@
 
 import pytest
 
-from happysim import HappysimError, Node, World, bfs, check, message, on, remote, simulated
+from happysim import HappysimError, Node, World, action, bfs, check, message, on, remote, simulated
 from happysim.invariants import fencing_monotonic
 
 
@@ -55,11 +55,16 @@ class Sender(Node, client=True):
         pass
 
 
-class Recording(Sender):
-    def on_start(self, host):
+class Recording(Node, client=True):
+    has_asked: bool = False
+
+    @action(when=lambda self: not self.has_asked)
+    def ask(self, host):
+        self.has_asked = True
         host.invoke(Take())
         host.send("lock", Take())
 
+    @on(Got)
     def got(self, host, sender, got):
         host.complete(got)
 
