@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+from collections import deque
+from collections.abc import Iterator, Mapping
 from numbers import Number
 from typing import Any
 
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, NodeClasses, make_property, same, shown
+from happysim.invariants.brief_holds import brief_holds
+from happysim.invariants.skipped import skipped_classes
 from happysim.invariants.subjects import Subjects
+from happysim.model.note import Note
 from happysim.spec.property import Property
+from happysim.spec.property_marks import SKIPPED
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import CONTEST, Contest, Witness
 from happysim.worlds.past import Past
@@ -109,29 +115,66 @@ def mutual_exclusion(
     """
     read = Subjects("mutual_exclusion", of, holds=holds)
 
+    def values(world: World) -> dict[str, Any]:
+        nodes = (node for node in read.nodes(world) if read.is_up(node, if_ended=False))
+        return {node.name: read.read("holds", node) for node in nodes}
+
     def held(world: World) -> list[tuple[str, str]]:
-        """Return a (node name, text that names the lock) pair for each lock that a node holds."""
-        found = []
-        for node in read.nodes(world):
-            locks = read.read("holds", node) if read.is_up(node, if_ended=False) else False
-            if isinstance(locks, set | frozenset):
-                found += [(node.name, name) for name in sorted(map(repr, locks))]
-            elif locks:
-                found.append((node.name, "the lock"))
-        return found
+        return _locks_in(values(world))
 
     def mutual_exclusion(world: World) -> bool | str:
         """No two nodes hold a lock at the same time."""
         holders: dict[str, str] = {}
-        for name, lock in held(world):
+        by_node = values(world)
+        _reject_zero_token(by_node)
+        for name, lock in _locks_in(by_node):
             if holders.setdefault(lock, name) != name:
+                _reject_different_locks(by_node[holders[lock]], by_node[name])
                 return f"{holders[lock]} and {name} both hold {lock}"
         return True
 
     def holders_by_lock(world: World) -> list[tuple[str, str]]:
         return [(lock, name) for name, lock in held(world)]
 
+    def left_out(start: World) -> Iterator[Note]:
+        yield from skipped_classes(read, start)
+        yield from brief_holds(read, holds, start)
+
     contest = Contest(holders_by_lock, "no second node ever held the lock", is_won_in_turns=True)
     CONTEST.put(mutual_exclusion, contest)
     witness = Witness(lambda world: bool(held(world)), "no node ever held the lock")
-    return make_property(mutual_exclusion, scenario, arguments, witness, read=read)
+    made = make_property(mutual_exclusion, scenario, arguments, witness, read=read)
+    SKIPPED.put(mutual_exclusion, left_out)
+    return made
+
+
+def _locks_in(values: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """Return a (node name, text that names the lock) pair for each lock in the nodes' `values`."""
+    found = []
+    for name, locks in values.items():
+        if isinstance(locks, set | frozenset):
+            found += [(name, lock) for lock in sorted(map(repr, locks))]
+        elif locks:
+            found.append((name, "the lock"))
+    return found
+
+
+def _reject_zero_token(values: Mapping[str, Any]) -> None:
+    """Raise `ScenarioError` if None and 0 are both among `values`, because 0 may be a token."""
+    zeros = [name for name, value in values.items() if type(value) is int and value == 0]
+    if zeros and any(value is None for value in values.values()):
+        raise ScenarioError(
+            f"mutual_exclusion: holds= gave 0 for {zeros[0]} and None for another node, so 0 may "
+            "be a token; give True or False, as in `lambda node: node.token is not None`"
+        )
+
+
+def _reject_different_locks(one: Any, other: Any) -> None:
+    """Raise `ScenarioError` if the values of two holders may list different locks."""
+    kinds = list, tuple, deque, Mapping
+    are_collections = isinstance(one, kinds) and isinstance(other, kinds)
+    if are_collections and not any(same(mine, theirs) for mine in one for theirs in other):
+        raise ScenarioError(
+            f"mutual_exclusion: holds= gave {shown(one)} and {shown(other)}; give set(...) of it "
+            "if those are different locks, or bool(...) if there is only one lock"
+        )

@@ -1,0 +1,75 @@
+"""`mutual_exclusion` misses no holder in silence, and takes no two locks for one."""
+
+from copy import copy
+
+import pytest
+
+from happysim import HappysimError, Node, World, action, bfs, check
+from happysim.invariants import mutual_exclusion
+
+
+class Holder(Node):
+    held: object = None
+    wanted: object = True
+
+    @action(when=lambda self: self.held is None)
+    def take(self, host):
+        self.held = copy(self.wanted)
+
+
+def verdict_of(mine, theirs):
+    world = World.of(Holder("a", wanted=mine), Holder("b", wanted=theirs))
+    return check(mutual_exclusion(world, holds="held"), by=bfs())
+
+
+@pytest.mark.parametrize("form", [list, tuple, dict.fromkeys])
+def test_collections_with_nothing_in_common_may_be_different_locks(form):
+    with pytest.raises(HappysimError, match=r"give set\(\.\.\.\)"):
+        verdict_of(form("x"), form("y"))
+    assert verdict_of(form("x"), form("xy")).broken
+
+
+def test_zero_may_be_a_token_if_others_have_none():
+    with pytest.raises(HappysimError, match="is not None"):
+        verdict_of(0, 1)
+
+
+class Patient(Node):
+    holds: bool = False
+    count: int = 0
+
+    async def on_start(self, host):
+        self.holds = True
+        try:
+            await host.sleep(1)
+        finally:
+            self.holds = False
+
+
+class Quick(Patient):
+    async def on_start(self, host):
+        await host.sleep(1)
+        self.holds = True
+        try:
+            self.count += 1
+        finally:
+            self.holds = False
+
+
+class Hesitant(Patient):
+    async def on_start(self, host):
+        self.holds = True
+        if self.count == 0:
+            self.holds = False
+
+
+@pytest.mark.parametrize("holds", ["holds", lambda node: node.holds])
+def test_a_critical_section_without_a_wait_is_a_doubt(holds):
+    def verdict(other, **options):
+        world = World.of(Patient("a"), other, **options)
+        return check(mutual_exclusion(world, holds=holds), by=bfs())
+
+    (doubt,) = verdict(Quick("b")).doubts
+    assert doubt.waiver == "skipped:Quick.on_start"
+    assert verdict(Quick("b"), allows=[doubt.waiver]).holds
+    assert verdict(Hesitant("b")).holds
