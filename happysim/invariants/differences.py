@@ -26,7 +26,7 @@ def difference_between(one: tuple[str, Any], other: tuple[str, Any]) -> str:
     """Describe how the values of two named replicas differ: whole if short, else in one part."""
     first, mine = one
     second, theirs = other
-    places = []
+    places: list[str] = []
     # Even a short dict is clearer by its key.
     while _is_long(mine) or _is_long(theirs) or (isinstance(mine, Mapping) and not places):
         parts = _parts(mine, theirs)

@@ -189,7 +189,7 @@ def _may_be_denial(grant: Grant, other: Grant) -> bool:
         return isinstance(theirs, int) and theirs >= 0
     if type(result) is not type(theirs):
         return is_dataclass(result)
-    names = _field_names(result) or getattr(result, "_fields", ())
+    names = _field_names(result) or list(getattr(result, "_fields", ()))
     return any(getattr(result, name) is False and getattr(theirs, name) is True for name in names)
 
 

@@ -101,11 +101,11 @@ class _VacuityCheck:
         verdicts = {each: search[each] for each in self.witnesses.companions}
         handlers = handlers_run(self.searched.tables)
         warnings = [each for each in search.warnings if kind_of(each) is NoteKind.VACUOUS]
-        undecided = []
+        searched = ""
         if search.stopped:
             for companion in [each for each in verdicts if search[each].unknown]:
                 if (is_reachable := self._is_reachable(companion)) is None:
-                    undecided.append(companion)
+                    searched = " in the states that were searched, and z3 found no other"
                 elif is_reachable:
                     verdicts[companion] = placeholder(companion)
         if not search.complete and self.bounds.max_depth is None:
@@ -120,7 +120,7 @@ class _VacuityCheck:
             handlers=handlers,
             complete=search.complete or self.bounds.max_depth is None,
         )
-        return replace(self.witnesses.applied(extended, undecided), complete=report.complete)
+        return replace(self.witnesses.applied(extended, searched), complete=report.complete)
 
     def _search(self, worlds_max: int | None) -> Report:
         bounds = replace(self.bounds, max_worlds=worlds_max, seconds=self._seconds_left)

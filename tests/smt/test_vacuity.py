@@ -22,7 +22,6 @@ from happysim import (
     on,
     smt,
 )
-from happysim.front.reporting.results import ResultStatus, result_of
 from happysim.invariants import single_leader_per_term
 from happysim.model.note import NoteKind
 from happysim.smt import vacuity
@@ -140,12 +139,13 @@ def test_a_proof_up_to_a_depth_warns_of_what_lies_deeper(
         assert any("no message is handled" in warning for warning in warnings)
 
 
-def test_a_witness_that_z3_does_not_decide_gets_no_warning(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_witness_that_z3_does_not_decide_is_a_doubt(monkeypatch: pytest.MonkeyPatch) -> None:
     stop_the_searches_early(monkeypatch)
     monkeypatch.setattr(vacuity, "_EFFORT", 1)
     report = explore(election, one_leader, by=smt(search=False))
-    assert "it was not determined whether single_leader_per_term is vacuous" in report.notes
-    assert result_of(one_leader, report).status is ResultStatus.PASSED
+    (doubt,) = report[one_leader].doubts
+    assert "z3 found no other" in doubt
+    assert doubt.waiver == "vacuous:single_leader_per_term"
 
 
 @pytest.mark.parametrize(("needs", "count"), [(1, 0), (2, 1)])

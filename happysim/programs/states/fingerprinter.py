@@ -110,8 +110,8 @@ class Fingerprinter:
                 (loop.has_fired_timer, loop.clock.parts(), sandbox.uniques, instance.was_cancelled)
             )
             unread = loop.threads.unread
-            lost = filter(loop.threads.races.has_lost, unread)
-            walk.all((loop.threads.failed or None, loop.threads.named, *unread, *lost))
+            losers = filter(loop.threads.races.has_lost, unread)
+            walk.all((loop.threads.failed or None, loop.threads.named, *unread, *losers))
             walk.all(
                 (network.gives_ports, network.late_ports, sorted(sandbox.calls), sandbox.seeded)
             )

@@ -51,10 +51,10 @@ class LazyWalks(PlainWalks):
 
     def run(self, number: int, policy: RandomStrategy) -> None:
         """See `PlainWalks.run`."""
-        worlds = [*self._walk(number, policy)]
+        worlds = [*self._states_of_run(number, policy)]
         self.warnings = tuple(dict.fromkeys((*self.warnings, *doubts_on_held_tasks(worlds))))
 
-    def _walk(self, number: int, policy: RandomStrategy) -> Iterator[World]:
+    def _states_of_run(self, number: int, policy: RandomStrategy) -> Iterator[World]:
         """Make the run `number` of `policy`, and yield its states."""
         self._random = Random(self.seed, f"run {number}")
         self.start = self._random.below(len(self.starts))

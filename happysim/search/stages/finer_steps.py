@@ -225,8 +225,8 @@ class _SecondSearch:
         if first.stopped is None and not first.runs:
             states = min(_GROWTH * first.worlds + _SPARE_STATES, bounds.max_worlds or sys.maxsize)
             return replace(bounds, max_worlds=states)
-        states = bounds.max_worlds and math.ceil(_SHARE * bounds.max_worlds)
-        return replace(bounds, by=_smaller(bounds.by), max_worlds=states)
+        share = bounds.max_worlds and math.ceil(_SHARE * bounds.max_worlds)
+        return replace(bounds, by=_smaller(bounds.by), max_worlds=share)
 
     def _budget(self) -> Budget | None:
         given = self._bounds.budget

@@ -50,7 +50,7 @@ class LivePasts:
             if not is_program(live.kind):
                 world.past_values[slot] = self._values_in(initial, slot)
                 sees_brief_states = any(past.is_active is not None for past in covering)
-                if sees_brief_states and any(map(rewritten_fields, kinds)):
+                if sees_brief_states and any(rewritten_fields(kind) for kind in kinds):
                     self._sending[slot] = []
                     live.host.on_effect = partial(self._note_effect, slot)
             self.update(slot, {STATUS})
