@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import enum
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
 from happysim.model.crash_point import CrashPoint
 from happysim.model.draws import SITE, draws_in
-from happysim.model.fault_steps import FaultStep, OfCut, OfNode
-from happysim.model.fault_text import CRASH_POINT, FORMS, budget_of, parse_fault
+from happysim.model.fault_steps import FaultStep, OfCut, OfNode, with_spared
+from happysim.model.fault_text import CRASH_POINT, FORMS, budget_of, parse_fault, split_spared
 from happysim.model.quoted_names import string_in
 
 
@@ -139,6 +140,7 @@ class Choice:
         duplicate c1 -> lock Acquire()            a message is duplicated
         crash n1, crash n1 losing 1               a node crashes, losing unsynced writes
         crash n1 losing writes to log             it loses those, and keeps later ones
+        crash n1 leaving messages to n2           on an ordered network, those may still arrive
         restart n1                                a node restarts
         partition n1 | n2 n3, heal                the network splits, or heals
         cut n1 -> n2, mend n1 -> n2               a link fails in one direction, or heals
@@ -219,6 +221,17 @@ class Choice:
     def is_crash(self) -> bool:
         """True if the node crashes, either between handlers or inside this one."""
         return self.kind is Kind.CRASH or bool(self.crashing)
+
+    @property
+    def spared(self) -> tuple[str, ...]:
+        """For the engine: the receivers whose ordered links its crash leaves as they are."""
+        return split_spared(self.what if self.kind is Kind.CRASH else self.crashing)[1]
+
+    def sparing(self, spared: Sequence[str]) -> Choice:
+        """For the engine: return this crash with these as its `spared`."""
+        if self.kind is Kind.CRASH:
+            return replace(self, what=with_spared(split_spared(self.what)[0], spared))
+        return replace(self, crashing=with_spared(split_spared(self.crashing)[0], spared))
 
     @cached_property
     def budgets(self) -> tuple[str, ...]:

@@ -8,7 +8,8 @@ A handler's syncs divide it into parts. The writes of one part are one write (se
 2. With `Faults(partial_sends=...)`, a crash at a sync or at the handler's return may also keep
    messages from leaving. Each receiver gets a prefix of what was sent to it. Links are independent,
    so this is more than a prefix of the sends, and it treats symmetric nodes alike.
-3. On an ordered network every crash breaks links, so each receiver gets a prefix in any case.
+3. On an ordered network every crash breaks links, so each receiver gets a prefix in any case. A
+   link on which it gets none is emptied, unless the crash spares it.
 
 Only crashes with a new outcome are explored. A crash is not new if it leaves the same disk and
 history as a crash before the handler, later in it or after it. Those differ only in messages: the
@@ -29,6 +30,7 @@ from itertools import chain, product
 from math import prod
 from typing import NamedTuple
 
+from happysim.model.fault_steps import with_spared
 from happysim.model.fault_text import budget_of, crash_point_fields
 from happysim.model.splits import sides_of
 
@@ -48,13 +50,14 @@ class CrashPoint(NamedTuple):
 
     `disk` is the text of a `DiskFault`. `unsent` numbers the handler's sends, from 1, that do not
     arrive. If `severs`, they are lost with the links of an ordered network, which uses no fault
-    budget.
+    budget. Earlier messages to the `spared` receivers stay in flight there.
     """
 
     sync: int
     disk: str = ""
     unsent: tuple[int, ...] = ()
     severs: bool = False
+    spared: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, text: str) -> CrashPoint | None:
@@ -69,7 +72,7 @@ class CrashPoint(NamedTuple):
         if self.unsent:
             how = "severing" if self.severs else "without"
             words.append(f"{how} send {', '.join(map(str, self.unsent))}")
-        return " ".join(filter(None, words))
+        return with_spared(" ".join(filter(None, words)), self.spared)
 
     @property
     def budgets(self) -> tuple[str, ...]:
@@ -161,6 +164,10 @@ class HandlerRun(NamedTuple):
         """Return the indexes, from 0, of the sends that are in flight after a crash at `point`."""
         numbers = chain(*self._links(self.stops[point.sync - 1]))
         return sorted(number - 1 for number in numbers if number not in point.unsent)
+
+    def reached(self, point: CrashPoint) -> set[str]:
+        """Return the receivers of the `surviving` sends."""
+        return {self.receivers[at] for at in self.surviving(point)}
 
     def _links(self, stop: Stop) -> list[list[int]]:
         """Group the messages sent before `stop` by receiver, as their numbers from 1."""

@@ -22,6 +22,7 @@ from happysim.model.timing import seconds_text
 # A sender and a receiver.
 Pair = tuple[str, str]
 Sides = tuple[tuple[str, ...], ...]
+LEAVING = "leaving messages to"
 
 
 class FaultStep:
@@ -98,15 +99,19 @@ class OfNode(FaultStep):
 
 @dataclass(frozen=True)
 class Crash(OfNode):
-    """A node crashes. `disk` says which writes it loses, and which budget that uses."""
+    """A node crashes. `disk` says which writes it loses, and which budget that uses.
+
+    On an ordered network, its messages to the `spared` processes stay in flight.
+    """
 
     disk: DiskFault | None = None
+    spared: tuple[str, ...] = ()
     kind = "crash"
     evidence = "crashes"
 
     @property
     def text(self) -> str:
-        return self.disk.text if self.disk else ""
+        return with_spared(self.disk.text if self.disk else "", self.spared)
 
     @property
     def end(self) -> FaultStep:
@@ -480,6 +485,11 @@ class Mend(OfCut):
     """The links of a cut heal."""
 
     kind = "mend"
+
+
+def with_spared(text: str, spared: Sequence[str]) -> str:
+    """Return the `text` of a crash, with the receivers whose messages it leaves in flight."""
+    return f"{text} {LEAVING} {', '.join(spared)}".lstrip() if spared else text
 
 
 def links_text(links: Sequence[Pair]) -> str:

@@ -26,6 +26,8 @@ _LISTED = re.compile(r"(.+) \(links: (none|[^ ]+ -> [^ ]+(?:, [^ ]+ -> [^ ]+)*)\
 _DISK_MODES = {
     text: (mode, text == texts[0]) for mode, texts in steps.DISK_MODES.items() for text in texts
 }
+_NAMES = r"[^ ]+(?:, [^ ]+)*"
+_SPARING = re.compile(rf"(?:(.+?) )??{steps.LEAVING} ({_NAMES})")
 _REVERT = r"[^ ,]+(?: \([1-9]\d* back\))?"
 _REVERTS = rf"{_REVERT}(?:, {_REVERT})*"
 # The patterns of `DiskFault.text`, by budget.
@@ -45,6 +47,7 @@ CRASH_POINT = re.compile(
     r"at (?:sync (?P<sync>[1-9]\d*)|return)"
     rf"(?: (?P<disk>losing \d+(?: tearing \S+| synced)?|losing writes to {_REVERTS}))?"
     r"(?: (?P<how>without|severing) send (?P<unsent>[1-9]\d*(?:, [1-9]\d*)*))?"
+    rf"(?: {steps.LEAVING} {_NAMES})?"
 )
 
 
@@ -92,17 +95,27 @@ def budget_of(text: str) -> str:
     Losing unsynced writes costs nothing beyond the crash.
     """
     patterns = _AT_CRASH | _AT_RESTART
+    text, _ = split_spared(text)
     budget = next((name for name in patterns if re.fullmatch(patterns[name], text)), "")
     return "" if budget == "crashes" else budget
 
 
-def crash_point_fields(text: str) -> tuple[int, str, tuple[int, ...], bool] | None:
+def split_spared(text: str) -> tuple[str, tuple[str, ...]]:
+    """Return the arguments for which `with_spared` gives `text`."""
+    found = _SPARING.fullmatch(text) if steps.LEAVING in text else None
+    if found is None:
+        return text, ()
+    return found[1] or "", tuple(found[2].split(", "))
+
+
+def crash_point_fields(text: str) -> tuple[int, str, tuple[int, ...], bool, tuple[str, ...]] | None:
     """Return the fields of the `CrashPoint` with this `text`, or None if it is malformed."""
     found = CRASH_POINT.fullmatch(text)
     if found is None:
         return None
     unsent = tuple(map(int, found["unsent"].split(", "))) if found["unsent"] else ()
-    return int(found["sync"] or 0), found["disk"] or "", unsent, found["how"] == "severing"
+    _, spared = split_spared(text)
+    return int(found["sync"] or 0), found["disk"] or "", unsent, found["how"] == "severing", spared
 
 
 def _as_written(*groups: str) -> tuple[str, ...]:
@@ -137,6 +150,11 @@ def _disk_fault(text: str, patterns: dict[str, str]) -> DiskFault | None:
                 reverts=_reverts(parts.get("reverts") or ""),
             )
     raise ValueError(f"{text!r} is not a disk fault")
+
+
+def _crash(text: str) -> tuple[DiskFault | None, tuple[str, ...]]:
+    disk, spared = split_spared(text)
+    return _disk_fault(disk, _AT_CRASH), spared
 
 
 def _reverts(text: str) -> tuple[tuple[str, int], ...]:
@@ -194,7 +212,7 @@ def _shape(name: str) -> Shape:
 # For each class of step: the pattern of its text, and a function from the pattern's groups to its
 # fields after `node`, which raises `ValueError` if they are invalid. The first match counts.
 FORMS: dict[type[FaultStep], tuple[str, Callable[..., tuple[object, ...]]]] = {
-    steps.Crash: ("(.*)", lambda text: (_disk_fault(text, _AT_CRASH),)),
+    steps.Crash: ("(.*)", _crash),
     steps.Upgrade: (r"as (.+)", _as_written),
     steps.Restart: ("(.*)", lambda text: (_disk_fault(text, _AT_RESTART),)),
     steps.Pause: ("", _as_written),

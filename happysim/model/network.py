@@ -47,13 +47,15 @@ class Delivery(Protocol):
     """The interface of a delivery model.
 
     `name` is that of its function, and `kind` says how its inboxes work. They differ for `tcp()`,
-    which is "ordered" and `has_connections`.
+    which is "ordered" and `has_connections`. If it `outlives_sender`, a crash may leave any of the
+    node's outgoing queues as it is.
     """
 
     name: str
     kind: str
     has_connections: bool
     consumes_no_ops: bool
+    outlives_sender: bool
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
         """Return `inbox` with the message numbered `envelope`, from the process `source`, added.
@@ -92,6 +94,7 @@ class Delivery(Protocol):
 class _Unordered:
     name = kind = "unordered"
     has_connections = False
+    outlives_sender = False
     # An ignored message blocks no other one here, so most searches may leave it in flight.
     consumes_no_ops = False
 
@@ -124,6 +127,7 @@ class _Unordered:
 class _Duplicating:
     name = kind = "duplicating"
     has_connections = False
+    outlives_sender = False
     consumes_no_ops = False
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
@@ -154,6 +158,9 @@ class _Ordered:
     name = kind = "ordered"
     has_connections = False
     consumes_no_ops = True
+
+    def __init__(self, outlives_sender: bool = False) -> None:
+        self.outlives_sender = outlives_sender
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
         queues = dict(inbox)
@@ -207,7 +214,8 @@ class _Causal(_Unordered):
 
 
 _UNORDERED: Delivery = _Unordered()
-_ORDERED: Delivery = _Ordered()
+_ORDERED: Delivery = _Ordered(outlives_sender=True)
+_ORDERED_UNTIL_CRASH: Delivery = _Ordered(outlives_sender=False)
 _DUPLICATING: Delivery = _Duplicating()
 _TCP: Delivery = _Tcp()
 _CAUSAL: Delivery = _Causal()
@@ -215,7 +223,12 @@ _CAUSAL: Delivery = _Causal()
 
 def is_delivery(value: object) -> TypeGuard[Delivery]:
     """Return whether `value` is one of the delivery models."""
-    return value in (_UNORDERED, _ORDERED, _TCP, _DUPLICATING, _CAUSAL)
+    return value in (_UNORDERED, _ORDERED, _ORDERED_UNTIL_CRASH, _TCP, _DUPLICATING, _CAUSAL)
+
+
+def _check_flag(function: str, keyword: str, value: object) -> None:
+    if not isinstance(value, bool):
+        raise ScenarioError(f"{function}({keyword}={value!r}): write True or False")
 
 
 def reject_causal(delivery: Delivery, what: str, instead: str) -> None:
@@ -241,15 +254,17 @@ def unordered() -> Delivery:
 
 
 @explained_with(is_setup=True)
-def ordered() -> Delivery:
+def ordered(*, outlives_sender: bool = True) -> Delivery:
     """Return a FIFO delivery model: messages from one sender to one receiver arrive in order.
 
-    A crash discards the messages from and to the node at once. Over TCP they could still arrive;
-    see `tcp`.
+    A crash discards the messages to the node. On each of its outgoing links, it discards those in
+    flight or leaves them all, to arrive before any of the restarted node. With
+    `outlives_sender=False`, it always discards them. For connections that overlap, see `tcp`.
 
     Pass the result as `network=` to `World.of`, or as `delivery=` to `Network`.
     """
-    return _ORDERED
+    _check_flag("ordered", "outlives_sender", outlives_sender)
+    return _ORDERED if outlives_sender else _ORDERED_UNTIL_CRASH
 
 
 @explained_with(is_setup=True)

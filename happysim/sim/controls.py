@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from fractions import Fraction
 
@@ -11,7 +11,7 @@ from happysim.model import fault_steps as steps
 from happysim.model.choice import Choice, Kind
 from happysim.model.crash_point import CrashPoint, HandlerRun
 from happysim.model.disk import DiskFault
-from happysim.model.fault_text import named_cut
+from happysim.model.fault_text import named_cut, split_spared
 from happysim.model.link import Link
 from happysim.model.node import Node
 from happysim.sim.runtime.cluster import Cluster
@@ -85,20 +85,48 @@ class Controls:
     def crash(self, name: str, disk: str | None = None) -> None:
         """Crash the node `name` now. Do nothing if it is already down.
 
-        `disk` says which unsynced writes are lost, such as `"losing 1"`, or `""` for none. By
-        default that is drawn at random.
+        `disk` says what is lost, as in the step of a trace: `"losing 1"`, or `""` for no write.
+        An `ordered()` network loses the node's messages, unless the text ends like `"leaving
+        messages to b, c"`. By default both are drawn at random.
         """
         live = self.node(name, "crash")
         if live.status == DOWN:
             return
         self.cluster.history.add("abandon", name, None)
+        if disk is None:
+            spared = self.drawn_spared(name)
+        else:
+            disk, spared = split_spared(disk)
         if self.cluster.delivery == "ordered" and live.sockets is None:
-            for route in self._ends_at(name):
-                route.reset()
+            self._empty_links(name, spared)
         live.crash()
         own = live.host.disk
         taken = own.crash(None if live.borrows_disk else disk) if own is not None else None
-        self._observe_fault(Kind.CRASH, live, taken.text if taken is not None else "")
+        self._observe_fault(Kind.CRASH, live, steps.Crash(name, taken, spared).text)
+
+    def drawn_spared(self, name: str, kept: Collection[str] = ()) -> tuple[str, ...]:
+        """Internal: draw the receivers whose messages outlive the node `name`, if it crashes now.
+
+        Those that are `kept` in any case are left out.
+        """
+        tables = self.initial_world.tables
+        if not tables.spares_links:
+            return ()
+        routes = [route for route in self._ends_at(name) if route.is_carrying]
+        awaiting = {route.target.name for route in routes}.difference(kept, [name])
+        random = self.cluster.random_of_crashes
+        return tuple(to for to in tables.names if to in awaiting and random.below(2))
+
+    def can_spare(self, name: str, spared: Sequence[str], kept: Collection[str] = ()) -> bool:
+        """Internal: return whether `drawn_spared` could be `spared`, if all links had messages."""
+        tables = self.initial_world.tables
+        others = [to for to in tables.names if tables.spares_links and to not in (name, *kept)]
+        return [to for to in others if to in spared] == list(spared)
+
+    def _empty_links(self, name: str, kept: Collection[str]) -> None:
+        for route in self._ends_at(name):
+            if route.target.name not in kept:
+                route.reset()
 
     def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None:
         """Internal: call `interrupt` after each handler of the node `live`; None removes this hook.
@@ -127,10 +155,7 @@ class Controls:
         if run.is_ordered and live.sockets is None:
             if kind is Kind.DELIVER and self.recorder is not None:
                 self.recorder.drop_before(source, name)
-            kept = {run.receivers[at] for at in surviving}
-            for route in self._ends_at(name):
-                if route.target.name not in kept:
-                    route.reset()
+            self._empty_links(name, [*run.reached(point), *point.spared])
         disk.stop_at(point.sync)
         live.crash()
         disk.crash(point.disk)
@@ -147,6 +172,8 @@ class Controls:
         assert live.host.held is not None
         point, run = CrashPoint.parse(crashing), live.host.held.run(self.disk(live.name), True)
         if point is None or not run.allows(point):
+            return False
+        if not self.can_spare(live.name, point.spared, run.reached(point)):
             return False
         self.crash_inside(live, step, run, point)
         return True

@@ -18,6 +18,7 @@ from happysim.content.plain_text import unescaped
 from happysim.errors import NoClock, ScheduleError
 from happysim.model.choice import OF_MESSAGES, OF_NETWORK, Choice, Kind
 from happysim.model.fault_steps import Reset
+from happysim.model.fault_text import split_spared
 from happysim.model.network import Inbox
 from happysim.model.program_node import is_searched_program
 from happysim.model.raised import Misused
@@ -99,6 +100,12 @@ def run_again(world: World, slot: int, choice: Choice) -> None:
     """Run the handler of the enabled `choice`, even if its effects are cached."""
     state, inbox = world.tables.cells[slot].values[world.cells[slot]]
     list(_effects(world.tables, slot, state, inbox, replace(choice, crashing=""), True))
+
+
+def spares_an_empty_link(world: World, choice: Choice) -> bool:
+    """Return whether the crash `choice` has the same effect as one that spares fewer links."""
+    senders = ({source for source, _ in world.arriving(name)} for name in choice.spared)
+    return any(choice.node not in sources for sources in senders)
 
 
 def is_listed_by_default(world: World, choice: Choice) -> bool:
@@ -349,7 +356,8 @@ def event_of(
         assert isinstance(process, NodeProcess)
         assert isinstance(state, NodeState)
         ways = process.crashes(state) if choice.kind is Kind.CRASH else process.restarts(state)
-        event = next(each for each in ways if each.text == choice.what)
+        text, _ = split_spared(choice.what)
+        event = next(each for each in ways if each.text == text)
         return event._replace(readings=readings)
     if choice.kind is Kind.RESET and isinstance(reset := choice.fault, Reset):
         return Event("reset", (reset.peer, reset.connection))

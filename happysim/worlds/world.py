@@ -63,6 +63,7 @@ from happysim.worlds.step_lookup import (
     is_listed_by_default,
     not_enabled,
     repeated_steps,
+    spares_an_empty_link,
 )
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world_parts import WORLD_USAGE, Log
@@ -215,6 +216,8 @@ class World(WorldQueries, WorldValue):
         return tuple(filter(self._is_offered, self.listed_choices()))
 
     def _is_offered(self, choice: Choice) -> bool:
+        if spares_an_empty_link(self, choice):
+            return False
         return IS_SEARCHING.get() or is_listed_by_default(self, choice)
 
     def listed_choices(self) -> tuple[Choice, ...]:

@@ -104,6 +104,7 @@ def draw(seed: int) -> Model:
         aim(dice, model)
     draw_stages(dice, model)
     forbid_shortcut(dice, model)
+    model.is_narrow = dice.chance(0.15)
     return model
 
 

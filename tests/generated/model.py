@@ -79,6 +79,8 @@ class Model:
     # A key of `PROTOCOLS`. Such a model has no `handlers`.
     protocol: str = ""
     network: str = "unordered"
+    # Whether its network has the option that narrows a fault, if there is one.
+    is_narrow: bool = False
     faults: dict[str, str] = field(default_factory=dict)
     timing: dict[str, str] = field(default_factory=dict)
     bounds: dict[str, str] = field(default_factory=dict)

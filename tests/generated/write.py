@@ -78,12 +78,17 @@ def _processes(model: Model) -> list[str]:
     return processes + [f'Script("{name}", {name})' for name in model.scripts]
 
 
+_NARROW = {"ordered": "outlives_sender=False"}
+
+
 def _scenario(model: Model) -> str:
     parts = _processes(model)
+    option = _NARROW.get(model.network, "") if model.is_narrow else ""
+    network = f"{model.network}({option})"
     if model.has("links"):
-        parts.append(f"network=Network(default=datacenter_network(), delivery={model.network}())")
-    elif model.network != "unordered":
-        parts.append(f"network={model.network}()")
+        parts.append(f"network=Network(default=datacenter_network(), delivery={network})")
+    elif network != "unordered()":
+        parts.append(f"network={network}")
     if model.faults:
         parts.append(f"faults=Faults({keywords(model.faults)})")
     if model.timing:

@@ -318,6 +318,7 @@ def torn_handlers(network: Any, **faults: Any) -> Case:
 @example(torn_handlers(unordered(), down_max=1))
 @example(torn_handlers(unordered(), unsynced_loss=True, partial_sends=1, partitions=1))
 @example(torn_handlers(ordered(), unsynced_loss=True))
+@example(torn_handlers(ordered(outlives_sender=False)))
 @example(torn_handlers(duplicating(), unsynced_loss=True, partial_sends=1))
 def test_engine_and_naive_search_agree_on_random_protocols(case: Case) -> None:
     first = case.scenario()

@@ -15,6 +15,7 @@ pytestmark = needs_native
 # By scenario: the options for the faults of its checkpoint, and the steps that those lack.
 CASES = {
     "disks": ({"unsynced_loss": "in order"}, "lose writes out of order"),
+    "links": ({"outlives_sender": False}, "outlive their sender"),
 }
 
 

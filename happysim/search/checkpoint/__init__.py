@@ -243,6 +243,9 @@ class Checkpoint:
             if "exact_faults" not in self.head and _reorders_writes(to.tables):
                 self._compare(to)
                 raise LacksSteps("the crashes that lose writes out of order") from None
+            if "exact_faults" not in self.head and _spares_links(to.tables):
+                self._compare(to)
+                raise LacksSteps("the messages that outlive their sender") from None
             if "all_crashes" in self.head:
                 raise
             # Without `all_crashes`, an adopted object's monotonic clock may show the time of day.
@@ -272,6 +275,11 @@ def _reorders_writes(tables: Tables) -> bool:
     """Return whether a node has had unsynced writes that a crash may lose in any order."""
     states = (state for numbering in tables.states for state in numbering.values)
     return any(isinstance(state, NodeState) and state.losses for state in states)
+
+
+def _spares_links(tables: Tables) -> bool:
+    """Return whether a crash may leave an ordered link as it is."""
+    return tables.spares_links and bool(tables.faults.crashes or tables.faults.fills)
 
 
 def _holds_globals(tables: Tables) -> bool:

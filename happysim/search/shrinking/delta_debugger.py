@@ -70,7 +70,11 @@ def _is_better(run: Run, best: Run) -> bool:
     new, old = measure(run.schedule), measure(best.schedule)
     if new[:2] != old[:2]:
         return new < old
-    return (_delayed(run), new) < (_delayed(best), old)
+    return (_spared(run), _delayed(run), new) < (_spared(best), _delayed(best), old)
+
+
+def _spared(run: Run) -> int:
+    return sum(len(choice.spared) for choice in run.schedule if choice.is_crash)
 
 
 def _moves(schedule: Sequence[Choice]) -> Iterator[tuple[int, list[Choice]]]:
@@ -290,13 +294,12 @@ class DeltaDebugger:
         return improved
 
     def simplify_crashes(self) -> bool:
-        """Replace a step with a crash inside it by the whole step, or by the crash alone."""
+        """Replace a step that crashes by one of its `_simpler_crashes`."""
         schedule = self.best.schedule
         return any(
             self.attempt(at, [*schedule[:at], simpler, *schedule[at + 1 :]])
             for at, choice in enumerate(schedule)
-            if choice.crashing
-            for simpler in (replace(choice, crashing=""), Choice(Kind.CRASH, choice.node))
+            for simpler in _simpler_crashes(choice)
         )
 
     def delete(self, least: int = 1) -> bool:
@@ -442,3 +445,13 @@ class DeltaDebugger:
         if self.progress is not None:
             self.progress(run.schedule)
         return True
+
+
+def _simpler_crashes(choice: Choice) -> list[Choice]:
+    """Return the whole handler of `choice`, its crash alone, and each that spares a link less."""
+    simpler = []
+    if choice.crashing:
+        simpler += [replace(choice, crashing=""), Choice(Kind.CRASH, choice.node)]
+    for emptied in choice.spared:
+        simpler.append(choice.sparing([name for name in choice.spared if name != emptied]))
+    return simpler

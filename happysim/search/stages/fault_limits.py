@@ -111,11 +111,6 @@ def _crashes_only_delay(run: _Pass) -> bool:
     return keeps_messages and not (faults.drops or faults.partial_sends)
 
 
-def _crashes_empty_links(run: _Pass) -> bool:
-    may_crash = run.faults.crashes or run.faults.fills or run.planned("Crash")
-    return run.network == "ordered" and run.is_of_nodes and run.has_links and bool(may_crash)
-
-
 def _no_connection_resets(run: _Pass) -> bool:
     if run.network != "tcp" or not run.is_search:
         return False
@@ -201,11 +196,6 @@ class _Limit(NamedTuple):
 
 _DATAGRAMS = "unordered", "duplicating"
 _LIMITS = (
-    _Limit(
-        _crashes_empty_links,
-        "a crash discards the node's messages in flight (on tcp() they can arrive late)",
-        is_of_network=True,
-    ),
     _Limit(_excess_budgets, "{excess}"),
     _Limit(_no_connection_resets, "no connection is refused, reset or timed out (see resets=1)"),
     _Limit(_unplanned, "the simulation has no {unplanned} (add the fault to its faults= or menu=)"),

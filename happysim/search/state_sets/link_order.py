@@ -43,8 +43,23 @@ def _ways_on(
     # A crash or a reset loses the messages in flight, so it waits until those have arrived.
     for wanted in sorted(next_steps.values(), key=_breaks_links):
         for done, choice in _choices_towards(world, wanted):
-            if found := find(world, choice):
+            is_crash = choice.is_crash and world.tables.spares_links
+            sparing = is_crash and find(world, choice.sparing(_awaiting(world, choice.node, left)))
+            if found := sparing or find(world, choice):
                 yield done, found
+
+
+def _awaiting(world: World, sender: str, left: Sequence[Choice]) -> list[str]:
+    """Return the processes to which a step of `left` delivers what `sender` has in flight."""
+    wanted = {(step.node, step.what) for step in left if step.source == sender}
+    return [
+        name
+        for name in world.tables.names
+        if name != sender
+        and any(
+            source == sender and (name, text) in wanted for source, text in world.arriving(name)
+        )
+    ]
 
 
 def _breaks_links(choice: Choice) -> bool:

@@ -81,9 +81,13 @@ class OrderedSteps(UnorderedSteps):
 
     is_weaker = True
 
+    def own_effects(self, slot: int, state: int) -> tuple[list[Effect], list[Effect]]:
+        own, faults = self._tables.own_effects(slot, state)
+        return own, [effect for effect in faults if not effect.choice.spared]
+
     def delivery_effects(self, slot: int, state: int, message: int) -> list[Effect]:
         effects = self._tables.delivery_effects(slot, state, message)
-        return [effect for effect in effects if not effect.idle]
+        return [effect for effect in effects if not (effect.idle or effect.choice.spared)]
 
 
 class TcpSteps(UnorderedSteps):

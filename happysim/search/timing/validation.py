@@ -303,6 +303,7 @@ class CheckedRun:
         if step.choice.is_crash and self.declared.is_ordered:
             # A link stays if it carries a message that the interrupted handler has sent.
             kept = {each[:2] for each in step.sends if each.target != name}
+            kept |= {(name, target) for target in step.choice.spared}
             links = {each.content[:2] for each in self.trips if name in each.content[:2]} - kept
             if self.declared.network.has_connections:
                 links = {(name, name)}

@@ -10,7 +10,7 @@ A fault sees the run only through `FaultTarget`. To add one, write its class and
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any, ClassVar, Protocol
@@ -63,6 +63,7 @@ class FaultTarget(Protocol):
     def disk(self, name: str) -> LiveDisk: ...
 
     def watch(self, live: LiveNode, interrupt: Interrupt | None) -> None: ...
+    def drawn_spared(self, name: str, kept: Collection[str] = ()) -> tuple[str, ...]: ...
     def crash_inside(
         self, live: LiveNode, step: StepDetails, run: HandlerRun, point: CrashPoint
     ) -> None: ...

@@ -109,7 +109,9 @@ class EarlyCrashes:
         points = run.new_crashes(partial, self._one_omission)
         if drawn is None or not points:
             return None
-        target.crash_inside(live, step, run, random.choice(points))
+        point = random.choice(points)
+        spared = target.drawn_spared(live.name, run.reached(point))
+        target.crash_inside(live, step, run, point._replace(spared=spared))
         return drawn
 
     def _one_omission(self, links: Sequence[Sequence[int]]) -> list[tuple[int, ...]]:

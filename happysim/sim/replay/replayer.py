@@ -65,9 +65,11 @@ class Replayer(Simulation):
     def _apply_crash(self, live: LiveNode, choice: Choice) -> None:
         if live.status == DOWN:
             raise Impossible(f"{live.name} is down")
-        if choice.fault != steps.Crash(live.name):
+        if not self.can_spare(live.name, choice.spared):
+            raise Impossible("only ordered() leaves messages, to other processes in their order")
+        if choice.sparing(()).fault != steps.Crash(live.name):
             possible = [steps.Crash(live.name, fault) for fault in self.disk(live.name).crashes()]
-            _check_among(choice, possible)
+            _check_among(choice.sparing(()), possible)
         self.crash(live.name, choice.what)
 
     def _apply_restart(self, live: LiveNode, choice: Choice) -> None:

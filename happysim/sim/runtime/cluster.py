@@ -63,6 +63,7 @@ class Cluster:
         tables = world.tables
         self.initial_world, self.event_queue = world, event_queue
         self._seed, self.transform_link, self._log = seed, link, log
+        self.random_of_crashes = Random(seed, "links at crashes")
         self.network, self.delivery = tables.topology, tables.network.kind
         self.declared = tables.declared
         self._is_fresh = tables.first == world.numbers

@@ -173,6 +173,7 @@ class RuledFormula(ScheduleFormula):
                 trips = self._take(trips, number, step.receives)
             if step.choice.is_crash and self.kind == "ordered":
                 kept = {each[:2] for each in step.sends if each.target != step.node}
+                kept |= {(step.node, target) for target in step.choice.spared}
                 trips = [
                     e for e in trips if step.node not in e.content[:2] or e.content[:2] in kept
                 ]

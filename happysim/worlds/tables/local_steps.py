@@ -28,6 +28,7 @@ from happysim.model.crash_point import (
 )
 from happysim.model.disk import LOSSES_MAX, DiskFault
 from happysim.model.external_control import raise_if_external
+from happysim.model.fault_text import split_spared
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery
 from happysim.model.note import FIRST_START, joined, sampled, unexplored
@@ -102,6 +103,8 @@ class LocalSteps:
         self.slot_of = {name: slot for slot, name in enumerate(self.names)}
         self.network, self.faults, self.budgets = network, faults, faults.budgets
         self._has_faults = any(faults.budgets)
+        # Whether a crash may leave outgoing links as they are. Programs have their own sockets.
+        self.spares_links = network.outlives_sender and not self._program_kinds()
         slots = range(len(processes))
         self.states = [Numbering() for _ in slots]
         received = [process.site.messages for process in processes]
@@ -342,17 +345,47 @@ class LocalSteps:
         If `wanted` is given, return only the crash with that text.
         """
         made: list[Effect] = []
+        disk, spared = (None, None) if wanted is None else split_spared(wanted)
         value = self.states[slot].values[state]
         fails = isinstance(value, NodeState) and value.status == FAILING
         if self.budgets[CRASH - 1] or fails:
             for event in self.processes[slot].crashes(value):
                 assert isinstance(event.what, DiskFault)
                 choice = self._choices[event.kind, self.names[slot], "", event.text, ""]
-                if wanted in (None, choice.what):
+                if disk in (None, choice.what):
                     is_free = fails and event.what.budget == "crashes"
                     cost = FAIL if is_free else COSTS[event.what.budget]
-                    made += self.effects_of(slot, state, event, choice, cost)
+                    for crash in self.effects_of(slot, state, event, choice, cost):
+                        made += self._sparing(crash, spared)
         return made
+
+    def _sparing(self, crash: Effect, wanted: Sequence[str] | None) -> list[Effect]:
+        """Return `crash`, and a variant for each set of the links that it may leave as they are.
+
+        If `wanted` is given, return only the one that spares the links to those processes.
+        """
+        if wanted == () or not self.spares_links:
+            return [] if wanted else [crash]
+        emptied = [to for to, batch in crash.sends if "cut" in self.batches.values[batch]]
+        if wanted is None:
+            sets = self.spared_sets(emptied)
+        else:
+            named = tuple(to for to in emptied if self.names[to] in wanted)
+            sets = [named] if len(named) == len(wanted) else []
+        return [
+            crash._replace(
+                sends=tuple(sent for sent in crash.sends if sent[0] not in spared),
+                choice=crash.choice.sparing([self.names[to] for to in spared]),
+            )
+            for spared in sets
+        ]
+
+    def spared_sets(self, receivers: Sequence[int]) -> list[tuple[int, ...]]:
+        """Return the sets of `receivers` whose links a crash may spare, the smallest first."""
+        if not self.spares_links:
+            return [()]
+        sets = self._omissions([[receiver] for receiver in receivers])
+        return sorted(sets, key=lambda spared: (len(spared), spared))
 
     def other_faults(self, slot: int, value: Any) -> Iterator[tuple[Event, Choice, int]]:
         """Yield the faults of process `slot` in the local state `value`, other than crashes."""
@@ -629,7 +662,7 @@ class LocalSteps:
             self._omissions,
         )
         for point, left, surviving in crashes:
-            crash = replace(choice, crashing=point.text)
+            crash = replace(choice, crashing=point._replace(spared=()).text)
             moments = moments or self._moments(slot, outcome, left)
             sent_in = announced(moments, point.sync, surviving) if moments else None
             effect = self._numbered(
@@ -639,7 +672,7 @@ class LocalSteps:
                 # Keep a link that carries a message from this handler, so that it can arrive.
                 sends = {**dict(self._cuts(slot)), **dict(effect.sends)}
                 effect = effect._replace(sends=tuple(sends.items()))
-            yield effect
+            yield from self._sparing(effect, point.spared if wanted else None)
 
     def _omissions(self, links: Sequence[Sequence[int]]) -> Iterable[tuple[int, ...]]:
         """Return the sets of sends that a crash may stop, or a sample if there are too many."""

@@ -19,6 +19,7 @@ from typing import Any
 from happysim.errors import NoClock
 from happysim.model.choice import Choice, Kind
 from happysim.model.declared import Declared
+from happysim.model.fault_steps import with_spared
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery, Inbox
 from happysim.model.node import Node
@@ -250,8 +251,13 @@ class Tables(LocalSteps):
             return []
         if kind is Kind.RESET:
             return [choice.what for _, choice, _ in self.resets(slot, value)]
-        ways = process.crashes(value) if kind is Kind.CRASH else process.restarts(value)
-        return [event.text for event in ways]
+        if kind is not Kind.CRASH:
+            return [event.text for event in process.restarts(value)]
+        others = [other for other in range(len(self.names)) if other != slot]
+        sets = [[self.names[to] for to in spared] for spared in self.spared_sets(others)]
+        return [
+            with_spared(event.text, names) for event in process.crashes(value) for names in sets
+        ]
 
     def _compute_moves(self, slot: int, number: int) -> tuple[tuple[Move, ...], tuple[Move, ...]]:
         state, inbox = self.cells[slot].values[number]

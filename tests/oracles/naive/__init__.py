@@ -24,7 +24,7 @@ from typing import Any
 from unittest import mock
 
 from happysim.model.faults import Faults
-from happysim.model.network import Delivery, unordered
+from happysim.model.network import Delivery, ordered, unordered
 from happysim.model.node import Node
 from happysim.model.script import Script
 from happysim.spec.property import Property, Sort
@@ -76,7 +76,9 @@ def start(
         for node in nodes
     }
     names = tuple(made)
-    setup = Setup(names, made, peers, faults, (network or unordered()).kind, splits(nodes, faults))
+    network = network or unordered()
+    setup = Setup(names, made, peers, faults, network.kind, splits(nodes, faults))
+    setup = replace(setup, outlives_sender=network is ordered())
     locals_ = tuple(
         Client(each, (), False)
         if isinstance(each, Script)

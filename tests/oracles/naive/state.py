@@ -210,6 +210,7 @@ class Setup:
     splits: tuple[frozenset[str], ...]
     # Whether a crash inside a handler is new if it differs from another only in messages.
     all_crashes: bool = False
+    outlives_sender: bool = False
 
 
 @dataclass(eq=False, slots=True)

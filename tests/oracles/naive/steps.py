@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import replace
 from enum import Enum
 from itertools import product
@@ -454,11 +454,11 @@ def crashes_and_restarts(state: State) -> Iterator[Successor]:
             continue
         crashable = not faults.crashable or name in faults.crashable
         if local.status == UP and crashable and down < faults.down_max and state.can_pay("crashes"):
-            for version in disks_of(local):
-                yield False, paid(crashed(state, name, version), "crashes")
+            for version, spared in product(disks_of(local), spared_links(state, name)):
+                yield False, paid(crashed(state, name, version, spared), "crashes")
         if local.status == FAILING:
-            for version in disks_of(local):
-                yield False, crashed(state, name, version)
+            for version, spared in product(disks_of(local), spared_links(state, name)):
+                yield False, crashed(state, name, version, spared)
         if local.full and state.can_pay("frees"):
             yield False, paid(filled(state, name, False), "frees")
         if local.status == UP and crashable and not local.full and state.can_pay("fills"):
@@ -468,7 +468,16 @@ def crashes_and_restarts(state: State) -> Iterator[Successor]:
                 yield False, paid(after, "restarts") if isinstance(after, State) else after
 
 
-def crashed(state: State, name: str, version: Disk) -> State:
+def spared_links(state: State, name: str, kept: Collection[str] = ()) -> list[set[str]]:
+    """Return each set of receivers whose links a crash of `name` may leave, with those `kept`."""
+    sets = [set(kept)]
+    for other in state.setup.names:
+        if state.setup.outlives_sender and other != name and other not in kept:
+            sets += [{*spared, other} for spared in sets]
+    return sets
+
+
+def crashed(state: State, name: str, version: Disk, spared: set[str]) -> State:
     """Return the state in which `name` is down, and its disk holds `version`."""
     made = state.setup.made[name]
     assert isinstance(made, Node)
@@ -477,7 +486,11 @@ def crashed(state: State, name: str, version: Disk) -> State:
     disk = [version] if state.setup.faults.unsynced_loss else []
     flight = state.flight
     if state.setup.network == "ordered":
-        flight = tuple(packet for packet in flight if name not in (packet.source, packet.target))
+        flight = tuple(
+            packet
+            for packet in flight
+            if packet.target != name and (packet.source != name or packet.target in spared)
+        )
     history = state.history.abandon(name)
     full = state.local(name).full
     return changed(state, name, Local(node, DOWN, frozenset(), disk, full), flight, history)
@@ -519,8 +532,10 @@ def crashes_inside(
             if key in seen or (wreck.is_partial and not state.can_pay("partial_sends")):
                 continue
             seen.add(key)
-            after = paid(wrecked(state, name, flight, wreck), "crashes")
-            yield False, paid(after, "partial_sends") if wreck.is_partial else after
+            # The links that carry a message of this handler stay.
+            for spared in spared_links(state, name, {packet.target for packet in wreck.sent}):
+                after = paid(wrecked(state, name, flight, wreck, spared), "crashes")
+                yield False, paid(after, "partial_sends") if wreck.is_partial else after
 
 
 def wrecks(state: State, name: str, after: Local, host: NaiveHost) -> Iterator[Wreck]:
@@ -571,19 +586,16 @@ def prefixes(sent: list[Packet]) -> list[list[Packet]]:
     return found
 
 
-def wrecked(state: State, name: str, flight: tuple[Packet, ...], wreck: Wreck) -> State:
+def wrecked(
+    state: State, name: str, flight: tuple[Packet, ...], wreck: Wreck, spared: set[str]
+) -> State:
     """Return the state after a crash inside a handler. `flight` lacks the handler's message."""
     history = state.history
     for what, value in wreck.records:
         history = (history.invoke if what == "invoke" else history.complete)(name, value)
     flight = state.with_sent(flight, wreck.sent)
-    down = crashed(changed(state, name, state.local(name), flight, history), name, wreck.version)
-    if state.setup.network != "ordered":
-        return down
-    # The links that carry a message of this handler stay.
-    kept = {(name, each.target) for each in wreck.sent}
-    stays = [e for e in flight if name not in (e.source, e.target) or (e.source, e.target) in kept]
-    return replace(down, flight=tuple(stays))
+    sent = changed(state, name, state.local(name), flight, history)
+    return crashed(sent, name, wreck.version, spared)
 
 
 def filled(state: State, name: str, full: bool) -> State:

@@ -242,9 +242,8 @@ def levels_rise(network, **faults):
     return always(world)(lambda now: now["recorder"].levels != (2, 1))
 
 
-def test_only_on_tcp_does_a_message_outlive_its_sender():
-    assert passes_with("tcp()", levels_rise(ordered(), crashes=1))
-    assert not passes_with("tcp()", levels_rise(ordered()))
+def test_only_on_tcp_does_a_restarted_node_overtake_its_old_message():
+    assert not passes_with("tcp()", levels_rise(ordered(), crashes=1))
     assert check(levels_rise(tcp(), crashes=1), by=bfs()).broken
 
 
