@@ -72,7 +72,7 @@ def crdt(kind: type[CRDTStore] = CRDTStore) -> World:
     stores = [kind(name) for name in SERVERS]
     first = Script("c1", send_requests, ("n1", Put("key", "x")))
     second = Script("c2", send_requests, ("n2", Put("key", "y")))
-    # A partition only delays messages. Convergence must also survive the loss of one.
+    # Convergence must also survive the loss of a message outside an outage.
     faults = replace(FAULTS, drops=1, droppable=SERVERS)
     return World.of(*stores, first, second, faults=faults)
 

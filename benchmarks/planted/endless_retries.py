@@ -44,7 +44,12 @@ class Asker(Node):
         host.cancel_timer("retry")
 
 
-def pair(is_cut: bool = False, network: Any = unordered) -> World:
+def durable_queue() -> Any:
+    """Return a network on which the retries pile up, because no outage loses them."""
+    return unordered(loses=False)
+
+
+def pair(is_cut: bool = False, network: Any = durable_queue) -> World:
     crash = Faults(crashes=2, restarts=2, crashable=("b",))
     faults = Faults(partitions=1, heals=1) if is_cut else crash
     return World.of(Asker("a"), Echo("b"), network=network(), faults=faults)

@@ -22,7 +22,7 @@ Numbers = tuple[int, ...]
 
 # Increment this with each change to this interface, or to anything else that Python uses from the
 # native library. A library that was built for another version is rejected.
-VERSION = 27
+VERSION = 28
 
 
 class Move(Protocol):
@@ -155,6 +155,13 @@ class KernelView(Protocol):
 
     def updated(self, slot: int, state: int, batch: int) -> int:
         """Return the local `state` of process `slot` after a `batch` that changes it."""
+
+    def outage_costs(self, slot: int, state: int) -> Sequence[int]:
+        """Return, by sender, the cost of losing a message to `slot` in `state` in an outage.
+
+        It is 0 if that is not a step, and the result may be empty if none is. Such a loss comes
+        before the message's drop.
+        """
 
     def receives(self, slot: int, state: int) -> bool:
         """Return whether process `slot` can receive messages in `state`."""

@@ -114,6 +114,7 @@ _CHOOSING = re.compile(QUOTED + r"| choosing (?P<text>.*)$")
 _LIKE_SYNTAX = re.compile(r"['\"]| (?:choosing|reading|drawing|crashing)\b")
 # It follows a node whose name is in quotes, which would otherwise be read as a caption.
 _IS_NODE = "(a node)"
+IN_OUTAGE = "in the outage"
 _FIRST_WORD = re.compile(r"[^ ]+")
 _FIRST_NAME = re.compile(r"[^ '\"(][^ (]*")
 _DRAWING = re.compile(QUOTED + rf"| drawing (?P<text>{SITE}.*)$")
@@ -137,6 +138,7 @@ class Choice:
         act rm1 prepare, act tm abort(2)          an action runs, with its values of `over`
         start n1 choosing 'a'                     a node starts, and its on_start chooses
         drop c1 -> lock Acquire()                 a message is lost
+        drop c1 -> lock Acquire() in the outage   its receiver is down, or its link is blocked
         duplicate c1 -> lock Acquire()            a message is duplicated
         crash n1, crash n1 losing 1               a node crashes, losing unsynced writes
         crash n1 losing writes to log             it loses those, and keeps later ones
@@ -164,6 +166,7 @@ class Choice:
         crashing: Where the node crashes inside the handler, if it does: `at sync 2 losing 1`.
         drawing: The random draws of a simulated program in this step, each after its site:
             `client.choice#91bc 3 of 6`.
+        in_outage: Whether it is a drop that an outage causes, and that uses no budget.
     """
 
     kind: Kind
@@ -175,6 +178,7 @@ class Choice:
     at: int | None = field(default=None, compare=False)
     crashing: str = ""
     drawing: str = ""
+    in_outage: bool = False
 
     @classmethod
     def parse(cls, text: str, at: int | None = None) -> Choice | None:
@@ -214,7 +218,7 @@ class Choice:
 
     @property
     def is_fault(self) -> bool:
-        """True if this choice uses a budget of `Faults`."""
+        """True if this choice uses a budget of `Faults`, or loses a message in an outage."""
         return (self.kind.is_fault and not self.is_timed) or bool(self.crashing)
 
     @property
@@ -236,7 +240,7 @@ class Choice:
     @cached_property
     def budgets(self) -> tuple[str, ...]:
         """The names of the `Faults` budgets that this choice uses."""
-        paid = [] if self.is_timed else [BUDGET_OF.get(self.kind, "")]
+        paid = [] if self.is_timed or self.in_outage else [BUDGET_OF.get(self.kind, "")]
         if self.kind in (Kind.CRASH, Kind.RESTART):
             paid.append(budget_of(self.what))
         if point := CrashPoint.parse(self.crashing):
@@ -289,6 +293,8 @@ class Choice:
             words.append(f"drawing {self.drawing}")
         if self.crashing:
             words.append(f"crashing {self.crashing}")
+        if self.in_outage:
+            words.append(IN_OUTAGE)
         return " ".join(word for word in words if word)
 
 
@@ -303,6 +309,9 @@ def _parts_of(text: str) -> dict[str, Any] | None:
     if kind in OF_MESSAGES:
         parts["source"], _, body = body.partition(" -> ")
         parts["node"], _, body = body.partition(" ")
+        if kind is Kind.DROP and body.endswith(f" {IN_OUTAGE}"):
+            parts["in_outage"] = True
+            body = body.removesuffix(f" {IN_OUTAGE}")
     elif kind is Kind.INVOKE:
         parts["node"], _, body = body.partition(" -> ")
     elif kind in _OF_PROCESSES and not _is_caption(kind, body):

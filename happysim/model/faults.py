@@ -75,11 +75,12 @@ class Faults:
         drops: Lost messages. An ordered network can lose only the next message of a link.
         duplicates: Duplicated messages.
         crashes: Node crashes. A crash resets the fields that are not `durable` and cancels the
-            timers. Messages to the node wait for its restart, except that the crash empties its
-            links on `ordered()`, and ends its connections on `tcp()`.
+            timers. Messages to the node wait for its restart, or are lost; see `unordered`,
+            `ordered` and `tcp`.
         restarts: Restarts of crashed nodes, which run `Node.on_start` again. The default is
             `crashes + fills`.
-        partitions: Network partitions into two sides. Client scripts can reach both sides.
+        partitions: Network partitions into two sides. Client scripts can reach both sides. On
+            `unordered()`, the messages between the sides may be lost.
         heals: Partitions that heal. The default is `partitions`.
         down_max: The most nodes that can be down at once. The default is `unlimited`.
         crashable: The names of the nodes that can crash. The default is all nodes.

@@ -9,7 +9,9 @@ envelope. `rank` orders messages by value, so that no order depends on which one
 - duplicating: a set. A message once sent may arrive any number of times; only a drop takes it out.
 - causal: a multiset too, but a message waits for those in its causal past (`CausalTables`).
 
-None of them loses a message by itself. A search models loss and delay by not delivering it.
+A search for an invariant models loss and delay by not delivering a message. One for quiescence or
+liveness needs a step for a loss: a paid drop, or on `unordered()` a free one in an *outage*, while
+the receiver is down or the link is blocked.
 """
 
 from __future__ import annotations
@@ -48,7 +50,7 @@ class Delivery(Protocol):
 
     `name` is that of its function, and `kind` says how its inboxes work. They differ for `tcp()`,
     which is "ordered" and `has_connections`. If it `outlives_sender`, a crash may leave any of the
-    node's outgoing queues as it is.
+    node's outgoing queues as it is. If it `loses`, an outage may lose messages.
     """
 
     name: str
@@ -56,6 +58,7 @@ class Delivery(Protocol):
     has_connections: bool
     consumes_no_ops: bool
     outlives_sender: bool
+    loses: bool
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
         """Return `inbox` with the message numbered `envelope`, from the process `source`, added.
@@ -98,6 +101,9 @@ class _Unordered:
     # An ignored message blocks no other one here, so most searches may leave it in flight.
     consumes_no_ops = False
 
+    def __init__(self, loses: bool = False) -> None:
+        self.loses = loses
+
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
         at = bisect_left(inbox, rank[envelope], key=lambda entry: rank[entry[0]])
         if at < len(inbox) and inbox[at][0] == envelope:
@@ -128,6 +134,7 @@ class _Duplicating:
     name = kind = "duplicating"
     has_connections = False
     outlives_sender = False
+    loses = False
     consumes_no_ops = False
 
     def put(self, inbox: Inbox, envelope: int, source: int, rank: Rank) -> Inbox:
@@ -158,6 +165,7 @@ class _Ordered:
     name = kind = "ordered"
     has_connections = False
     consumes_no_ops = True
+    loses = False
 
     def __init__(self, outlives_sender: bool = False) -> None:
         self.outlives_sender = outlives_sender
@@ -213,7 +221,8 @@ class _Causal(_Unordered):
     consumes_no_ops = True
 
 
-_UNORDERED: Delivery = _Unordered()
+_UNORDERED: Delivery = _Unordered(loses=True)
+_DURABLE_QUEUE: Delivery = _Unordered(loses=False)
 _ORDERED: Delivery = _Ordered(outlives_sender=True)
 _ORDERED_UNTIL_CRASH: Delivery = _Ordered(outlives_sender=False)
 _DUPLICATING: Delivery = _Duplicating()
@@ -223,7 +232,15 @@ _CAUSAL: Delivery = _Causal()
 
 def is_delivery(value: object) -> TypeGuard[Delivery]:
     """Return whether `value` is one of the delivery models."""
-    return value in (_UNORDERED, _ORDERED, _ORDERED_UNTIL_CRASH, _TCP, _DUPLICATING, _CAUSAL)
+    return value in (
+        _UNORDERED,
+        _DURABLE_QUEUE,
+        _ORDERED,
+        _ORDERED_UNTIL_CRASH,
+        _TCP,
+        _DUPLICATING,
+        _CAUSAL,
+    )
 
 
 def _check_flag(function: str, keyword: str, value: object) -> None:
@@ -237,6 +254,15 @@ def reject_causal(delivery: Delivery, what: str, instead: str) -> None:
         raise ScenarioError(f"{what} does not support a causal() network; {instead}")
 
 
+def reject_durable_queue(delivery: Delivery, what: str, instead: str) -> None:
+    """Raise `ScenarioError` for `unordered(loses=False)`, because `what` loses messages."""
+    if delivery.name == "unordered" and not delivery.loses:
+        raise ScenarioError(
+            f"{what} loses messages in an outage, so it does not support unordered(loses=False); "
+            f"{instead}"
+        )
+
+
 def reject_tcp(delivery: Delivery, what: str, instead: str) -> None:
     """Raise `ScenarioError` for a `tcp()` network, which `what` does not support."""
     if delivery.has_connections:
@@ -244,13 +270,17 @@ def reject_tcp(delivery: Delivery, what: str, instead: str) -> None:
 
 
 @explained_with(is_setup=True)
-def unordered() -> Delivery:
+def unordered(*, loses: bool = True) -> Delivery:
     """Return the default delivery model, in which any message in flight can arrive next.
 
-    Each message arrives at most once, unless `Faults` has `duplicates`. Pass the result as
-    `network=` to `World.of`, or as `delivery=` to `Network`.
+    Each message arrives at most once, unless `Faults` has `duplicates`. It may be lost while its
+    receiver is down, or while a partition or a cut blocks its link, which uses no budget. With
+    `loses=False` it waits instead, as in a durable queue. Simulations and timings reject that.
+
+    Pass the result as `network=` to `World.of`, or as `delivery=` to `Network`.
     """
-    return _UNORDERED
+    _check_flag("unordered", "loses", loses)
+    return _UNORDERED if loses else _DURABLE_QUEUE
 
 
 @explained_with(is_setup=True)

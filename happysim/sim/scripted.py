@@ -201,6 +201,8 @@ class ScriptedSimulation(Replayer):
             made = replace(made, reading=wanted.reading)
         if made is not None and wanted.drawing:  # It may have spelled a value differently.
             made = replace(made, drawing=wanted.drawing)
+        if made is not None:  # A simulation has no budgets, so all its drops are alike.
+            made = replace(made, in_outage=wanted.in_outage)
         if made != wanted:
             raise ScheduleError(f"happened differently: {made}")
 

@@ -10,7 +10,7 @@ from happysim.content.prng import Random
 from happysim.errors import ScenarioError
 from happysim.model.choice import Choice, Kind
 from happysim.model.fault_steps import SetDisk
-from happysim.model.network import reject_causal
+from happysim.model.network import reject_causal, reject_durable_queue
 from happysim.model.program_node import ProgramNode
 from happysim.sim.controls import Controls
 from happysim.sim.given_times import clocks_of
@@ -61,6 +61,7 @@ def simulated_form(world: World) -> World:
     """Return `world` with a node for each program. Raise if it cannot be simulated."""
     world = in_form(world)
     reject_causal(world.tables.network, "a simulation", "sample it with by=guided()")
+    reject_durable_queue(world.tables.network, "a simulation", "sample it with by=guided()")
     check_timeouts(world)
     return world
 

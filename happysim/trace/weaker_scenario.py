@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator
 
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import Choice
 from happysim.spec.scenario import Scenario
 from happysim.trace.file.format import Trace
 from happysim.trace.file.initial_state import checksum, fields_of
@@ -46,7 +46,7 @@ def changed_settings(trace: Trace, scenario: Scenario, world: World) -> Iterator
         if limit is not None and count > limit:
             yield f"budget of {budget}"
     crashed = {choice.node for choice in choices if choice.is_crash}
-    drops = [choice for choice in choices if choice.kind is Kind.DROP]
+    drops = [choice for choice in choices if "drops" in choice.budgets]
     lossy = {name for choice in drops for name in (choice.source, choice.node)}
     for option, needed in ("crashable", crashed), ("droppable", lossy):
         allowed = getattr(faults, option)

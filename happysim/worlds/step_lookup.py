@@ -185,6 +185,7 @@ def find_by_prefix(world: World, prefix: str) -> Choice:
         return found[0]
     choices = world.choices()
     matches = [each for each in choices if _starts_with(each, prefix) and not each.crashing]
+    matches = [each for each in matches if not each.in_outage] or matches
     if len(matches) == 1:
         return matches[0]
     listed = "".join(f"\n    {each}" for each in matches or choices) or "\n    (nothing)"
@@ -228,6 +229,8 @@ def why_not(world: World, choice: Choice) -> str:
         choice.node
     ):
         return "no such message is in flight"
+    if choice.in_outage:
+        return "no outage of an unordered() network can lose that message now"
     if choice.is_fault:
         return "the scenario's Faults and network do not allow this fault here"
     if choice.kind is Kind.DELIVER:
@@ -264,7 +267,10 @@ def moves_like(
         crashes = tables.crash_effects(slot, state, wanted.what)
         yield from tables.faults_of(slot, state, inbox, crashes, ())
     elif wanted.kind in (Kind.DROP, Kind.DUPLICATE):
-        yield from tables.faults_of(slot, state, inbox, [], _message(tables, slot, inbox, wanted))
+        message = _message(tables, slot, inbox, wanted)
+        with tables.using_up(wanted.in_outage):
+            moves = list(tables.faults_of(slot, state, inbox, [], message))
+        yield from moves
     else:
         choosing = wanted.choosing if only_its_picks else ""
         for effects, rest, source in _effects(tables, slot, state, inbox, wanted, False, choosing):

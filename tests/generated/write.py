@@ -78,12 +78,14 @@ def _processes(model: Model) -> list[str]:
     return processes + [f'Script("{name}", {name})' for name in model.scripts]
 
 
-_NARROW = {"ordered": "outlives_sender=False"}
+_NARROW = {"ordered": "outlives_sender=False", "unordered": "loses=False"}
 
 
 def _scenario(model: Model) -> str:
     parts = _processes(model)
-    option = _NARROW.get(model.network, "") if model.is_narrow else ""
+    is_timed = bool(model.timing) or model.is_simulated or bool(model.stages)
+    is_narrow = model.is_narrow and not (is_timed and model.network == "unordered")
+    option = _NARROW.get(model.network, "") if is_narrow else ""
     network = f"{model.network}({option})"
     if model.has("links"):
         parts.append(f"network=Network(default=datacenter_network(), delivery={network})")

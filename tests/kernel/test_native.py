@@ -72,6 +72,9 @@ class Wide:
 
     forgetful = False
 
+    def outage_costs(self, slot: int, state: int) -> tuple[int, ...]:
+        return ()
+
     def receives(self, slot: int, state: int) -> bool:
         return False
 

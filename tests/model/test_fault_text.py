@@ -21,6 +21,7 @@ PIECES = [*NODES, *steps.LINK_STATES, " ", " -> ", " | ", ", ", " but for ", "'"
 PIECES += ["é", " (links: a -> b)", "'restored'", "''"]
 DISK_FAULTS = [
     DiskFault("crashes", 2),
+    DiskFault("crashes", reverts=(("log", 2), ("to", 1))),
     DiskFault("tears", 1, "log[3]"),
     DiskFault("lies", 3),
     DiskFault("wipes"),
@@ -50,6 +51,7 @@ def drawn_step(cls: type, random: Random) -> steps.FaultStep:
         "target": random.choice(NODES),
         "name": drawn_name(random),
         "class_name": "Second",
+        "spared": tuple(random.sample(NODES, random.randrange(3))),
         "mode": random.choice(list(steps.DISK_MODES)),
         "sides": (tuple(random.sample(NODES, 2)), (random.choice(NODES),)),
         "disk": random.choice([None, *(e for e in DISK_FAULTS if BUDGETS[e.budget] == cls.kind)]),

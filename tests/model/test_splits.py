@@ -125,7 +125,7 @@ def test_a_partition_outside_the_sample_replays(is_timed: bool, tmp_path: Path) 
 
 def test_it_blocks_messages_and_uses_the_budget() -> None:
     apart = field().after("act n0 alert", UNLISTED)
-    assert [str(choice) for choice in apart.choices()] == ["heal"]
+    assert [str(choice) for choice in apart.choices() if not choice.in_outage] == ["heal"]
     with pytest.raises(ScheduleError):
         apart.after("heal", UNLISTED)
     with pytest.raises(ScheduleError):

@@ -290,6 +290,13 @@ def separate_writes(loss: Any) -> Case:
     return Case((Tabled("n1", APART), Tabled("n2", ())), faults, unordered(), (1, 1, 1, 1), False)
 
 
+def outages(network: Any, **faults: Any) -> Case:
+    """Return a case in which only the loss of a message leaves n1 in its first state."""
+    one = Tabled("n1", (Rule("Red(kind=0)", 0, (("go", 1),)),))
+    other = Tabled("n2", (Rule("start", 0, (("tell all", Red(0)),)),))
+    return Case((one, other), Faults(**faults), network, (1, 1, 0, 2), False, "messages")
+
+
 def torn_handlers(network: Any, **faults: Any) -> Case:
     """Return a case with crash points in a restart, an action and a delivery."""
     twice = ("keep", 1), ("sync",), ("tell all", Red(0)), ("keep", 2), ("sync",), ("go", 1)
@@ -313,6 +320,9 @@ def torn_handlers(network: Any, **faults: Any) -> Case:
 @example(RELEASED)
 @example(FULL)
 @example(ONE_DOWN)
+@example(outages(unordered(), crashes=1))
+@example(outages(unordered(), partitions=1, drops=1))
+@example(outages(unordered(loses=False), crashes=1, partitions=1))
 @example(separate_writes(True))
 @example(separate_writes("in order"))
 @example(torn_handlers(unordered(), down_max=1))

@@ -165,7 +165,8 @@ def test_an_ignored_delivery_is_not_offered_but_can_be_taken() -> None:
 def test_a_partition_holds_back_messages_that_would_be_ignored() -> None:
     def cut() -> World:
         faults = Faults(partitions=1)
-        return World.of(Busy("busy"), Guest("g1"), Guest("g2"), faults=faults).after(
+        nodes = Busy("busy"), Guest("g1"), Guest("g2")
+        return World.of(*nodes, network=unordered(loses=False), faults=faults).after(
             "deliver g1 -> busy Ask()", "partition g2 | busy g1"
         )
 

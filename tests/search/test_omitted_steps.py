@@ -125,7 +125,11 @@ class Asker(Node):
         self.has_heard = True
 
 
-def asking(syncs: bool = True, partial_sends: int = 0, network: Any = unordered) -> World:
+def durable_queue() -> Any:
+    return unordered(loses=False)
+
+
+def asking(syncs: bool = True, partial_sends: int = 0, network: Any = durable_queue) -> World:
     faults = Faults(crashes=1, partial_sends=partial_sends, crashable=("server",))
     return World.of(Asker("asker"), Server("server", syncs), faults=faults, network=network())
 

@@ -31,6 +31,7 @@ from happysim import (
 )
 from happysim.faults import Pause
 from happysim.kernel.switch import VARIABLE
+from happysim.networks import unordered
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
@@ -120,8 +121,9 @@ def asks():
     yield call("s", Take())
 
 
-def service(answers=True, **faults):
-    return World.of(Server("s", answers), Script("c", asks), faults=Faults(**faults))
+def service(answers=True, loses=True, **faults):
+    processes = Server("s", answers), Script("c", asks)
+    return World.of(*processes, network=unordered(loses=loses), faults=Faults(**faults))
 
 
 class Caller(Node):
@@ -224,10 +226,9 @@ def test_without_done_the_verdict_says_what_it_does_not_cover():
     assert any("only with done=" in each for each in check(no_deadlock(service)).notes)
 
 
-def alone(**faults):
-    return World.of(
-        Fork("f"), Philosopher("p", ("f", "g"), False), Fork("g"), faults=Faults(**faults)
-    )
+def alone(loses=True, **faults):
+    nodes = Fork("f"), Philosopher("p", ("f", "g"), False), Fork("g")
+    return World.of(*nodes, network=unordered(loses=loses), faults=Faults(**faults))
 
 
 def test_a_message_to_a_node_that_stays_down_is_named():
@@ -249,8 +250,9 @@ def test_a_partition_that_changes_no_node_is_a_deadlock_in_its_own_step(monkeypa
 
 
 def test_waiting_for_a_restart_or_a_heal_is_not_a_deadlock():
-    assert check(no_deadlock(service, crashes=1)).holds
-    assert check(no_deadlock(alone, done=all_have_eaten, partitions=1)).holds
+    assert check(no_deadlock(service, crashes=1, loses=False)).holds
+    assert check(no_deadlock(service, crashes=1)).broken
+    assert check(no_deadlock(alone, done=all_have_eaten, partitions=1, loses=False)).holds
 
 
 def test_it_shares_a_search_with_quiescent_properties():

@@ -43,6 +43,7 @@ from happysim import (
     weakly_fair,
 )
 from happysim.model.timing import Timing
+from happysim.networks import unordered
 from happysim.search.verdict_run import run_of
 from happysim.smt.realise import Undecided, realise
 from happysim.trace.divergence.stale_names import missing_process
@@ -157,8 +158,9 @@ def test_a_message_behind_a_cut_prevents_quiescence_while_it_can_be_mended() -> 
     def all_arrived(world: World) -> bool:
         return all(len(each.heard) == 2 for each in world.nodes(Greeter))
 
-    assert check(all_arrived, by=bfs()).holds
-    assert check(all_arrived.over(greeters, mends=0), by=bfs()).broken
+    durable_queue = unordered(loses=False)
+    assert check(all_arrived.over(greeters, network=durable_queue), by=bfs()).holds
+    assert check(all_arrived.over(greeters, mends=0, network=durable_queue), by=bfs()).broken
 
 
 def test_a_scenario_without_cuts_keeps_its_text_budgets_and_costs() -> None:
@@ -170,13 +172,15 @@ def test_a_scenario_without_cuts_keeps_its_text_budgets_and_costs() -> None:
 
 def test_a_node_stays_deaf_only_if_both_its_links_stay_cut() -> None:
     for cuts, mends in sized([(2, 0), (2, 1)], list(combinations((3, 2, 1, 0), 2))):
-        verdict = check(all_hear.over(greeters, cuts=cuts, mends=mends), by=bfs())
+        prop = all_hear.over(greeters, cuts=cuts, mends=mends, network=unordered(loses=False))
+        verdict = check(prop, by=bfs())
         assert verdict.broken == (cuts - mends >= 2), (cuts, mends)
 
 
 def test_recovers_counts_a_mend_as_a_repair() -> None:
     def pair(mends: int) -> World:
-        return World.of(Greeter("a"), Greeter("b"), faults=Faults(cuts=1, mends=mends))
+        faults = Faults(cuts=1, mends=mends)
+        return World.of(Greeter("a"), Greeter("b"), network=unordered(loses=False), faults=faults)
 
     assert check(recovers(pair, mends=1)(all_hear.function), by=bfs()).holds
     assert check(recovers(pair, mends=0)(all_hear.function), by=bfs()).broken
@@ -255,7 +259,8 @@ def test_a_call_behind_a_permanent_cut_is_a_deadlock(mends: int) -> None:
 
     def relayed() -> World:
         faults = Faults(cuts=1, mends=mends)
-        return World.of(Relay("a"), Relay("b"), Script("c", client), faults=faults)
+        processes = Relay("a"), Relay("b"), Script("c", client)
+        return World.of(*processes, network=unordered(loses=False), faults=faults)
 
     verdict = check(no_deadlock(relayed), by=bfs())
     assert verdict.holds if mends else "the link a -> b stays cut" in str(verdict)

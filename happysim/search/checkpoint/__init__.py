@@ -7,7 +7,7 @@ A search resumes if the current code gives the same results, whatever its text:
   `within` constraint are evaluated on everything that they saw, and must give the same answers.
 
 Only the way that happysim builds states from local steps (networks, fault budgets, quiescence) is
-trusted. A change to that must raise the version in `file.py` and reject older versions.
+trusted. A change to that must add a key to the head, so that older files start over.
 
 Version 1 does not record what the properties saw, so it requires the user's modules to be
 unchanged. happysim's own modules may differ.
@@ -124,6 +124,7 @@ class Checkpointer:
             "globals": True,
             "last_level": True,
             "exact_faults": True,
+            "outages": self.tables.loses_in_outages,
             "all_crashes": self.all_crashes,
             "constrained": sorted(self.tables.constrained),
             "quiescent": self.checker.quiescent_worlds,
@@ -227,6 +228,13 @@ class Checkpoint:
             self._compare(given)
             redo(given.tables, entries, self.head["digests"])
 
+        # No local step shows a loss in an outage, so the digests do not either.
+        sees_losses = self.uses_up or to.checker.judges_quiescence
+        if sees_losses and to.tables.loses_in_outages != bool(self.head.get("outages")):
+            self._compare(to)
+            if self.head.get("outages"):
+                raise CheckpointError("it belongs to another search, whose outages lose messages")
+            raise LacksSteps("the losses of messages in an outage")
         if "wakes" not in self.head and to.tables.has_waiting_handlers:
             # A checkpoint without `wakes` has handlers that go on in the step that wakes them.
             # They also save other locals, which the digests do not show.

@@ -5,8 +5,9 @@ every kind of network. So a run stays a run if its partitions, heals, cuts and m
 is then no longer, and passes through the same local states, messages in flight and histories.
 Whether a state is quiescent does not depend on the partition either.
 
-Three things can see the difference:
+Four things can see the difference:
 
+- A search with `uses_up`, if a blocked link may lose messages.
 - A property or a constraint that reads the fault state. The checker raises `ReductionIsVisible`.
 - A step property, because a partition is a step that changes no node. `WithoutPartitions` has a
   step from each state to itself instead, and the checker raises if that violates the property.
@@ -47,6 +48,8 @@ class WithoutPartitions:
 def can_leave_out_partitions(search: CheckedSearch) -> bool:
     """Return whether `search` has partitions or cuts, and nothing is known to see them."""
     if not search.tables.faults.blocks_links:
+        return False
+    if search.uses_up and search.tables.loses_in_outages:
         return False
     if search.checker.may_stay_cut or any(map(recoveries_in, search.properties)):
         return False

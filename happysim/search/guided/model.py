@@ -24,7 +24,7 @@ from happysim.search.vacuity.reached import Path
 from happysim.spec.property import Property
 from happysim.step import local_step
 from happysim.step.process import NodeProcess
-from happysim.worlds.tables.rows import DROP, IGNORED, NOWHERE, RESET, Effect
+from happysim.worlds.tables.rows import DROP, DUPLICATE, FREE, IGNORED, LOST, NOWHERE, RESET, Effect
 from happysim.worlds.world import World
 
 # What `Model.outcomes` can be asked for.
@@ -56,6 +56,7 @@ class Setup(NamedTuple):
     has_duplicates: bool
     has_crashes: bool
     has_partitions: bool
+    has_outages: bool
     uses_up: bool
     keeps_history: bool
     checks_steps: bool
@@ -176,6 +177,7 @@ class Model:
             has_duplicates=bool(faults.duplicates) and tables.network.kind != "duplicating",
             has_crashes=bool(faults.crashes or faults.fills or faults.restarts or faults.resets),
             has_partitions=faults.blocks_links,
+            has_outages=tables.uses_up and tables.loses_in_outages,
             uses_up=tables.uses_up,
             keeps_history=property_checker.keeps_history,
             checks_steps=property_checker.judges_steps,
@@ -291,7 +293,7 @@ class Model:
         return outcomes
 
     def message_fault(self, message: int, cost: int) -> int:
-        """Return a number for the step that drops `message` if `cost` is `DROP`, or duplicates it.
+        """Return a number for the step that duplicates or drops `message`, as its `cost` says.
 
         Return -1 if the scenario does not allow the drop.
         """
@@ -299,8 +301,14 @@ class Model:
         source, target = names[envelope.source], names[envelope.target]
         if cost == DROP and not self.tables.faults.may_drop(source, target):
             return -1
-        kind = Kind.DROP if cost == DROP else Kind.DUPLICATE
-        return self._step(Choice(kind, target, source, envelope.text))
+        kind = Kind.DUPLICATE if cost == DUPLICATE else Kind.DROP
+        return self._step(Choice(kind, target, source, envelope.text, in_outage=cost >= LOST))
+
+    def outage_cost(self, message: int, state: int) -> int:
+        """Return the one of `Tables.outage_costs` for `message`, whose receiver is in `state`."""
+        envelope = self.tables.envelopes.values[message]
+        costs = self.tables.outage_costs(envelope.target, state)
+        return costs[envelope.source] if costs else FREE
 
     def partitions(self, fault_state: int) -> list[tuple[int, int]]:
         """Return (next fault state, step number) for each partition or heal in `fault_state`."""

@@ -28,6 +28,8 @@ _BY_KIND, _TOGETHER, _JOINS = 0.5, 0.15, 0.7
 # The probabilities that a fault picks a node that is down, if there is one, and that a crashed node
 # restarts at once.
 _OF_DOWN_NODE, _RESTART_AT_ONCE = 0.8, 0.7
+# The probability that a message in an outage is lost before a step that may end the outage.
+_LOSE_IN_OUTAGE = 0.3
 # The probabilities that an old message is drawn from all in flight, even those already delivered or
 # ignored: on other networks, and on a duplicating one.
 _ANY_MESSAGE, _ANY_DUPLICATE = 0.1, 0.4
@@ -182,6 +184,7 @@ class GuidedRuns(Bursts):
         if not (options := stepper.partitions()):
             return False
         fault_state, step = options[self._below(len(options))]
+        self._lose_in_outages()
         return self._observe_fault(stepper.take_fault(fault_state, step, stepper.at.flight[:]))
 
     def _crash_or_restart(self) -> bool:
@@ -199,7 +202,17 @@ class GuidedRuns(Bursts):
             self._node_fault(slot)
         return True
 
+    def _lose_in_outages(self) -> None:
+        if not self._setup.has_outages:
+            return
+        stepper = self._stepper
+        for message in stepper.at.flight[:]:
+            cost = stepper.outage_cost(message)
+            if cost and not self._is_over() and self._with_probability(_LOSE_IN_OUTAGE):
+                self._observe_fault(stepper.drop_or_duplicate(message, cost))
+
     def _node_fault(self, slot: int) -> bool:
+        self._lose_in_outages()
         outcomes = self._stepper.outcomes(slot, FAULT, 0)
         return self._take(slot, outcomes, NOWHERE, NOWHERE, 0) is not None
 
@@ -320,4 +333,5 @@ class GuidedRuns(Bursts):
         options = stepper.partitions() if self._setup.has_partitions else []
         if len(options) != 1:
             return False
+        self._lose_in_outages()
         return self._observe_fault(stepper.take_fault(*options[0], stepper.at.flight[:]))

@@ -15,7 +15,7 @@ from typing import NamedTuple
 from happysim.kernel.contract import DONE, FOUND, OUTSIDE
 from happysim.search.guided.checker import LEARNED, State
 from happysim.search.guided.model import DELIVERY, EVENT, Model, Outcome
-from happysim.worlds.tables.rows import DROP, NOWHERE
+from happysim.worlds.tables.rows import DROP, DUPLICATE, NOWHERE
 
 # The `what` of a `Move` of the network.
 _MESSAGE_FAULT, _PARTITION = 3, 4
@@ -126,6 +126,7 @@ class Stepper:
         self.events, self.event = cache(model.events), cache(model.event)
         self._partitions = cache(model.partitions)
         self._message_fault = cache(model.message_fault)
+        self._outage_cost = cache(model.outage_cost)
         self._outcomes: dict[tuple[int, ...], list[Outcome]] = {}
         self._moves: dict[int, Move] = {}
         self._ends: set[Hashable] = set()
@@ -310,8 +311,13 @@ class Stepper:
         source, target = self.messages[message][:2]
         return target == slot or (source == slot and target in crash.cuts)
 
+    def outage_cost(self, message: int) -> int | None:
+        """Return the cost of losing `message` in an outage, or None if it is not in one."""
+        cost = self._outage_cost(message, self.at.states[self.messages[message].target])
+        return cost if cost and self.can_pay(cost) else None
+
     def drop_or_duplicate(self, message: int, cost: int) -> Position | None:
-        """Drop `message` if `cost` is `DROP`, or else duplicate it.
+        """Duplicate `message` if `cost` is `DUPLICATE`, or else drop it.
 
         Return the position before the fault, or None if the faults or the state constraint do not
         allow it. `message` must be the next on its link.
@@ -320,7 +326,7 @@ class Stepper:
             return None
         self._moves[step] = Move(NOWHERE, _MESSAGE_FAULT, message, cost)
         flight, index = self.at.flight[:], self.at.flight.index(message)
-        flight[index : index + 1] = [] if cost == DROP else [message, message]
+        flight[index : index + 1] = [message, message] if cost == DUPLICATE else []
         return self.take_fault(self.model.pay(self.at.fault_state, cost), step, flight)
 
     def take_fault(self, fault_state: int, step: int, flight: list[int]) -> Position | None:
@@ -368,7 +374,10 @@ class Stepper:
     def _redo_network_fault(self, move: Move) -> Position | None:
         _, what, which, cost = move
         if what == _MESSAGE_FAULT:
-            return self.drop_or_duplicate(which, cost) if self.head(which) == which else None
+            if self.head(which) != which:
+                return None
+            is_possible = cost in (DROP, DUPLICATE) or cost == self.outage_cost(which)
+            return self.drop_or_duplicate(which, cost) if is_possible else None
         allowed = [each for each in self.partitions() if each[1] == which]
         return self.take_fault(*allowed[0], self.at.flight[:]) if allowed else None
 

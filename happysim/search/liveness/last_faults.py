@@ -21,6 +21,7 @@ _CRASH, _PARTITION, _CUT, _AGAIN = 0.5, 0.3, 0.8, 0.6
 # The probabilities that it resets a connection, and that notices overtake the data of ended ones.
 _RESET = 0.6
 _OVERTAKE = 0.8
+_SHARES_LOST = (0.0, 0.5, 1.0)
 # How many of the last steps are looked at for a broadcast to interrupt.
 _STEPS_BACK = 4
 
@@ -41,6 +42,25 @@ def with_last_faults(prefix: Prefix, random: Random) -> Prefix:
         prefix = _some(prefix, _of_network(prefix, Kind.PARTITION), random)
     if faults.cuts and random.unit() < _CUT:
         prefix = _cut(prefix, random)
+    if prefix.space.tables.loses_in_outages:
+        prefix = _lost_in_outages(prefix, random)
+    return prefix
+
+
+def _lost_in_outages(prefix: Prefix, random: Random) -> Prefix:
+    """Return `prefix` after the loss of a random share of the messages that an outage holds."""
+    world, tables = prefix.state.world, prefix.space.tables
+    losses = []
+    for message, copies in _in_flight(prefix):
+        source, target, _, _, text, _ = tables.envelopes.values[message]
+        is_up = tables.receives(target, world.state_number(target))
+        if not is_up or tables.blocked(world.ledger, source, target):
+            ends = tables.names[target], tables.names[source]
+            losses += [Choice(Kind.DROP, *ends, text, in_outage=True)] * copies
+    share = random.choice(_SHARES_LOST) if losses else 0
+    for loss in losses:
+        if random.unit() < share:
+            prefix = prefix.then(loss) or prefix
     return prefix
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from copy import copy
+from dataclasses import replace
 from functools import partial
 from operator import itemgetter
 
@@ -149,7 +150,7 @@ class Prefix:
         if choice.kind is Kind.DROP:
             delivery = Choice(Kind.DELIVER, choice.node, choice.source, choice.what)
             found = similar_choice(world, delivery)
-            return found and self.then(Choice(Kind.DROP, choice.node, choice.source, found[0].what))
+            return found and self.then(replace(choice, what=found[0].what))
         found = similar_choice(world, choice)
         return found and self.then(found[0])
 

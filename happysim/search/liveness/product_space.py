@@ -373,6 +373,9 @@ class ProductSpace:
         stays the same, unless messages are dropped infinitely often.
         """
         faults = self.tables.faults
+        outages = faults.crashes, faults.fills, faults.partitions, faults.cuts
+        if self.tables.loses_in_outages and unlimited in outages:
+            return offers
         texts: dict[int, set[str]] = {}
         for offer in offers:
             if faults.drops == unlimited and faults.may_drop(

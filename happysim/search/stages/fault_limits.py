@@ -95,22 +95,6 @@ def _is_about_progress(prop: Property) -> bool:
     return prop.is_of_liveness or prop.sort is Sort.QUIESCENT or bool(recoveries_in(prop))
 
 
-def _partitions_only_delay(run: _Pass) -> bool:
-    if not run.faults.blocks_links or run.faults.drops or not run.needs_progress:
-        return False
-    # Under a timing, an unordered link loses a message whose latency ends while it is cut.
-    return run.network == "ordered" or (run.network in _DATAGRAMS and not run.is_timed)
-
-
-def _crashes_only_delay(run: _Pass) -> bool:
-    faults = run.faults
-    if not (faults.restarts and run.has_links and run.needs_progress):
-        return False
-    # Under a timing, a message is lost if its latency ends while its receiver is down.
-    keeps_messages = run.network in _DATAGRAMS and not run.is_timed
-    return keeps_messages and not (faults.drops or faults.partial_sends)
-
-
 def _no_connection_resets(run: _Pass) -> bool:
     if run.network != "tcp" or not run.is_search:
         return False
@@ -194,7 +178,6 @@ class _Limit(NamedTuple):
     is_of_network: bool = False
 
 
-_DATAGRAMS = "unordered", "duplicating"
 _LIMITS = (
     _Limit(_excess_budgets, "{excess}"),
     _Limit(_no_connection_resets, "no connection is refused, reset or timed out (see resets=1)"),
@@ -204,8 +187,6 @@ _LIMITS = (
         "the notice of a lost connection takes no longer than a message",
         is_of_network=True,
     ),
-    _Limit(_partitions_only_delay, "partitions and cuts only delay messages (drops=1 loses one)"),
-    _Limit(_crashes_only_delay, "messages wait for a crashed node's restart (drops=1 loses one)"),
     _Limit(_partitions_are_complete, "a partition is two-way, with two sides (cuts= has others)"),
     _Limit(_clients_stay_connected, "no partition cuts a client script off"),
     _Limit(

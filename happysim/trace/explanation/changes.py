@@ -50,7 +50,9 @@ def without_fault(fault: Fault, original: Original) -> Change:
     if step is None:  # It is an inexact clock.
         return Change(0, edits)
     if step.choice.kind is Kind.DROP:
-        edits[first] = replace(step, choice=replace(step.choice, kind=Kind.DELIVER))
+        edits[first] = replace(
+            step, choice=replace(step.choice, kind=Kind.DELIVER, in_outage=False)
+        )
     elif step.choice.kind is Kind.DUPLICATE:
         uses = [other for other in original.steps if _uses_up(other, step.message)]
         if len(uses) > 1:

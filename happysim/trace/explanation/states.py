@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from math import inf
 from typing import Generic, TypeVar
@@ -92,4 +92,5 @@ def choice_for(identity: Key, like: Choice | None) -> Choice:
         return Choice(kind, node, source, what)
     if identity_of(like) == identity:
         return like
-    return Choice(kind, node, source, what, like.choosing, like.reading, crashing=like.crashing)
+    made = Choice(kind, node, source, what, like.choosing, like.reading, crashing=like.crashing)
+    return replace(made, in_outage=like.in_outage and kind is Kind.DROP)

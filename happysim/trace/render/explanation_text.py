@@ -8,7 +8,7 @@ from typing import TypeVar
 
 from happysim.content.plain_text import unescaped
 from happysim.content.styled_text import clip
-from happysim.model.choice import Choice, Kind
+from happysim.model.choice import IN_OUTAGE, Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.message_class import message_class, unwrapped
 from happysim.model.waiting.text import is_answer_name
@@ -116,7 +116,8 @@ def _fault_name(number: int, run: Run) -> str:
     if choice.source:
         what = {Kind.DROP: "the loss", Kind.DUPLICATE: "a copy"}.get(choice.kind, "another copy")
         name = "a packet" if run.world.tables.has_programs else _name(choice)
-        return f"{what} of {name} from {choice.source} to {choice.node}"
+        when = f" {IN_OUTAGE}" if choice.in_outage else ""
+        return f"{what} of {name} from {choice.source} to {choice.node}{when}"
     if is_clock_start(choice):
         return f"the inexact clock of {choice.node}"
     bare = replace(choice, choosing="", reading="", drawing="")

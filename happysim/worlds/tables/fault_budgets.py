@@ -14,7 +14,10 @@ from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.rows import (
     CRASHES,
     FAIL,
+    FREE,
     IGNORED,
+    LOST,
+    LOST_ON_LINK,
     PAID,
     RESTARTS,
     FaultState,
@@ -58,7 +61,11 @@ class FaultBudgets(Numbering):
         return known
 
     def _pay(self, fault_state: FaultState, cost: int) -> int:
-        if cost == IGNORED:
+        if cost >= LOST_ON_LINK:
+            number = self.number(fault_state)
+            link = divmod(cost - LOST_ON_LINK, len(self.names))
+            return number if self.blocked(number, *link) else -1
+        if cost in (IGNORED, LOST):
             return self.number(fault_state)
         if cost == FAIL:
             return self.number(fault_state._replace(down=fault_state.down + 1))
@@ -69,6 +76,13 @@ class FaultBudgets(Numbering):
         if min(budgets) < 0 or (cost in CRASHES and down > self.faults.down_max):
             return -1
         return self.number(fault_state._replace(budgets=budgets, down=down))
+
+    def outage_cost(self, source: int, target: int) -> int:
+        """Return the cost of a loss on a blocked link, or `FREE` if nothing can block that link."""
+        is_of_nodes = source != target and source in self._nodes and target in self._nodes
+        if not (is_of_nodes and self.faults.blocks_links):
+            return FREE
+        return LOST_ON_LINK + source * len(self.names) + target
 
     def was_paid(self, budget: int) -> bool:
         """Return whether a fault with index `budget` in `Faults.budgets` was ever injected."""

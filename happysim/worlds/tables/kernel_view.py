@@ -25,6 +25,7 @@ class KernelView:
     def __init__(self, tables: Tables) -> None:
         self.tables = tables
         self.updated = tables.updated
+        self.outage_costs = tables.outage_costs
 
     @property
     def forgetful(self) -> bool:

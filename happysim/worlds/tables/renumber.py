@@ -175,7 +175,8 @@ def _has_other_symmetry(own: Tables, tables: Tables) -> bool:
 
 def _shape(tables: Tables) -> list[Any]:
     shape: list[Any] = [tables.network.name, tables.topology.content, tables.faults]
-    shape += [tables.network.outlives_sender, tables.allows, tables.declared.timing]
+    shape += [tables.network.outlives_sender, tables.network.loses]
+    shape += [tables.allows, tables.declared.timing]
     for each in tables.processes:
         if isinstance(each, ScriptProcess):
             shape.append((each.name, each.script.function, each.script.arguments))

@@ -32,6 +32,10 @@ FAIL = 15
 IGNORED = FAIL + 1
 # The first of the remaining costs. Those of programs lie below it (`joint_tables.py`).
 _AFTER_PROGRAMS = 1 << 24
+# The loss of a message whose receiver is down. It uses no budget, and nor do the costs above it.
+LOST = 1 << 25
+# Plus the number of a link, this is a loss that is possible only while that link is blocked.
+LOST_ON_LINK = LOST + 1
 NOWHERE = -1
 
 

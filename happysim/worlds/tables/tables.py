@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext
+from functools import cached_property
 from itertools import islice
 from typing import Any
 
@@ -40,6 +41,7 @@ from happysim.worlds.tables.lookup_caches import FieldsByCell, InFlightLines
 from happysim.worlds.tables.rows import (
     DROP,
     DUPLICATE,
+    LOST,
     NOWHERE,
     Cell,
     Effect,
@@ -300,6 +302,35 @@ class Tables(LocalSteps):
         _, own, sends, record, cost, choice, _, _, delays = effect
         return Move(after, sends, record, cost, source, choice, None, delays, own)
 
+    @property
+    def loses_in_outages(self) -> bool:
+        """Whether an outage may lose a message, in a search that has `uses_up`.
+
+        A timing has its own rules for that, and programs have their sockets.
+        """
+        has_outages = bool(self.faults.restarts) or self.faults.blocks_links
+        is_plain = self.declared.timing is None and not self.has_programs
+        return self.network.loses and has_outages and is_plain
+
+    def outage_costs(self, slot: int, state: int) -> tuple[int, ...]:
+        """Return, by sender, the cost of losing a message to `slot` in `state` in an outage.
+
+        It is `FREE` if that is not a step. The result is empty if none is.
+        """
+        if not (self.uses_up and self.loses_in_outages):
+            return ()
+        if self.faults.restarts and getattr(self.states[slot].values[state], "status", UP) == DOWN:
+            return (LOST,) * len(self.names)
+        return self._link_outage_costs[slot]
+
+    @cached_property
+    def _link_outage_costs(self) -> list[tuple[int, ...]]:
+        slots = range(len(self.names))
+        if not self.faults.blocks_links:
+            return [() for _ in slots]
+        cost_of = self.fault_budgets.outage_cost
+        return [tuple(cost_of(source, target) for source in slots) for target in slots]
+
     def faults_of(
         self,
         slot: int,
@@ -316,16 +347,23 @@ class Tables(LocalSteps):
         network, cells = self.network, self.cells[slot]
         drops, duplicates = self.budgets[DROP - 1], self.budgets[DUPLICATE - 1]
         messages = network.heads(inbox) if messages is None else messages
-        if drops or duplicates:
+        outage_costs = self.outage_costs(slot, state)
+        if drops or duplicates or outage_costs:
             for number in messages:
                 envelope: Envelope = self.envelopes.values[number]
                 about = (self.names[slot], self.names[envelope.source], envelope.text)
+                if outage_costs and (cost := outage_costs[envelope.source]):
+                    rest = network.drop(inbox, number, envelope.source)
+                    choice = Choice(Kind.DROP, *about, in_outage=True)
+                    yield Move(cells.number(Cell(state, rest)), (), 0, cost, NOWHERE, choice)
                 if drops and self.faults.may_drop(about[1], about[0]):
                     rest = network.drop(inbox, number, envelope.source)
                     choice = Choice(Kind.DROP, *about)
                     yield Move(cells.number(Cell(state, rest)), (), 0, DROP, NOWHERE, choice)
+                if not duplicates:
+                    continue
                 more = network.copy(inbox, number, envelope.source, self.envelopes.rank)
-                if duplicates and more != inbox:
+                if more != inbox:
                     choice = Choice(Kind.DUPLICATE, *about)
                     yield Move(cells.number(Cell(state, more)), (), 0, DUPLICATE, NOWHERE, choice)
         for effect in own:

@@ -30,7 +30,7 @@ from happysim.model.script import Script
 from happysim.spec.property import Property, Sort
 from happysim.worlds.world import World
 from tests.oracles.naive.state import DOWN, NEW, Client, Local, Setup, State
-from tests.oracles.naive.steps import Instead, acted, durable, ignored, successors
+from tests.oracles.naive.steps import Instead, acted, durable, ignored, lost_in_outages, successors
 
 
 @dataclass
@@ -78,7 +78,7 @@ def start(
     names = tuple(made)
     network = network or unordered()
     setup = Setup(names, made, peers, faults, network.kind, splits(nodes, faults))
-    setup = replace(setup, outlives_sender=network is ordered())
+    setup = replace(setup, outlives_sender=network is ordered(), loses=network is unordered())
     locals_ = tuple(
         Client(each, (), False)
         if isinstance(each, Script)
@@ -163,6 +163,8 @@ class _Search:
                 self.take(state, after, depth)
         for after in ignored(state) if self.uses_up and not at_limit else ():
             self.found.steps += self.visit(after, depth + 1)
+        for after in lost_in_outages(state) if self.uses_up and not at_limit else ():
+            self.take(state, after, depth)
         if ended and not any(getattr(each, "waiting", False) for each in state.locals):
             self.found.quiescent += 1
             self.ask(self.of_ends, depth - 1, state)

@@ -211,6 +211,7 @@ class Setup:
     # Whether a crash inside a handler is new if it differs from another only in messages.
     all_crashes: bool = False
     outlives_sender: bool = False
+    loses: bool = False
 
 
 @dataclass(eq=False, slots=True)

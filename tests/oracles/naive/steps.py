@@ -269,6 +269,14 @@ def ignored(state: State) -> Iterator[State]:
             yield changed(state, packet.target, local, state.without(packet))
 
 
+def lost_in_outages(state: State) -> Iterator[State]:
+    """Yield the state after each free loss of a message that a crash or a partition holds back."""
+    for packet in state.heads() if state.setup.loses else ():
+        is_down = getattr(state.local(packet.target), "status", UP) == DOWN
+        if (is_down and state.setup.faults.restarts) or blocked(state, packet):
+            yield replace(state, flight=state.without(packet))
+
+
 def is_silent(state: State, packet: Packet, before: Local) -> bool:
     """Return whether the node `before` can receive `packet` without any effect."""
     method = before.node.happysim_handlers.messages[type(packet.message)]

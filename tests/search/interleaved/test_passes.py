@@ -27,6 +27,7 @@ from happysim import (
 )
 from happysim.invariants import converges
 from happysim.model.note import NoteKind
+from happysim.networks import unordered
 from happysim.search.exhaustive.dead_messages import ReducedModel
 from happysim.search.interleaved import interleaving, passes
 from happysim.search.interleaved.interleaving import Interleaving
@@ -88,7 +89,8 @@ class Keeper(Node):
 
 
 def keeper() -> World:
-    return World.of(Sender("s", ("k",)), Keeper("k"), faults=Faults(crashes=1, crashable=("k",)))
+    faults = Faults(crashes=1, crashable=("k",))
+    return World.of(Sender("s", ("k",)), Keeper("k"), network=unordered(loses=False), faults=faults)
 
 
 def news(kind: type[Node] = Newest, **options: Any) -> World:

@@ -176,7 +176,7 @@ def test_loss_that_only_links_declare_is_named() -> None:
 
 
 def test_a_partition_must_heal_only_if_that_is_declared() -> None:
-    prop = heard(faults=Faults(partitions=1))
+    prop = heard(faults=Faults(partitions=1), network=unordered(loses=False))
     assert "unless fair=weakly_fair('heal')" in check(prop.assuming("strong")).reason
     assert check(prop.assuming(weakly_fair("heal"))).holds
 

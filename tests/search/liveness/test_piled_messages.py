@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from benchmarks.planted.endless_retries import Asker, Echo, answered, are_few, pair
+from benchmarks.planted.endless_retries import Asker, Echo, answered, are_few, durable_queue, pair
 from happysim import (
     Faults,
     World,
@@ -18,7 +18,6 @@ from happysim import (
     shrink,
     uniform,
     unlimited,
-    unordered,
     weakly_fair,
 )
 from happysim.search.liveness.lassos import lasso_of
@@ -26,7 +25,7 @@ from happysim.search.schedule import follow
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("network", [unordered, ordered])
+@pytest.mark.parametrize("network", [durable_queue, ordered])
 @pytest.mark.parametrize("is_cut", [False, True])
 def test_retries_go_on_forever_unless_the_fault_has_to_end(is_cut: bool, network: Any) -> None:
     prop = answered.over(pair, is_cut=is_cut, network=network)

@@ -68,10 +68,9 @@ def shows_the_last(world):
 
 
 @pytest.mark.parametrize("fault", [{"partitions": 1}, {"cuts": 1}])
-def test_a_partition_hides_that_nothing_is_resent(fault):
-    assert passes_with("only delay", quiescent(gauges, **fault)(shows_the_last))
+def test_a_partition_makes_no_hole_in_an_ordered_link(fault):
+    assert not passes_with("delay", quiescent(gauges, **fault)(shows_the_last))
     assert check(quiescent(gauges, drops=1, **fault)(shows_the_last)).broken
-    assert not passes_with("only delay", always(gauges, **fault)(lambda world: True))
 
 
 def test_a_prompt_duplicate_hides_that_an_old_message_does_harm():
@@ -332,42 +331,3 @@ def test_a_budget_that_exceeds_the_restarts_is_named(crashes, is_noted):
 
     text = "of restores=2 can happen, because restarts="
     assert passes_with(text, always(alone)(lambda world: True)) == is_noted
-
-
-CRASHES_DELAY = "wait for a crashed node's restart"
-
-
-class Keeper(Node):
-    value: int = durable(0)
-
-    @action(when=lambda self: self.name == "a" and not self.value)
-    def write(self, host):
-        self.value = 1
-        host.send("b", Level(1))
-
-    @on(Level)
-    def keep(self, host, sender, level):
-        self.value = level.value
-
-
-def keepers(**faults):
-    return World.of(Keeper("a"), Keeper("b"), faults=Faults(crashes=1, **faults))
-
-
-def are_equal(world):
-    a, b = world.nodes(Keeper)
-    return not (a.is_up and b.is_up) or a.value == b.value
-
-
-def test_a_crash_hides_that_nothing_is_resent():
-    assert passes_with(CRASHES_DELAY, quiescent(keepers)(are_equal))
-    assert check(quiescent(keepers, drops=1)(are_equal)).broken
-
-
-@pytest.mark.parametrize("faults", [{"drops": 1}, {"partial_sends": 1}, {"restarts": 0}])
-def test_a_crash_has_no_such_note_if_a_message_can_be_lost(faults):
-    def is_small(world):
-        return all(node.value < 2 for node in world.nodes(Keeper))
-
-    assert not passes_with(CRASHES_DELAY, quiescent(keepers, **faults)(is_small))
-    assert not passes_with(CRASHES_DELAY, always(keepers)(is_small))

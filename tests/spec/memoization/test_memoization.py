@@ -23,6 +23,7 @@ from happysim import (
     ordered,
     step_always,
 )
+from happysim.networks import unordered
 from happysim.spec.memoization.memoized_property import MemoizedProperty
 from tests.support.nodes import Ping, chain, ring
 
@@ -55,7 +56,8 @@ def ask() -> Any:
 def busy() -> World:
     """Return a world in which everything that a property can read changes at some point."""
     faults = Faults(drops=1, crashes=1, partitions=1)
-    return World.of(Server("s"), Server("t"), Script("c", ask), faults=faults)
+    processes = Server("s"), Server("t"), Script("c", ask)
+    return World.of(*processes, network=unordered(loses=False), faults=faults)
 
 
 LOOKS: list[tuple[str, Callable[[World], Any]]] = [

@@ -66,7 +66,7 @@ use tables::Exports;
 use parents::Parents;
 
 /// The version of the contract that this kernel was built for; see `contract.VERSION`.
-const CONTRACT: u32 = 27;
+const CONTRACT: u32 = 28;
 
 /// Worlds of any width, kept whole (`W`) or as fingerprints (`F`), in the first store that is wide enough.
 macro_rules! worlds {

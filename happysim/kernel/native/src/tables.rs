@@ -165,6 +165,8 @@ struct Process {
     rows: Vec<Row>,
     puts: Flat,
     receives: Vec<Option<bool>>,
+    /// Of a local state: see `contract.KernelView.outage_costs`. It is known along with `receives`.
+    outage_costs: Vec<Box<[u32]>>,
     /// Of a local state and a message: which of `lists`.
     deliveries: Flat,
     lists: Vec<Span>,
@@ -185,6 +187,7 @@ impl Process {
             rows: Vec::new(),
             puts: Flat::new(),
             receives: Vec::new(),
+            outage_costs: Vec::new(),
             deliveries: Flat::new(),
             lists: Vec::new(),
             own: Vec::new(),

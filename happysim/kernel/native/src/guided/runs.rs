@@ -26,6 +26,7 @@ const TOGETHER: f64 = 0.15;
 const JOINS: f64 = 0.7;
 const OF_DOWN_NODE: f64 = 0.8;
 const RESTART_AT_ONCE: f64 = 0.7;
+const LOSE_IN_OUTAGE: f64 = 0.3;
 const ANY_MESSAGE: f64 = 0.1;
 const ANY_DUPLICATE: f64 = 0.4;
 const TO_NODE: f64 = 0.45;
@@ -197,6 +198,7 @@ impl GuidedRuns {
             return Ok(false);
         }
         let (ledger, step) = options[self.draws.below(options.len())];
+        self.lose_in_outages(py)?;
         let before = self.stepper.take_fault(py, ledger, step, |_| ())?;
         self.observe_fault(py, before)
     }
@@ -226,7 +228,22 @@ impl GuidedRuns {
         Ok(true)
     }
 
+    fn lose_in_outages(&mut self, py: Python<'_>) -> PyResult<()> {
+        if !self.setup.has_outages {
+            return Ok(());
+        }
+        for message in self.stepper.at.flight.clone() {
+            let Some(cost) = self.stepper.outage_cost(py, message)? else { continue };
+            if !self.is_over() && self.draws.chance(LOSE_IN_OUTAGE) {
+                let before = self.stepper.drop_or_duplicate(py, message, cost)?;
+                self.observe_fault(py, before)?;
+            }
+        }
+        Ok(())
+    }
+
     fn node_fault(&mut self, py: Python<'_>, slot: usize) -> PyResult<bool> {
+        self.lose_in_outages(py)?;
         let outcomes = self.stepper.outcomes(py, slot, FAULT, 0)?;
         Ok(self.take(py, slot, &outcomes, None, None, 0)?.is_some())
     }
@@ -400,6 +417,7 @@ impl GuidedRuns {
             return Ok(false);
         }
         let [(ledger, step)] = self.stepper.partitions(py)?[..] else { return Ok(false) };
+        self.lose_in_outages(py)?;
         let before = self.stepper.take_fault(py, ledger, step, |_| ())?;
         self.observe_fault(py, before)
     }

@@ -35,6 +35,7 @@ pub struct Setup {
     pub has_duplicates: bool,
     pub has_crashes: bool,
     pub has_partitions: bool,
+    pub has_outages: bool,
     pub uses_up: bool,
     keeps_history: bool,
     checks_steps: bool,
@@ -201,6 +202,7 @@ struct Caches {
     outcomes: Map<(usize, u32, u32, u32), Arc<[Outcome]>>,
     partitions: Map<u32, Arc<[(u32, u32)]>>,
     message_faults: Map<(u32, u32), i64>,
+    outage_costs: Map<(u32, u32), u32>,
     paid: Map<(u32, u32), i64>,
     blocked: Map<(u32, usize, usize), bool>,
     recorded: Map<(u32, u32), u32>,
@@ -418,7 +420,12 @@ impl Stepper {
     fn redo_network_fault(&mut self, py: Python<'_>, step: Move) -> PyResult<Option<Position>> {
         if step.what == MESSAGE_FAULT {
             let is_next = self.head(step.which) == Some(step.which);
-            return if is_next { self.drop_or_duplicate(py, step.which, step.index as u32) } else { Ok(None) };
+            let cost = step.index as u32;
+            let has_budget = cost == DROP || cost == DUPLICATE;
+            if !is_next || !(has_budget || self.outage_cost(py, step.which)? == Some(cost)) {
+                return Ok(None);
+            }
+            return self.drop_or_duplicate(py, step.which, cost);
         }
         match self.partitions(py)?.iter().find(|each| each.1 == step.which) {
             Some(&(ledger, step)) => self.take_fault(py, ledger, step, |_| ()),
@@ -533,6 +540,13 @@ impl Stepper {
         Ok(())
     }
 
+    /// The cost of losing `message` in an outage, or None if it is not in one.
+    pub fn outage_cost(&mut self, py: Python<'_>, message: u32) -> PyResult<Option<u32>> {
+        let key = (message, self.at.states[self.messages[&message].target]);
+        let cost = cached(&mut self.caches.outage_costs, key, || ask!(py, self.model, "outage_cost", key))?;
+        Ok((cost != 0 && self.pay(py, cost)?.is_some()).then_some(cost))
+    }
+
     pub fn drop_or_duplicate(&mut self, py: Python<'_>, message: u32, cost: u32) -> PyResult<Option<Position>> {
         let Some(ledger) = self.pay(py, cost)? else { return Ok(None) };
         let key = (message, cost);
@@ -543,7 +557,7 @@ impl Stepper {
             .insert(step, Move { slot: NOWHERE, what: MESSAGE_FAULT, which: message, index: cost as usize });
         self.take_fault(py, ledger, step, |flight| {
             let index = flight.iter().position(|&each| each == message).expect("it is in flight");
-            if cost == DROP {
+            if cost != DUPLICATE {
                 flight.remove(index);
             } else {
                 flight.insert(index, message);

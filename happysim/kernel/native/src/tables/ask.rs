@@ -95,6 +95,10 @@ impl Tables {
         let view = model.view.bind(py);
         match question {
             Question::Receives { slot, state } => {
+                let costs: Vec<u32> = view.call_method1(intern!(py, "outage_costs"), (slot, state))?.extract()?;
+                if !costs.is_empty() {
+                    *at(&mut self.processes[slot].outage_costs, state, Box::default()) = costs.into();
+                }
                 *at(&mut self.processes[slot].receives, state, None) = Some(made.is_truthy()?);
             }
             Question::Delivery { slot, state, envelope } => {

@@ -149,6 +149,13 @@ impl Tables {
         }
         for &envelope in &heads {
             let source = self.envelopes.get(envelope).source;
+            let costs = self.processes[slot].outage_costs.get(state as usize);
+            let outage_cost = costs.and_then(|costs| costs.get(source as usize)).copied().unwrap_or(0);
+            if outage_cost != 0 {
+                content[..].clone_into(after);
+                kind.lose(after, envelope, source);
+                faults.push(self.make_fault(slot, cell, after, outage_cost)?);
+            }
             if self.drop_cost != 0 && !self.spared.iter().any(|&end| end == slot || end == source as usize) {
                 content[..].clone_into(after);
                 kind.lose(after, envelope, source);
