@@ -80,7 +80,8 @@ def test_ignored_link_behaviour_is_reported_if_it_matters(
     prop: Any, arguments: dict[str, Any], assumed: tuple[str, ...]
 ) -> None:
     verdict = check(prop.over(greeting, **{"delivery": unordered(), **arguments}))
-    assert verdict.holds
+    assert verdict.holds == (not assumed)
+    assert bool(verdict.doubts) == bool(assumed)
     assert tuple(note for note in verdict.notes if "assuming" in note) == assumed
 
 
@@ -88,7 +89,7 @@ def test_random_searches_and_proofs_report_it_too_but_a_search_without_propertie
     None
 ):
     prop = nothing.over(greeting, delivery=ordered(), loss=0.1)
-    assert check(prop, by=pct(seed=1, runs=2)).notes == (LOSES,)
+    assert LOSES in check(prop, by=pct(seed=1, runs=2)).notes
     unordered_twice = nothing.over(greeting, delivery=unordered(), duplicate=0.1)
     assert TWICE in check(unordered_twice, by=smt()).notes
     assert explore(prop.scenario).notes == ()

@@ -1,19 +1,20 @@
 """The table of faults that are narrower than their names, and the notes in which a pass says so.
 
-A row applies only if its limit can hide a violation of a property that has passed.
+A row applies only if its limit can hide a violation of a property that has passed. A declared fault
+that no run can have is a doubt.
 `tests/search/stages/test_fault_limits.py` has protocols whose bugs lie beyond these limits.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import permutations
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.model.faults import DISK_BUDGETS
-from happysim.model.note import Note, assumption
+from happysim.model.note import Note, assumption, doubt, unexplored
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -24,8 +25,12 @@ from happysim.step.script_process import ScriptProcess
 FAULT_LIMIT = "fault limit"
 # The budgets that a simulation uses only if it is given a fault of one of these classes. The rates
 # of links also give drops and duplicates.
+_CUTS = {"Partition", "Bridge", "Ring"}
 _SIMULATED_AS = {
-    "drops": {"Partition", "Bridge", "Ring"},
+    "crashes": {"Crash", "Wipe", "RollBack", "Restore", "Rot", "Misdirect", "Upgrade"},
+    "partitions": _CUTS,
+    "cuts": _CUTS,
+    "drops": _CUTS,
     "duplicates": {"Echo"},
     "tears": {"TearWrites"},
     "lies": {"LyingSync"},
@@ -38,6 +43,8 @@ _SIMULATED_AS = {
     "resets": {"Reset"},
     "upgrades": {"Upgrade"},
 }
+# By the word in `Report.links`.
+_BUDGET_OF_RATE = {"loses": "drops", "duplicates": "duplicates"}
 
 
 class _Pass:
@@ -143,19 +150,34 @@ def _unplanned(run: _Pass) -> list[str]:
     return [budget for budget in _SIMULATED_AS if budget in declared - planned]
 
 
-def _excess_budgets(run: _Pass) -> list[str]:
-    """Describe each budget of disk faults that exceeds the crashes or restarts which it uses up."""
-    texts = []
+def _doubts(run: _Pass, ignored_rates: Sequence[str]) -> Iterator[Note]:
+    """Yield a doubt for each declared fault that no run can have."""
+    for budget in _unplanned(run):
+        text = f"the simulation has no {budget}, although Faults declares them"
+        answer = "add that fault to its faults= or menu=, or remove it from Faults"
+        yield doubt(unexplored(text, f"no {budget}"), answer, waiver=f"unused:{budget}")
+    if run.planned("Echo") and run.is_ordered:
+        note = unexplored("Echo does nothing on ordered links", "no echoes")
+        yield doubt(note, "remove it, or use unordered()", waiver="unused:Echo")
+    if run.is_simulated:
+        return
     for name, base in DISK_BUDGETS.items():
         wanted = getattr(run.faults, name)
         possible = getattr(run.faults, base)
-        if possible < wanted < math.inf and not run.is_simulated:
-            texts.append(
-                f"only {possible} of {name}={wanted} can happen, because {base}={possible}"
-            )
-    if run.faults.upgrades and not run.faults.restarts and not run.is_simulated:
-        texts.append("no upgrade can happen, because it needs a crash and a restart")
-    return texts
+        if possible < wanted < math.inf:
+            text = f"only {possible} of {name}={wanted} can happen, because {base}={possible}"
+            answer = f"write {base}={wanted}, or {name}={possible}"
+            yield doubt(unexplored(text, f"too few {base}"), answer, waiver=f"unused:{name}")
+    if run.faults.upgrades and not run.faults.restarts:
+        note = unexplored(
+            "no upgrade can happen, because it needs a crash and a restart", "no upgrades"
+        )
+        yield doubt(note, "allow one of each", waiver="unused:upgrades")
+    for rate in ignored_rates:
+        budget = _BUDGET_OF_RATE[rate]
+        text = f"a link {rate} messages, but a search has only the {budget} of Faults"
+        answer = f"add {budget}=1 for that link"
+        yield doubt(unexplored(text, f"no {budget}"), answer, waiver="unused:link-rates")
 
 
 def _upgrades_are_final(run: _Pass) -> bool:
@@ -166,8 +188,7 @@ def _upgrades_are_final(run: _Pass) -> bool:
 class _Limit(NamedTuple):
     """The `text` of a note, and whether it `matters`.
 
-    `{syncs}` is how far a disk can go back, and `{unplanned}` the faults that a simulation lacks.
-    `{excess}` names the budgets that no run can use up.
+    `{syncs}` is how far a disk can go back.
 
     A suite chooses its own faults, so it names a limit only if that `is_of_network`, which its user
     has chosen.
@@ -179,9 +200,7 @@ class _Limit(NamedTuple):
 
 
 _LIMITS = (
-    _Limit(_excess_budgets, "{excess}"),
     _Limit(_no_connection_resets, "no connection is refused, reset or timed out (see resets=1)"),
-    _Limit(_unplanned, "the simulation has no {unplanned} (add the fault to its faults= or menu=)"),
     _Limit(
         _notices_are_prompt,
         "the notice of a lost connection takes no longer than a message",
@@ -196,9 +215,6 @@ _LIMITS = (
     _Limit(
         lambda run: run.faults.duplicates and run.is_timed and run.network == "unordered",
         "a duplicate comes within the latency of its original",
-    ),
-    _Limit(
-        lambda run: run.planned("Echo") and run.is_ordered, "Echo does nothing on ordered links"
     ),
     _Limit(_some_never_pause, "only crashable nodes pause"),
     _Limit(lambda run: run.faults.tears and run.is_of_nodes, "only list elements are torn"),
@@ -219,7 +235,7 @@ _LIMITS = (
 
 
 def fault_limits_in(report: Report, policy: object) -> list[Note]:
-    """Return an assumption for each limit of a fault that matters for the passes of `report`."""
+    """Return the limits of faults that matter for the passes of `report`, and their doubts."""
     if "worlds" not in vars(report.scenario):
         return []
     asked = [prop for prop in report.verdicts if prop.sort is not Sort.NO_RAISE]
@@ -232,12 +248,11 @@ def fault_limits_in(report: Report, policy: object) -> list[Note]:
         return []
     run = _Pass(report, passed, policy)
     syncs = count_of(run.faults.images_kept, "sync")
-    unplanned = " or ".join(_unplanned(run))
-    excess = "; ".join(_excess_budgets(run))
-    return [
-        assumption(
-            limit.text.format(syncs=syncs, unplanned=unplanned, excess=excess), detail=FAULT_LIMIT
-        )
+    is_users = not is_of_suite(report.scenario)
+    notes = [
+        assumption(limit.text.format(syncs=syncs), detail=FAULT_LIMIT)
         for limit in _LIMITS
-        if (limit.is_of_network or not is_of_suite(report.scenario)) and limit.matters(run)
+        if (limit.is_of_network or is_users) and limit.matters(run)
     ]
+    # A suite spreads the faults over its scenarios, so one of those need not have them all.
+    return [*notes, *_doubts(run, report.links)] if is_users else notes

@@ -23,7 +23,17 @@ from happysim import (
     simulated,
     swarm,
 )
-from happysim.faults import Degrade, Echo, FillDisk, LyingSync, Partition, Restore, TearWrites, at
+from happysim.faults import (
+    Crash,
+    Degrade,
+    Echo,
+    FillDisk,
+    LyingSync,
+    Partition,
+    Restore,
+    TearWrites,
+    at,
+)
 from happysim.networks import Link, Network, constant, duplicating, ordered, tcp, unordered
 from happysim.objects import Read
 
@@ -260,7 +270,7 @@ def lacking_in(by, link=None, **faults):
     """Return the note on the declared `faults` that the simulation `by` lacks, or ""."""
     network = Network("lan", default=link) if link else unordered()
     world = World.of(Sensor("sensor"), Gauge("gauge"), network=network, faults=Faults(**faults))
-    notes = check(always(world)(lambda now: True), by=by).notes
+    notes = check(always(world)(lambda now: True), by=by).doubts
     return "".join(note for note in notes if "the simulation has no" in note)
 
 
@@ -284,7 +294,9 @@ def test_a_simulation_says_if_its_links_lack_a_declared_fault(budget, link, faul
 
 def test_only_a_fault_that_can_drop_or_duplicate_counts():
     slowed = simulated(until=2, faults=[at(0, Degrade(RELIABLE), lasting=1)])
-    assert "drops or duplicates" in lacking_in(slowed, drops=1, duplicates=1)
+    lacking = lacking_in(slowed, drops=1, duplicates=1)
+    assert "no drops" in lacking
+    assert "no duplicates" in lacking
     for world, by in [(gauges(duplicates=1), swarm(runs=2)), (gauges(duplicating), slowed)]:
         assert "has no duplicates" in " ".join(check(always(world)(lambda now: True), by=by).notes)
 
@@ -330,4 +342,29 @@ def test_a_budget_that_exceeds_the_restarts_is_named(crashes, is_noted):
         return World.of(Node("n"), faults=Faults(crashes=crashes, restores=2))
 
     text = "of restores=2 can happen, because restarts="
-    assert passes_with(text, always(alone)(lambda world: True)) == is_noted
+    verdict = check(always(alone)(lambda world: True), by=bfs())
+    assert verdict.holds != is_noted
+    assert (text in str(verdict)) == is_noted
+
+
+@pytest.mark.parametrize(("budget", "fault"), [("crashes", Crash()), ("partitions", Partition())])
+def test_a_simulation_without_a_declared_fault_passes_only_with_a_waiver(budget, fault):
+    def doubts(*plans, allows=()):
+        nodes = Sensor("sensor"), Gauge("gauge")
+        world = World.of(*nodes, faults=Faults(**{budget: 1}), allows=allows)
+        return check(always(world)(lambda now: True), by=simulated(until=2, faults=plans)).doubts
+
+    assert [note.waiver for note in doubts()] == [f"unused:{budget}"]
+    assert not doubts(allows=[f"unused:{budget}"])
+    assert not doubts(at(0, fault, lasting=1))
+
+
+@pytest.mark.parametrize(("link", "budget"), [(LOSSY, "drops"), (ECHOING, "duplicates")])
+def test_a_search_proves_nothing_about_the_rate_of_a_link_without_its_budget(link, budget):
+    def verdict(**faults):
+        nodes = Sensor("sensor"), Gauge("gauge")
+        world = World.of(*nodes, network=Network("lan", default=link), faults=Faults(**faults))
+        return check(quiescent(world)(lambda now: now["gauge"].value < 3), by=bfs())
+
+    assert [note.waiver for note in verdict().doubts] == ["unused:link-rates"]
+    assert verdict(**{budget: 1}).holds
