@@ -86,7 +86,8 @@ def check_log(
     (stated, others), limits = _stated(mapping), Limits(None, seconds, memory_mib)
     checked = [each for each in stated if each.sort in _CHECKED or each.sort.is_of_clients]
     scenario = mapping.scenario.afresh().keeping(e for p in checked for e in pasts_of(p.function))
-    worlds, files = [*scenario.worlds.values()], [Log(e, f"log {n}") for n, e in enumerate(logs, 1)]
+    worlds = [*scenario.given_worlds.values()]
+    files = [Log(e, f"log {n}") for n, e in enumerate(logs, 1)]
     if worlds[0].tables.has_programs:
         raise LogError(f"{scenario} runs programs; a log needs a model that is made of nodes")
     known = Names(worlds)

@@ -108,8 +108,7 @@ class Faults:
         ignores_unknown: If True, a node drops messages that only another of its classes handles.
             Otherwise they are an error.
         partial_sends: Partial broadcasts: crashes that also keep some of a handler's messages from
-            being sent. A handler that sends to n nodes has 2^n - 1 such crashes. A crash inside the
-            first `Node.on_start` is explored only with this budget.
+            being sent. A handler that sends to n nodes has 2^n - 1 such crashes.
         pauses: Stalls of a program, or of one of its threads or tasks, as in a long garbage
             collection. A pause ends at any time within an hour. In a world with a `Timing`, a
             `crashable` node pauses too. Without one, a search covers every pause of a node anyway,
@@ -128,6 +127,8 @@ class Faults:
         restores: Restores from a backup: restarts with the disk in any of its earlier states,
             synced or not. A backup from before an upgrade is migrated. Not for programs.
         resets: Connections of a `tcp()` network that are reset. `droppable` limits them too.
+        start_crashes: If False, a search adds no initial states in which a node has crashed inside
+            its first `Node.on_start`.
 
     Raises:
         ScenarioError: If a budget is invalid, or lacks the crashes or restarts that it needs.
@@ -162,6 +163,7 @@ class Faults:
     mends: float | None = None
     restores: float = 0
     resets: float = 0
+    start_crashes: bool = True
 
     _repr_pretty_ = print_as_code
 

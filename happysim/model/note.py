@@ -162,8 +162,6 @@ MAY_ACCUSE = "may accuse"
 HORIZON = "horizon"
 # The `detail` of the assumption that a server's polls may oversleep.
 LATE_POLLS = "late polls"
-# The `detail` of a note that no crash was injected inside the first `on_start` of a node.
-FIRST_START = "first start"
 # The `detail` of the note on a counterexample that leaves the bound of its search.
 BEYOND_BOUND = "beyond the bound"
 # The `detail` of a note on an exception of the user's code that is not a violation.

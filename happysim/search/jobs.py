@@ -12,11 +12,7 @@ from happysim.content.garbage_collection import rare_collection
 from happysim.errors import DeterminismError, ScenarioError
 from happysim.model.external_control import raise_if_external
 from happysim.model.note import (
-    FIRST_START,
     Note,
-    NoteKind,
-    as_notes,
-    assumption,
     doubt,
     unexplored,
 )
@@ -55,7 +51,7 @@ from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import stop_in
-from happysim.spec.suite import is_of_suite, may_oversleep
+from happysim.spec.suite import may_oversleep
 from happysim.spec.verdict import Broken, Unknown, Verdict, found_after, lacks_size
 from happysim.worlds.confirmation import confirm
 from happysim.worlds.step_lookup import searching
@@ -310,8 +306,6 @@ def finish(planned: JobPlan, reports: list[Report]) -> Report:
         report = replace(report, warnings=(*report.warnings, *planned.warnings))
     report = with_undecided_recoveries(planned.witnesses.applied(report))
     report = with_continuations(report)
-    if is_of_suite(scenario) and scenario.bounds.unknown_passes:
-        report = _without_warnings_on_faults(report)
     if decided:
         report = replace(report, verdicts={**decided, **report.verdicts})
     return report
@@ -359,17 +353,6 @@ def _search_for_witnesses(
     sample = run_job(scenario, under_timing(scenario, job, runs), None)
     found = replace(found, verdicts={**found.verdicts, **sample.verdicts}, stopped=sample.stopped)
     return found, f" in the first {_WITNESS_STATES_MAX:,} states or in a sample of runs"
-
-
-def _without_warnings_on_faults(report: Report) -> Report:
-    """Return the `report` of a suite's sample with plain notes on the faults that it left out.
-
-    The suite has chosen those, and its user could do nothing about a warning.
-    """
-    assumed = assumption("no node crashes inside its first on_start")
-    notes = as_notes(report.held_fixed, NoteKind.ASSUMPTION)
-    held_fixed = [assumed if note.detail == FIRST_START else note for note in notes]
-    return replace(report, held_fixed=tuple(held_fixed))
 
 
 def _simulation_warnings(properties: Sequence[Property]) -> list[str]:

@@ -73,6 +73,12 @@ class Run:
         return self.worlds[-1]
 
     @property
+    def start_crashes(self) -> tuple[Choice, ...]:
+        """For the engine: the crashes inside a first `on_start` that precede its first step."""
+        first = self.worlds[0]
+        return first.tables.start_crashes.get((first.cells, first.ledger), ())
+
+    @property
     def steps(self) -> tuple[Step, ...]:
         """The steps of `schedule` as data, each with its `name` and its `arguments`."""
         return tuple(map(Step, self.worlds, self.schedule))

@@ -71,7 +71,7 @@ def start_of(scenario: Scenario, number: int) -> tuple[str, World]:
 
     Consecutive numbers cycle through the scenario's initial states.
     """
-    worlds: Mapping[str, World] = scenario.worlds
+    worlds: Mapping[str, World] = scenario.given_worlds
     names = list(worlds)
     name = names[number % len(names)]
     return name, worlds[name]

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from happysim.model.choice import BUDGET_OF, REPAIRS, Choice, Kind
 from happysim.model.clock import is_clock_start
 from happysim.model.fault_steps import Caption, Degrade, Echo, SetDisk, Slow, Upgrade
+from happysim.model.start_names import crashes_of_start
 from happysim.spec.verdict import Broken, Holds
 
 # The name of each kind of step that begins a fault. If it has a budget, that is the budget's name.
@@ -42,7 +43,8 @@ class InjectedFaults:
     @classmethod
     def of(cls, verdict: Broken | Holds) -> InjectedFaults:
         """Return the faults in the run of `verdict`."""
-        return cls.of_steps(verdict.schedule, verdict.rules.kind.has_times)
+        steps = *crashes_of_start(verdict.start), *verdict.schedule
+        return cls.of_steps(steps, verdict.rules.kind.has_times)
 
     @classmethod
     def of_steps(cls, steps: Iterable[Choice], is_timed: bool) -> InjectedFaults:

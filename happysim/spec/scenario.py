@@ -25,6 +25,7 @@ from happysim.model.site import (
     RAISES_IF_ENDLESS,
     TOLERATED,
 )
+from happysim.model.start_names import crashes_of_start
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.sandbox.intercept import watch
@@ -36,6 +37,7 @@ from happysim.worlds.builders import builders_of
 from happysim.worlds.past import Past
 from happysim.worlds.prefix_pasts import renumber_with_prefix
 from happysim.worlds.program_forms import in_form, with_endless_daemons
+from happysim.worlds.start_crashes import with_crashed_starts
 from happysim.worlds.tables.renumber import (
     loosened,
     renumber,
@@ -334,6 +336,8 @@ class Scenario:
     def worlds(self) -> dict[str, World]:
         """The initial states by name. A single one has an empty name.
 
+        Those in which a node has crashed inside its first `on_start` come last.
+
         Raises:
             ScenarioError: If the function needs other arguments, or does not return worlds.
         """
@@ -374,7 +378,15 @@ class Scenario:
         if not worlds:
             raise ScenarioError(f"{self} returned no worlds; return at least one")
         vars(self)["builders"] = builders_of(next(iter(worlds.values())).tables)
-        return self._numbered(worlds)
+        worlds, gap = with_crashed_starts(worlds)
+        numbered = self._numbered(worlds)
+        next(iter(numbered.values())).tables.start_gap = gap
+        return numbered
+
+    @property
+    def given_worlds(self) -> dict[str, World]:
+        """For the engine: the `worlds` that the function has returned, without crashed starts."""
+        return {name: world for name, world in self.worlds.items() if not crashes_of_start(name)}
 
     def _numbered(self, worlds: Mapping[str, World]) -> dict[str, World]:
         """Return the initial states `worlds` in their form, and in one new set of tables."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from happysim.model.choice import Choice
+from happysim.model.start_names import crashes_of_start
 from happysim.search.shrinking.shrink import shrink
 from happysim.search.verdict_run import run_of
 from happysim.spec.injected_faults import InjectedFaults
@@ -20,7 +21,7 @@ def faults_of_trace(replayed: Replayed, verdict: Broken) -> InjectedFaults:
     let it fail without one.
     """
     trace = replayed.trace
-    steps = (Choice.parse(step.choice, step.at) for step in trace.steps)
+    steps = [*crashes_of_start(trace.start), *(Choice.parse(e.choice, e.at) for e in trace.steps)]
     saved = InjectedFaults.of_steps(filter(None, steps), trace.is_timed)
     # A check has shrunk a timed run too, although its trace makes no claim.
     was_shrunk = trace.found in ("shortest", "1-minimal") or verdict.rules.kind.has_times

@@ -122,7 +122,7 @@ def schedule_start(world: World) -> ScheduleStart:
         elif state.timers:
             delays = {**process.site.delays, **(process.site.initial_delays or {})}
             timers[name] = {timer: delays.get(timer) for timer in state.timers}
-    is_fresh = tables.first == world.numbers
+    is_fresh = tables.first == world.numbers or (world.cells, world.ledger) in tables.start_crashes
     if is_fresh:
         timers = {name: _at_start(world, name, each) for name, each in timers.items()}
     else:

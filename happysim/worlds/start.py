@@ -31,6 +31,15 @@ def initial_world(
 
 def started_world(world_class: type[World], tables: Tables) -> World:
     """Return the initial state of the scenario that has these `tables`."""
+    world = _started(unstarted_world(world_class, tables))
+    tables.first = world.numbers
+    if tables.symmetry is not None:
+        tables.symmetry.check_first(world.numbers)
+    return world
+
+
+def unstarted_world(world_class: type[World], tables: Tables) -> World:
+    """Return the state of `tables` in which no node has run `on_start` yet."""
     cells = []
     for slot, process in enumerate(tables.processes):
         initial = process.initial()
@@ -38,11 +47,7 @@ def started_world(world_class: type[World], tables: Tables) -> World:
             initial = tables.pasts.started(slot, initial)
         state = tables.states[slot].number(initial)
         cells.append(tables.cells[slot].number(Cell(state, ())))
-    world = _started(world_class(tables, tuple(cells)))
-    tables.first = world.numbers
-    if tables.symmetry is not None:
-        tables.symmetry.check_first(world.numbers)
-    return world
+    return world_class(tables, tuple(cells))
 
 
 def _started(world: World) -> World:
@@ -67,8 +72,7 @@ def _started(world: World) -> World:
         if may_crash:
             tables.has_deferred_start = True
         else:
-            if outcome := tables.interruptible.get(slot):
-                tables.early_starts[slot] = outcome
+            tables.note_early_start(slot, starts[0].choice)
             world = world.take(starts[0].choice, slot, starts[0])
     return world
 
@@ -84,6 +88,7 @@ def _started_at_zero(world: World, slot: int) -> World:
     choice, _, move = found
     if isinstance(move, Move) and move.raised:
         return world
+    world.tables.note_early_start(slot, choice)
     return world.take(choice, slot, move)
 
 

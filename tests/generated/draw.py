@@ -105,6 +105,8 @@ def draw(seed: int) -> Model:
     draw_stages(dice, model)
     forbid_shortcut(dice, model)
     model.is_narrow = dice.chance(0.15)
+    if model.is_narrow and "crashes" in model.faults:
+        model.faults["start_crashes"] = "False"
     return model
 
 

@@ -208,64 +208,12 @@ class Starter(Asker):
         self.ask(host)
 
 
-def test_a_verdict_names_a_crash_that_would_suppress_the_only_send_of_a_start() -> None:
+def test_a_crash_suppresses_the_only_send_of_a_start() -> None:
     faults = Faults(crashes=1, partial_sends=1, crashable=("asker",))
     world = World.of(Starter("asker"), Server("server", False), faults=faults)
     for _ in range(2):
-        verdict = check(eventually(world)(lambda w: has_heard(w) or not w["asker"].is_up))
-        assert "first on_start of asker were not explored" in str(verdict)
-
-
-class SyncingStarter(Asker):
-    has_started: bool = durable(False)
-
-    def on_start(self, host: Host) -> None:
-        self.has_started = True
-        host.sync()
-        self.ask(host)
-
-
-def test_a_liveness_property_keeps_its_warning_on_a_start_beside_an_invariant() -> None:
-    faults = Faults(crashes=1, crashable=("asker",), unsynced_loss=True)
-    world = World.of(SyncingStarter("asker"), Server("server", False), faults=faults)
-
-    @always(world)
-    def safe(world: World) -> bool:
-        return world["asker"].has_started
-
-    @eventually(safe.scenario)
-    def live(world: World) -> bool:
-        return has_heard(world) or not world["asker"].is_up
-
-    report = explore(safe.scenario, safe, live, by=bfs())
-    assert "first on_start of asker were not explored" in " ".join(report.notes_on(live))
-    assert "first on_start" not in " ".join(report.notes_on(safe))
-
-
-def test_partial_sends_is_not_advised_for_a_start_to_which_it_adds_no_crash() -> None:
-    class WritesNothing(Asker):
-        def on_start(self, host: Host) -> None:
-            host.sync()
-            self.ask(host)
-
-    faults = Faults(crashes=1, crashable=("asker",))
-    world = World.of(WritesNothing("asker"), Server("server", False), faults=faults)
-    verdict = check(eventually(world)(lambda w: has_heard(w) or not w["asker"].is_up), by=bfs())
-    assert "send from a timer that it sets" in " ".join(verdict.notes)
-
-
-class SilentStarter(Node):
-    lives: int = durable(0)
-
-    def on_start(self, host: Host) -> None:
-        self.lives += 1
-        host.sync()
-
-
-def test_a_start_that_syncs_once_and_sends_nothing_has_no_warning() -> None:
-    world = World.of(SilentStarter("a"), faults=Faults(crashes=1, unsynced_loss=True))
-    verdict = check(always(world)(lambda w: not w.in_flight), by=bfs())
-    assert "first on_start" not in " ".join(verdict.notes)
+        prop = eventually(world)(lambda w: has_heard(w) or not w["asker"].is_up)
+        assert "start asker crashing at return without send 1" in prop.scenario.worlds
 
 
 # -- patient timers -------------------------------------------------------------------------------

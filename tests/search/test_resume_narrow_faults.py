@@ -16,6 +16,7 @@ pytestmark = needs_native
 CASES = {
     "disks": ({"unsynced_loss": "in order"}, "lose writes out of order"),
     "links": ({"outlives_sender": False}, "outlive their sender"),
+    "starts": ({"start_crashes": False}, "inside a first on_start"),
     "outages": ({"loses": False}, "in an outage"),
 }
 

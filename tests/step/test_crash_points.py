@@ -188,13 +188,13 @@ def test_a_crash_inside_a_restart_pays_for_both(by: Any) -> None:
 
 
 @pytest.mark.parametrize("by", [bfs(), smt()], ids=repr)
-def test_known_limit_a_verdict_says_that_the_first_start_did_not_crash(by: Any) -> None:
+def test_the_first_start_crashes_too(by: Any) -> None:
     def recovering() -> World:
         return World.of(Recovering("bank", left=0, right=1), faults=Faults(crashes=1))
 
     verdict = check(money_stays.over(recovering), by=by)
-    assert verdict.holds
-    assert "crashes inside the first on_start of bank were not explored" in verdict.notes[-1]
+    assert verdict.broken
+    assert verdict.start == "start bank crashing at sync 1"
 
 
 @pytest.mark.parametrize("by", [None, bfs(), smt()], ids=repr)
@@ -209,14 +209,14 @@ def test_partial_sends_is_used_if_it_only_adds_crashes_to_the_first_start(by: An
     assert "partial_sends" not in " ".join(verdict.notes)
 
 
-def test_a_scripted_prefix_has_no_warning_on_the_first_start() -> None:
-    def has_warning(**starts: World) -> bool:
-        return "first on_start" in " ".join(check(money_stays.over(lambda: starts), by=bfs()).notes)
+def test_a_scripted_prefix_has_no_crash_in_the_first_start() -> None:
+    def names(**starts: World) -> list[str]:
+        return list(money_stays.over(lambda: starts).scenario.worlds)
 
     first = World.of(Recovering("bank", left=0, right=1), faults=Faults(crashes=1))
     later = first.follow("crash bank")
-    assert not has_warning(later=later)
-    assert has_warning(first=first, later=later)
+    assert names(later=later) == ["later"]
+    assert names(a=first, later=later) == ["a", "later", "a; start bank crashing at sync 1"]
 
 
 # -- partial broadcasts ----------------------------------------------------------------------------

@@ -306,12 +306,12 @@ class Decider:
         self.decided = self.decided or value
 
 
-def test_it_is_no_caveat_that_a_suite_crashes_no_constructor():
+def test_it_is_no_caveat_that_a_suite_crashes_a_constructor():
     server = connect(Decider, receive="receive", durable=["decided"])
     made = suites.consensus(server, submit="submit", decided="impl.decided", nodes=1)
     verdict = check(made["never_stuck[transient_faults]"], max_worlds=50)
     assert not caveats(verdict)
-    assert "first on_start" in texts(verdict, NoteKind.ASSUMPTION)
+    assert "first on_start" not in texts(verdict, NoteKind.ASSUMPTION)
 
 
 @pytest.mark.slow

@@ -207,6 +207,9 @@ class Checkpoint:
         if "files" in theirs:
             _compare_files(theirs.pop("files"), to.modules)
             del ours["network"]
+        if "exact_faults" not in self.head:
+            given = to.search.scenario.given_worlds
+            ours["first worlds"] = {name: ours["first worlds"][name] for name in given}
         if theirs.keys() != ours.keys():
             raise CheckpointError("its header does not identify the search")
         # Up to 0.11.0, a checkpoint could lack the queued states at the limit on depth.
@@ -235,6 +238,10 @@ class Checkpoint:
             if self.head.get("outages"):
                 raise CheckpointError("it belongs to another search, whose outages lose messages")
             raise LacksSteps("the losses of messages in an outage")
+        scenario = to.search.scenario
+        if "exact_faults" not in self.head and len(scenario.given_worlds) < len(scenario.worlds):
+            self._compare(to)
+            raise LacksSteps("the crashes inside a first on_start")
         if "wakes" not in self.head and to.tables.has_waiting_handlers:
             # A checkpoint without `wakes` has handlers that go on in the step that wakes them.
             # They also save other locals, which the digests do not show.

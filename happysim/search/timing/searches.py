@@ -240,7 +240,8 @@ class Live(Search):
         from happysim.sim.adversary.runs import LiveRuns  # noqa: PLC0415 - only under a timing
 
         search, no_raise = self.search, self.search.properties[-1]
-        start = [*search.starts][self.runs % len(search.starts)]
+        starts = [*search.scenario.given_worlds]
+        start = starts[self.runs % len(starts)]
         try:
             if start not in self._series:
                 world, within = search.starts[start], search.bounds.within

@@ -154,7 +154,10 @@ class Steps:
         # The labels of a liveness property, for its `patient` rules.
         self.fairness: Labels | None = None
         self._start = schedule_start(world)
-        self._starts_unwell = not self._start.is_fresh or bool(self.declared.faults.fills)
+        has_crashed = (world.cells, world.ledger) in world.tables.start_crashes
+        self._starts_unwell = (
+            has_crashed or not self._start.is_fresh or bool(self.declared.faults.fills)
+        )
         self._effects: dict[tuple[int, int, Any, str], list[Effect]] = {}
         # Each process with a class of message or a name for which its handler has read the clock.
         self.readers: set[tuple[int, Any]] = set()

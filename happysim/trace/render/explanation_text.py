@@ -36,8 +36,9 @@ def explanation_lines(explanation: Explanation, run: Run) -> list[str]:
         lines.append("this run needs:")
         lines += _fault_lines(faults, run)
         lines += [f"  {_order_text(order, run)}" for order in explanation.orders]
-    if explanation.other_faults:
+    if explanation.other_faults or run.start_crashes:
         lines.append("its other faults:" if faults else "the faults of this run:")
+        lines += [f"  {crash} (0)" for crash in run.start_crashes]
         lines += _fault_lines(explanation.other_faults, run)
     if explanation.is_cut_short:
         lines.append("the search for what this run needs was cut short")

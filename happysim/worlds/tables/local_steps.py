@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from happysim.content.freeze import Frozen
@@ -31,9 +30,9 @@ from happysim.model.external_control import raise_if_external
 from happysim.model.fault_text import split_spared
 from happysim.model.faults import Faults
 from happysim.model.network import Delivery
-from happysim.model.note import FIRST_START, joined, sampled, unexplored
+from happysim.model.note import joined, sampled
 from happysim.model.program_control import RunsDiffer
-from happysim.model.program_node import ProgramNode
+from happysim.model.program_node import ProgramNode, is_program
 from happysim.model.raised import AfterRaise, Misused
 from happysim.model.script import Operation
 from happysim.model.waivers import UNCONFIRMED_HANDLERS
@@ -136,10 +135,16 @@ class LocalSteps:
         self.constrained: frozenset[str] = frozenset()
         # Why the steps lack some partial broadcasts, or "" if they have all.
         self.broadcast_gap = ""
-        # By slot: the last computed step inside which a node may crash, and such a first
-        # `on_start` that ran before the initial state.
+        # By slot: the last computed step inside which a node may crash.
         self.interruptible: dict[int, Outcome] = {}
-        self.early_starts: dict[int, Outcome] = {}
+        # By slot: each first `on_start` that ran before the initial state, and its outcome if the
+        # node may crash inside it.
+        self.early_starts: dict[int, Choice] = {}
+        self.interruptible_starts: dict[int, Outcome] = {}
+        # The crashes behind each further initial state, by its cells and its fault state, and why
+        # some such states are missing; see `start_crashes.py`.
+        self.start_crashes: dict[tuple[tuple[int, ...], int], tuple[Choice, ...]] = {}
+        self.start_gap = ""
         # Whether a first `on_start` is a step only because of `partial_sends`.
         self.has_deferred_start = False
         # Whether the scenario took steps of its own to reach each of its initial states. It has
@@ -201,38 +206,28 @@ class LocalSteps:
 
     @property
     def held_fixed(self) -> tuple[str, ...]:
-        """Notes on the bounds within which programs were explored, and on omitted crashes."""
+        """Notes on the bounds within which programs were explored, and on history variables."""
         found = [text for kind in self._program_kinds() for text in kind.happysim_held_fixed()]
-        names_by_remedy: dict[str, list[str]] = {}
-        for slot, name in enumerate(self.names):
-            if remedy := self._remedy_for_start(slot):
-                names_by_remedy.setdefault(remedy, []).append(name)
-        for remedy, names in names_by_remedy.items():
-            text = (
-                f"crashes inside the first on_start of {', '.join(names)} were not explored, "
-                f"because it runs before the initial state; {remedy}"
-            )
-            found.append(unexplored(text, detail=FIRST_START))
         return (*found, *(self.pasts.notes() if self.pasts else ()))
 
-    def _remedy_for_start(self, slot: int) -> str:
-        """Return how to explore the omitted crashes in the first `on_start` of `slot`, if any."""
-        process, outcome = self.processes[slot], self.early_starts.get(slot)
-        if self.has_prefix or outcome is None or not isinstance(process, NodeProcess):
-            return ""
+    def note_early_start(self, slot: int, start: Choice) -> None:
+        """Record that `start`, the last computed step of `slot`, precedes the initial state."""
+        self.early_starts[slot] = start
+        if outcome := self.interruptible.get(slot):
+            self.interruptible_starts[slot] = outcome
+
+    def crash_points_of_start(self, slot: int) -> list[str]:
+        """Return the text of each crash inside the early start of the node `slot`."""
+        process = self.processes[slot]
+        outcome = self.interruptible_starts.get(slot)
+        if outcome is None or not isinstance(process, NodeProcess) or is_program(process.kind):
+            return []
         is_ordered = self.network.kind == "ordered"
-        omissions = partial(some_omissions, is_symmetric=True)  # Any one answers the question.
-        # The further crashes differ from others only in messages, and a start receives none.
-        exact = self.has_all_crashes and bool(outcome.sends)
-        crashes = partial(interrupted, outcome=outcome, is_ordered=is_ordered, omissions=omissions)
-        if not any(crashes(process.disk, exact=exact)):
-            return ""
-        if self.faults.crashes and not self.faults.partial_sends:
-            # That budget makes the start a step only for a crash that an invariant can distinguish.
-            advised = replace(process, faults=replace(self.faults, partial_sends=1))
-            if any(crashes(advised.disk, exact=False)):
-                return "Faults(partial_sends=1) includes them"
-        return "send from a timer that it sets"
+        # No crash before the handler stands for one inside it, so each counts.
+        crashes = interrupted(
+            process.disk, outcome, is_ordered, exact=True, omissions=self._omissions
+        )
+        return [point.text for point, _, _ in crashes]
 
     @property
     def gap(self) -> str:
@@ -244,10 +239,10 @@ class LocalSteps:
 
     @property
     def crash_gap(self) -> str:
-        """The reason why the disks that a crash can leave are only a sample, or "" if none is."""
+        """The reason why some crashes are missing, or "" if there is none."""
         versions = (version for node in self.nodes for version in (node, *node.upgrades))
         has_omitted = any(version.disk.has_omitted_losses for version in versions)
-        return _TOO_MANY_LOSSES if has_omitted else ""
+        return _TOO_MANY_LOSSES if has_omitted else self.start_gap
 
     @property
     def has_waiting_handlers(self) -> bool:

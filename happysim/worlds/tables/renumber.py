@@ -65,12 +65,20 @@ def renumber(world: World, tables: Tables, loose: bool = False) -> World:
     fault_state = tables.fault_budgets.number(value)
     history = tables.histories.number(world.history)
     made = World(tables, tuple(cells), fault_state, history)
+    _carry_start(world, made)
+    return made
+
+
+def _carry_start(world: World, made: World) -> None:
+    """Give the tables of `made` what those of the same `world` know of it as an initial state."""
+    own, tables = world.tables, made.tables
     if own.declared.timing is not None:
         tables.starts[made.numbers] = schedule_start(world)
+    if crashes := own.start_crashes.get((world.cells, world.ledger)):
+        tables.start_crashes[made.cells, made.ledger] = crashes
     if own.first == world.numbers and not tables.first:
         # It is the initial state of its own tables, so it is the initial state of these too.
         tables.first = made.numbers
-    return made
 
 
 def loosened(tables: Tables) -> Tables:
@@ -130,6 +138,8 @@ def _like(
     made.assumption = tables.assumption
     if faults == tables.faults:
         made.early_starts = tables.early_starts
+        made.interruptible_starts = tables.interruptible_starts
+    made.start_gap = tables.start_gap
     if faults.partial_sends:
         made.has_deferred_start = tables.has_deferred_start
         made.fault_budgets.has_start_crashes = tables.fault_budgets.has_start_crashes

@@ -109,29 +109,6 @@ def test_an_expected_violation_does_not_cut_the_runs_of_other_properties_short(p
     assert project.run("check").code == 1
 
 
-@pytest.mark.slow
-def test_unexplored_crashes_are_printed(project, run):
-    text = """
-from happysim import Faults, durable
-
-class Starter(Node):
-    n: int = durable(0)
-
-    def on_start(self, host):
-        for self.n in (1, 2):
-            host.sync()
-
-    @action
-    def idle(self, host): ...
-
-fine = always(World.of(Starter("a"), faults=Faults(crashes=1)))(lambda world: True)
-"""
-    project.count("properties/p.py", text)
-    result = run()
-    result.assert_outcomes(passed=1)
-    result.stdout.fnmatch_lines(["    note: *first on_start of a were not explored*"])
-
-
 _NATIVE = pytest.mark.skipif(pytest.version_tuple < (9,), reason="pytest 9 added native TOML")
 
 

@@ -86,6 +86,7 @@ def start(
         for each in made.values()
     )
     state = State(setup, locals_, (), faults.budgets)
+    early = []
     for node in nodes:
         started = list(
             acted(state, node.name, lambda node, host: node.on_start(host), budget=False)
@@ -95,7 +96,27 @@ def start(
         # A start is left as a first step if it chooses, or may crash with partial sends.
         if len(started) == 1 and isinstance(started[0][1], State):
             state = started[0][1]
-    return state
+            early.append(node.name)
+    return replace(state, setup=replace(setup, unstarted=locals_, early=tuple(early)))
+
+
+def crashed_starts(first: State) -> list[State]:
+    """Return the initial states like `first` in which early starts have crashed."""
+
+    def starts(state: State, name: str, is_own: bool) -> list[State]:
+        if state.local(name).status != NEW:
+            return []
+        made = acted(state, name, lambda node, host: node.on_start(host))
+        return [after for own, after in made if own == is_own and isinstance(after, State)]
+
+    setup = replace(first.setup, all_crashes=True)
+    states = [State(setup, setup.unstarted, (), setup.faults.budgets)]
+    for state in states if setup.faults.start_crashes else ():
+        states += [after for name in setup.early for after in starts(state, name, is_own=False)]
+    found = states[1:]
+    for name in setup.early:
+        found = [next(iter(starts(state, name, is_own=True)), state) for state in found]
+    return list({state.key(True): state for state in found}.values())
 
 
 def splits(nodes: list[Node], faults: Faults) -> tuple[frozenset[str], ...]:
@@ -205,10 +226,11 @@ def explore(
     search ends. With `uses_up`, ignored messages are consumed. For `all_crashes`, see `Setup`.
     `max_worlds` and `seconds` are checked between states.
     """
-    starts = first if isinstance(first, Mapping) else {"": first}
+    given = list(first.values()) if isinstance(first, Mapping) else [first]
+    starts = [*given, *(crashed for state in given for crashed in crashed_starts(state))]
     search = _Search(properties, within, history, uses_up, Found(starts=len(starts)))
     began = time.perf_counter()
-    for state in starts.values():
+    for state in starts:
         search.visit(replace(state, setup=replace(state.setup, all_crashes=all_crashes)), 1)
     while search.queue and not (max_worlds and len(search.seen) >= max_worlds):
         state, depth = search.queue.popleft()

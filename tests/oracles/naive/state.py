@@ -212,6 +212,9 @@ class Setup:
     all_crashes: bool = False
     outlives_sender: bool = False
     loses: bool = False
+    # The local states before any `on_start`, and the nodes that ran it before the initial state.
+    unstarted: tuple[Any, ...] = ()
+    early: tuple[str, ...] = ()
 
 
 @dataclass(eq=False, slots=True)
