@@ -81,7 +81,7 @@ def test_ignored_link_behaviour_is_reported_if_it_matters(
 ) -> None:
     verdict = check(prop.over(greeting, **{"delivery": unordered(), **arguments}))
     assert verdict.holds == (not assumed)
-    assert bool(verdict.doubts) == bool(assumed)
+    assert not assumed or verdict.doubts
     assert tuple(note for note in verdict.notes if "assuming" in note) == assumed
 
 

@@ -48,6 +48,7 @@ NEVER_SYNCS = {"bug": "never syncs"}
 MIRRORED = {"mirrored": True}
 IMPATIENT = {"patience": 1}
 HOLDS_LOCK = {"holds_lock": True}
+DURABLE_QUEUE = {"network": unordered(loses=False)}
 
 # The reasons of violations.
 STALE = r"(?s)not linearizable.*[Rr]ead\(\) -> [01]"
@@ -162,6 +163,7 @@ NETWORKS = [
         NEVER,
         broken={"faults": Faults(partitions=1, heals=0, splits=[["backup"]])},
         correct={"faults": Faults(partitions=1, splits=[["backup"]])},
+        given=DURABLE_QUEUE,
     ),
     Row(
         "Faults.cuts Faults.mends strongly_fair",
@@ -169,6 +171,7 @@ NETWORKS = [
         NEVER,
         broken={"faults": Faults(cuts=1, mends=0)},
         correct={"faults": Faults(cuts=1)},
+        given=DURABLE_QUEUE,
     ),
 ]
 
@@ -218,7 +221,7 @@ CRASHES = [
         store.has_all_at_rest,
         "the backup lacks a write",
         ACKS_EARLY,
-        given=one_crash("primary"),
+        given=one_crash("primary") | DURABLE_QUEUE,
         fault=one_crash("primary", partial_sends=1, start_crashes=False),
     ),
     disk_row(NEVER_SYNCS, unsynced_loss=True),

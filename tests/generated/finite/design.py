@@ -55,6 +55,8 @@ class Design:
     # gossips without waiting. Only then are the messages in flight unbounded.
     window: int = 1
     network: str = "unordered"
+    # Whether an outage of an unordered network loses messages.
+    loses: bool = True
     faults: dict[str, int] = field(default_factory=dict)
     # A key of `write.ASSUMPTIONS`, and the name of the step that it may speak of.
     assumption: str = ""

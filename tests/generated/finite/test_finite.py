@@ -40,8 +40,9 @@ KNOWN = {
     "nor is a delayed one": (SLEEPS, {"converges"}),
     "a call may be lost": (CALLS_AGAIN, ALL),
     "a client need not call again": (replace(CALLS_AGAIN, faults={}, pushes=False), {"converges"}),
-    "restart is not owed": (CRASHES, {"eventually"}),
-    "restart is owed": (replace(CRASHES, fair=["repairs"]), set()),
+    "restart is not owed": (replace(CRASHES, loses=False), {"eventually"}),
+    "restart is owed": (replace(CRASHES, fair=["repairs"], loses=False), set()),
+    "a crash loses the push": (replace(CRASHES, fair=["repairs"]), ALL),
 }
 
 

@@ -264,7 +264,8 @@ def _scenario(design: Design) -> str:
     faults = [f"{name}={budget}" for name, budget in design.faults.items()]
     if "crashes" in design.faults:
         faults.append("crashable=tuple(REPLICAS)")
-    options = [f"network={design.network}()", f"faults=Faults({', '.join(faults)})"]
+    network = f"{design.network}()" if design.loses else "unordered(loses=False)"
+    options = [f"network={network}", f"faults=Faults({', '.join(faults)})"]
     if design.timing:
         limits = ", ".join(f"{name}={value}" for name, value in design.timing.items())
         options.append(f"timing=Timing({limits})")
