@@ -87,25 +87,25 @@ def whole_summary_of(value: Any, ownership: Ownership) -> list[Any]:
     """Return a summary of all that `value` holds, at any depth."""
     marks: list[Any] = []
     pending = [value]
-    # By address, with the object, so that the address is not reused.
-    seen: dict[int, Any] = {}
+    # By address: the index of its mark, and the object, so that the address is not reused.
+    seen: dict[int, tuple[int, Any]] = {}
     for part in pending:
         if type(part) in ATOMS:
             marks.append(part)
             continue
         if id(part) in seen:
-            marks.append(type(part))
+            marks.append((type(part), seen[id(part)][0]))
             continue
         mark, parts = _opened(part, ownership)
         marks.append((mark, len(parts)))
         if not ATOMS.issuperset(map(type, parts)):
-            seen[id(part)] = part
+            seen[id(part)] = len(marks), part
             pending += parts
             continue
         marks.append(parts)
         # An equal copy may take the place of a small value that is shared, such as a constant.
         if len(parts) > _SMALL_PARTS_MAX:
-            seen[id(part)] = part
+            seen[id(part)] = len(marks), part
     return marks
 
 

@@ -139,6 +139,11 @@ WAYS = {
     "the last of many rows": Way(
         definitions="ROWS = {n: [] for n in range(3000)}", call="ROWS[2999].append(1)", named="ROWS"
     ),
+    "one of two shared parts": Way(
+        definitions="LINKS = [0] * 3000 + [[[1]], [[2]]]\nLINKS.append(LINKS[3000])",
+        call="LINKS.__setitem__(3002, LINKS[3001])",
+        named="LINKS",
+    ),
     "a deep value": Way(
         definitions="TREE = [[[[[[[[[[]]]]]]]]]]",
         call="TREE[0][0][0][0][0][0][0][0][0].append(1)",
