@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
+from happysim.model.faults import Faults
 from happysim.model.note import Note, assumption, doubt, unexplored
 from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.property import Property
@@ -30,6 +31,8 @@ def limits_of_convergence(
         if not prop.divergence:
             continue
         name = prop.name
+        if tables.faults.may_stay_cut and not report.is_simulated:
+            yield _stays_cut(name, tables.faults)
         if tables.has_programs or tables.externals:
             text = f"{name} compares programs and external nodes only in quiescent states"
             verdict = without_doubts(report[prop])
@@ -52,6 +55,16 @@ def limits_of_convergence(
         elif tables.declared.timing is not None and report[prop].unknown:
             text = f"for {name}, the run to an agreement may ignore the timing"
             yield assumption(text, "the run to an agreement may ignore the timing", name)
+
+
+def _stays_cut(name: str, faults: Faults) -> Note:
+    """Return the doubt that `name` skips the states in which `faults` have cut a link for good."""
+    budget, repair = "cuts", "mends"
+    if faults.partitions > (faults.heals or 0):
+        budget, repair = "partitions", "heals"
+    text = f"{name} does not check the states after {budget} that never end"
+    note = unexplored(text, f"states after lasting {budget}", name)
+    return doubt(note, f"leave {repair}= out", waiver="skipped:partitions")
 
 
 def _stays_busy(text: str, name: str, answer: str) -> Note:

@@ -95,8 +95,6 @@ def vacuity_notes(
         notes += unused_client_attribute(kind, users)
     if sys.flags.optimize:
         notes.append(_NO_ASSERTIONS)
-    if not report.is_simulated and any(start.tables.faults.may_stay_cut for start in starts):
-        notes += _skipped_behind_cuts(passing)
     if starts:
         tables = starts[0].tables
         notes += limits_of_convergence(report, passing, tables, has_checkpoint(bounds.by))
@@ -108,18 +106,6 @@ def vacuity_notes(
         notes += (note for start in starts[:1] for note in unheard_broadcasts(start))
         notes += (note for prop in passing for note in _of_property(prop, report, starts))
     return list(dict.fromkeys(notes))
-
-
-def _skipped_behind_cuts(properties: Sequence[Property]) -> Iterator[Note]:
-    """Warn that a search does not check `converges` while a lasting partition holds a message."""
-    for prop in properties:
-        if prop.divergence:
-            yield unexplored(
-                f"{prop.name} was not checked in states in which a partition or a cut that never "
-                "heals holds a message back; check those with no_deadlock(done=...)",
-                "states behind a lasting partition",
-                prop.name,
-            )
 
 
 def _ignored_arguments(scenario: Scenario) -> Iterator[Note]:

@@ -19,6 +19,7 @@ from happysim import (
     uniform,
     unlimited,
 )
+from happysim.invariants import converges
 
 
 @message
@@ -36,8 +37,8 @@ class Greeter(Node):
         self.has_heard = True
 
 
-def pair(faults):
-    return lambda: World.of(Greeter("a"), Greeter("b"), faults=faults)
+def pair(faults, allows=()):
+    return lambda: World.of(Greeter("a"), Greeter("b"), faults=faults, allows=allows)
 
 
 def all_have_heard(world):
@@ -62,3 +63,9 @@ def test_no_deadlock_checks_those_states():
     scenario = pair(Faults(partitions=1, heals=0))
     assert check(no_deadlock(scenario, done=all_have_heard)).broken
     assert check(no_deadlock(scenario, done=lambda world: bool(world.nodes()))).holds
+
+
+@pytest.mark.parametrize("faults", [Faults(partitions=1, heals=0), Faults(cuts=1, mends=0)])
+def test_converges_has_a_doubt_because_it_skips_those_states(faults):
+    (doubt,) = check(converges(pair(faults), value="has_heard")).doubts
+    assert check(converges(pair(faults, [doubt.waiver]), value="has_heard")).holds
