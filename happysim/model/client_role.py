@@ -67,5 +67,11 @@ def is_waiting_client(kind: Any) -> bool:
 
 
 @cache_by_node_class
+def only_calls(kind: Any) -> bool:
+    """Return whether the nodes of `kind` call others, and take no message but the answers."""
+    return not kind.happysim_handlers.message_names and calls_host(kind, "call", "call_all")
+
+
+@cache_by_node_class
 def _uses_invoke(kind: type) -> bool:
     return calls_host(kind, "invoke")

@@ -9,18 +9,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from happysim.model.client_role import Role, declaration, role_of
+from happysim.model.client_role import Role, declaration, only_calls, role_of
 from happysim.model.host_uses import calls_host
 from happysim.model.note import Note, assumption, doubt, unexplored
 from happysim.model.program_node import is_program
 from happysim.model.waiting.methods import methods_named
+from happysim.search.vacuity.notes import starts_of
 from happysim.search.vacuity.sources import is_users
 from happysim.spec.history_readers import calls_read_by
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.suite import is_of_suite
 from happysim.step.process import NodeProcess
+from happysim.worlds.clients import client_of_lane
 from happysim.worlds.tables.tables import Tables
+from happysim.worlds.world import World
 
 
 def hasty_clients(report: Report, properties: Iterable[Property], tables: Tables) -> list[Note]:
@@ -33,9 +36,11 @@ def hasty_clients(report: Report, properties: Iterable[Property], tables: Tables
     if not (is_timed or readers):
         return []
     names: dict[type, dict[str, None]] = {}
+    begun = set() if is_timed else _with_open_operations(starts_of(report))
     for node in tables.nodes:
         for version in (node, *node.upgrades):
-            if not is_program(version.kind) and _calls_at_once(version, is_timed):
+            has_begun = version is node and node.name in begun
+            if not is_program(version.kind) and (has_begun or _calls_at_once(version, is_timed)):
                 names.setdefault(version.kind, {})[node.name] = None
     notes = []
     for kind, own in names.items():
@@ -48,15 +53,16 @@ def hasty_clients(report: Report, properties: Iterable[Property], tables: Tables
     return notes
 
 
+def _with_open_operations(starts: list[World]) -> set[str]:
+    """Return the clients that have begun an operation in one of `starts`, before any step."""
+    firsts = (start for start in starts if not start.tables.has_prefix)
+    return {client_of_lane(lane, start) for start in firsts for lane in start.history.open}
+
+
 def _remedy(kind: type) -> str:
     if role_of(kind).is_client:
         return "begin each operation in an @action"
     return f"write {declaration(kind, True)}"
-
-
-def _only_calls(kind: Any) -> bool:
-    """Return whether the nodes of `kind` call others, and take no message but the answers."""
-    return not kind.happysim_handlers.message_names and calls_host(kind, "call", "call_all")
 
 
 def _calls_at_once(node: NodeProcess, is_timed: bool) -> bool:
@@ -73,7 +79,7 @@ def _calls_at_once(node: NodeProcess, is_timed: bool) -> bool:
         is_punctual = (is_timed and role is Role.DECLARED) or not handlers.timers
         return role.is_client and is_punctual and calls_host(kind, "invoke")
     if is_timed:
-        return role is Role.UNDECIDED and _only_calls(kind)
+        return role is Role.UNDECIDED and only_calls(kind)
     from happysim.model.waiting import operations  # noqa: PLC0415 - few models need it
 
     is_early = operations.early_start_text(kind) in node.site.assumed

@@ -286,6 +286,35 @@ def test_an_operation_that_has_sent_something_is_not_held_back():
     assert any("Sender does not pause before each host.invoke" in note for note in verdict.notes)
 
 
+class ReaderWithRetry(Node):
+    def on_start(self, host):
+        host.invoke(Read())
+        host.set_timer("give up", seconds=1)
+
+    @on.timer("give up")
+    def give_up(self, host):
+        host.complete(None)
+
+
+class ReaderWithAction(Node):
+    is_done: bool = False
+
+    def on_start(self, host):
+        host.invoke(Read())
+
+    @action(when=lambda self: not self.is_done)
+    def give_up(self, host):
+        self.is_done = True
+        host.complete(None)
+
+
+@pytest.mark.parametrize("reader", [ReaderWithRetry, ReaderWithAction])
+def test_an_operation_that_is_open_in_the_initial_state_is_a_doubt(reader):
+    # Its None would be stale if it could begin after the write.
+    verdict = check(linearizable(lambda: world_of(Writer("w"), reader("r")), Register()))
+    assert [doubt.answer for doubt in verdict.doubts] == ["begin each operation in an @action"]
+
+
 def test_an_operation_whose_write_others_can_read_is_not_held_back():
     class Owner(Store, client=True):
         async def on_start(self, host):
