@@ -29,6 +29,8 @@ from happysim.spec.property import Property
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Course
 
+# The `detail` of the warning that a goal has stayed undecided.
+MAY_BE_STUCK = "may be stuck"
 # A stuck run has lasted this many times its longest timer, and is watched for half as long again.
 _ROUNDS = 8
 # The handler calls that it takes at least, because it may need luck, and at most.

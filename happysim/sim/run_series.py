@@ -35,7 +35,7 @@ from happysim.sandbox.watchdog import interruptible
 from happysim.sim.long_timers import timers_outlasted, too_short
 from happysim.sim.loss_recording import LossRecordingSimulation
 from happysim.sim.lost_messages import losses
-from happysim.sim.overtime import DefaultCalm, overtime
+from happysim.sim.overtime import MAY_BE_STUCK, DefaultCalm, overtime
 from happysim.sim.run_coverage import RunCoverage, actions_taken
 from happysim.sim.simulation import Simulation
 from happysim.sim.single_run import Knobs, Plans, course_of, run_once, start_of
@@ -701,7 +701,9 @@ class RunSeries:
         ]
         found += map(_keeps_live_state, self.aliasing)
         found += notes_on(self._answers)
-        found += [text for at, text in sorted(self._suspicions.items()) if at not in self.broken]
+        for at, text in sorted(self._suspicions.items()):
+            if at not in self.broken:
+                found.append(Note(NoteKind.WARNING, text, detail=MAY_BE_STUCK))
         found += self._notes_on_cut_runs()
         if self.policy.faults and self.made and not self.faults:
             # A suite plans its own faults, and its servers may offer no place for them.

@@ -12,7 +12,6 @@ from happysim.content.wrong_calls import explained
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
 from happysim.model.waiting.text import value_text
-from happysim.sandbox.function_marks import FunctionMark
 from happysim.spec.identity.failed_check import check_in, with_check
 from happysim.spec.judging.quiescence import (
     FINDS_CYCLES,
@@ -25,7 +24,6 @@ from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
 from happysim.worlds.clients import open_operations
-from happysim.worlds.tables.tables import Tables
 from happysim.worlds.timed_world import TimedWorld
 from happysim.worlds.world import World
 
@@ -43,8 +41,6 @@ _WITHOUT_DONE = (
     "clients have finished are found only with done="
 )
 _MESSAGES_MAX = 5
-FOR_ENDLESS_RUNS = "if a timer keeps firing, use every_call_is_answered or leads_to"
-_HAS_DONE: FunctionMark[bool] = FunctionMark("happysim_has_done", default=False)
 
 
 @explained
@@ -79,7 +75,10 @@ def no_deadlock(
     without new faults leads from it to a terminal state, or to one in which `done(world)` is true
     and no client waits. So is a state after which a handler stays in one of the above waits.
 
-    A simulation checks only cycles, and a state in which all nodes are up and no event is pending.
+    Without `done`, it is a doubt if clients that end in some runs can go on forever in others.
+
+    A simulation checks cycles, and a state in which all nodes are up and no event is pending. It is
+    a doubt if one of a few further runs does not finish after its faults have ended.
     `smt` does not check for deadlock.
 
     Args:
@@ -132,24 +131,9 @@ def no_deadlock(
     terminates_properly.__module__ = getattr(scenario, "__module__", "")
     FINDS_DEADLOCKS.put(terminates_properly, True)
     FINDS_CYCLES.put(terminates_properly, True)
-    _HAS_DONE.put(terminates_properly, done is not None)
     prop = quiescent(scenario, **arguments)(terminates_properly)
     LIVELOCKS.put(terminates_properly, Livelocks(prop.scenario, name, goal, unfinished_work))
     return prop
-
-
-def lack_of_ends(prop: Property, tables: Tables) -> str:
-    """Say why the `no_deadlock` property `prop` is vacuous if no run stops, or return "".
-
-    Nodes and programs that are meant to go on forever pass precisely if no run stops. Without a
-    `Timing`, the search for livelocks decides about runs that do not stop.
-    """
-    if tables.declared.timing is None:
-        return ""
-    has_clients = bool(tables.clients) or len(tables.record_batches) > 1
-    if tables.has_programs or not (has_clients or _HAS_DONE.of(prop.function)):
-        return ""
-    return "no run ever stopped"
 
 
 def _has_clients(world: World) -> bool:

@@ -245,6 +245,16 @@ class WorldQueries(WorldParts, NodesByName):
                 found[process.name] = process._step(state.answers).asked if state.waiting else None
         return found
 
+    @property
+    def has_running_script(self) -> bool:
+        """For the engine: True if a client script has not ended."""
+        for slot, process in enumerate(self.tables.processes):
+            if isinstance(process, ScriptProcess):
+                state = self.tables.states[slot].values[self._read_state(slot)]
+                if process._step(state.answers).asked is not None:
+                    return True
+        return False
+
     def arriving(self, name: str) -> Iterator[tuple[str, str]]:
         """For the engine: yield the sender and text of each message in flight to `name`."""
         self._log_read_of_all_but_history()

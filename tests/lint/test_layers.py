@@ -177,7 +177,7 @@ ORDERS = {
         "overtime single_run",
         "run_series",
         "simulated_strategy",
-        "scripted simulate swarm",
+        "scripted simulate missed_goals swarm",
         "adversary validation",
     ],
     "trace": [
@@ -224,6 +224,7 @@ OFFERED = {
     ("happysim.search.stages.beyond_bound", "happysim.search.shrinking.shrink"),
     ("happysim.search.check", "happysim.runner.python_check"),
     ("happysim.search.programs.adversarial", "happysim.sim.adversary.program_runs"),
+    ("happysim.search.stages.endless_runs", "happysim.sim.missed_goals"),
     ("happysim.search.timing.searches", "happysim.sim.adversary.runs"),
     ("happysim.search.shrinking.shrink", "happysim.trace.timed.shrink"),
     ("happysim.search.validation", "happysim.sim.validation"),

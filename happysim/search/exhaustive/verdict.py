@@ -14,8 +14,6 @@ from happysim.search.checked_search import CheckedSearch
 from happysim.search.exhaustive.partitions import subsumed_faults
 from happysim.spec import gate
 from happysim.spec.convergence.answers import Answer, waiver_for, why_undecided
-from happysim.spec.deadlock import FOR_ENDLESS_RUNS, lack_of_ends
-from happysim.spec.evidence_rule import nothing_to_check, vacuity_doubt
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.spec.stop_reason import OTHERS_DECIDED, Stop
@@ -132,9 +130,6 @@ def _quiescent_verdict(search: CheckedSearch, holds: Holds, repeated: Sequence[C
         why = "the checkpoint's version kept ignored messages in flight; start a new search"
         return Unknown(holds.of, reason=why)
     if holds.of.is_of_deadlock:
-        if not (checked or waiting) and (lack := lack_of_ends(holds.of, search.tables)):
-            note = nothing_to_check(holds.of.name, lack)
-            return replace(holds, notes=(vacuity_doubt(note, holds.of, FOR_ENDLESS_RUNS),))
         stops = str(holds.of.__doc__) if checked or waiting else "no run ever stops"
         return replace(holds, notes=(info(stops),))
     if not holds.of.divergence:

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from happysim.model.note import sampled
-from happysim.search.stages.follow_up_limits import UNFINISHED
+from happysim.search.stages.follow_up_limits import UNFINISHED, without_proof
 from happysim.search.stages.users_may_stop import endless_action_notes
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.vacuity.reached import Reached
 from happysim.spec.history_readers import calls_read_by, history_readers
 from happysim.spec.property import Property
 from happysim.spec.report import OwnNote, Report
-from happysim.spec.verdict import Unknown, Verdict
+from happysim.spec.verdict import Verdict
 
 
 def sampled_beyond_bound(report: Report, search: EndedSearch) -> Report:
@@ -71,7 +70,5 @@ def _without_unchecked_proof(report: Report, prop: Property) -> Verdict:
         return verdict
     for note in (*verdict.notes, *report.notes_on(prop)):
         if note.detail == UNFINISHED:
-            reason = sampled(f"no violation was found, but {note}", note.brief, detail=UNFINISHED)
-            others = tuple(other for other in verdict.notes if other is not note)
-            return Unknown(prop, reason, notes=others)
+            return without_proof(verdict, note)
     return verdict

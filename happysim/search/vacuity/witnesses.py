@@ -17,10 +17,8 @@ from happysim.search.vacuity.ended_programs import ended_program_witnesses
 from happysim.search.vacuity.sources import is_users
 from happysim.search.vacuity.triggers import step_trigger_witness, trigger_witness
 from happysim.search.vacuity.write_only import result_witness
-from happysim.spec.deadlock import FOR_ENDLESS_RUNS, lack_of_ends
 from happysim.spec.evidence import Evidence, is_true
 from happysim.spec.evidence_rule import Facts, evidence_notes, vacuity_doubt
-from happysim.spec.judging.quiescence import FINDS_DEADLOCKS
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, PropertyError, Sort
 from happysim.spec.property_marks import PARTS
@@ -239,7 +237,7 @@ def _has_plain_runs(scenario: Scenario, by: Policy) -> bool:
 
 def _never_ends(prop: Property, scenario: Scenario, bounds: Bounds) -> Property | None:
     """Return a companion that the first end of a run violates, if `prop` is only checked there."""
-    if prop.sort is not Sort.QUIESCENT or prop.must_break:
+    if prop.sort is not Sort.QUIESCENT or prop.must_break or prop.is_of_deadlock:
         return None
     if prop.divergence and prop.divergence.covers(scenario.tables):
         return None
@@ -247,20 +245,13 @@ def _never_ends(prop: Property, scenario: Scenario, bounds: Bounds) -> Property 
     def is_never_checked(world: World) -> bool:
         return False
 
-    if prop.is_of_deadlock:
-        # A simulation knows this by itself, and a checkpoint lists the properties of its search.
-        is_wanted = not (capabilities(bounds.by).is_simulated or has_checkpoint(bounds.by))
-        if not (is_wanted and (lack := lack_of_ends(prop, scenario.tables))):
-            return None
-        witness = Witness(prop.applies_to, f"{lack}; {FOR_ENDLESS_RUNS}")
-    elif bounds.budget:
+    if bounds.budget:
         witness = Witness(prop.applies_to, "no state was quiescent", name="quiescent states")
     else:
         witness = Witness(prop.applies_to, "no state was quiescent", is_inferred=True)
     IS_COMPANION.put(is_never_checked, True)
     IS_REQUIRED.put(is_never_checked, bool(witness.name))
     SOUGHT.put(is_never_checked, witness)
-    FINDS_DEADLOCKS.put(is_never_checked, prop.is_of_deadlock)
     return Property(Sort.QUIESCENT, prop.scenario, is_never_checked, prop.name)
 
 

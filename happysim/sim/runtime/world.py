@@ -459,6 +459,15 @@ class LiveWorld(NodesByName):
         }
 
     @property
+    def has_running_script(self) -> bool:
+        """For the engine: True if a client script has not ended."""
+        self._note_present("has_running_script")
+        clients = (
+            live for live in self._cluster.processes.values() if not isinstance(live, LiveNode)
+        )
+        return any(client.script.request is not None for client in clients)
+
+    @property
     def partition(self) -> str | None:
         """The partitions in force, as text, or None."""
         self._note(WIDE)

@@ -13,12 +13,15 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
+from happysim.model.client_role import Role, only_calls, role_of
+from happysim.model.node import Node
 from happysim.model.tcp.notices import is_notice
 from happysim.model.waiting.text import result_of
 from happysim.spec.liveness.recovery_search import RecoverySearch
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.worlds.clients import has_waiting_node
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 if TYPE_CHECKING:
@@ -66,6 +69,21 @@ class Livelocks:
         done = None if self._done is None else replace(self._done, is_condition=True)
         return search_for_end(self._scenario, self._name, partial(_has_finished, done))
 
+    def has_work(self, tables: Tables) -> bool:
+        """Return whether a state of `tables` can be unfinished. If not, none is a livelock."""
+        return self._done is not None or bool(tables.clients) or tables.has_waiting_handlers
+
+    def leaves_callers_open(self, tables: Tables) -> bool:
+        """Return whether `tables` have callers, and no `done` says whether those must end."""
+        has_scripts = bool(tables.clients.named(Role.SCRIPT))
+        has_nodes = any(_is_caller(node.kind) for node in tables.nodes)
+        return self._done is None and (has_scripts or has_nodes)
+
+    def is_done_or_terminal(self, world: World) -> bool:
+        """Return whether `world` is terminal, or satisfies `done` if that is given."""
+        done = self._done
+        return done is None or done.ask(done.function, world) is None or world.is_terminal
+
     def judge(self, world: World) -> bool | str:
         """Return a message if `world` is a livelock, and True if not or if that is undecided."""
         why = self._finishing.judge(world)
@@ -92,6 +110,18 @@ class Livelocks:
 def wait_text(node: str, waiter: Waiter) -> str:
     """Say what `waiter`, a handler of `node`, waits for."""
     return f"{node} waits in {waiter.place.method} for {waiter.awaited}"
+
+
+def callers_have_ended(world: World) -> bool:
+    """Return whether `world` is terminal, or no script and no handler of a caller goes on."""
+    names = (name for name, kinds in world.node_classes.items() if all(map(_is_caller, kinds)))
+    is_busy = world.has_running_script or any(world[name].awaiting for name in names)
+    return not is_busy or world.is_terminal
+
+
+def _is_caller(kind: type[Node]) -> bool:
+    """Return whether nodes of `kind` have handlers that wait, and are clients or only call."""
+    return kind.happysim_routines is not None and (role_of(kind).is_client or only_calls(kind))
 
 
 def _has_finished(done: Property | None, world: World) -> bool:

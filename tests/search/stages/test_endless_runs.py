@@ -20,11 +20,13 @@ from happysim import (
     quiescent,
     remote,
     shrink,
+    simulated,
     state_sets,
     tcp,
     uniform,
 )
 from happysim.search.stages import endless_runs
+from happysim.testing import verify
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
 from happysim.trace.replay import replay
@@ -183,7 +185,7 @@ class Guest(Node):
 
 @pytest.mark.parametrize("options", [{}, {"network": tcp()}, {"symmetric": ("a", "b")}])
 def test_there_is_no_second_search_if_all_runs_end(options, monkeypatch):
-    monkeypatch.delattr(endless_runs, "search_under_watchdog")
+    monkeypatch.delattr(endless_runs, "limited")
     world = World.of(Door("door"), Guest("a"), Guest("b"), **options)
     assert check(no_deadlock(world)).holds
 
@@ -209,3 +211,126 @@ def test_quiescent_checks_a_run_that_has_stopped_for_good(options, by):
 def test_a_proof_over_sets_covers_a_script_that_waits_forever():
     stuck = quiescent(house, beats=False, is_script=True, drops=1)
     assert not check(stuck(lambda world: world["door"].passed == 1), by=state_sets()).holds
+
+
+# -- a proof covers all states ---------------------------------------------------------------------
+
+
+class Dial(Node):
+    """Turns back and forth. If it `jams`, it stays at 5 once it is there."""
+
+    jams: bool = False
+    at: int = 0
+
+    @action(over=(1, -1), when=lambda self, by: 0 <= self.at + by <= 5)
+    def turn(self, host, by):
+        if not (self.jams and self.at == 5):
+            self.at += by
+
+
+def dials(jams=False):
+    return World.of(Dial("a"), Dial("b"), Dial("c", jams), Heart("heart"))
+
+
+def is_reset(world):
+    return not any(dial.at for dial in world.nodes(Dial))
+
+
+def test_a_proof_covers_more_states_than_the_look(monkeypatch):
+    monkeypatch.setattr(endless_runs, "_LOOK_STATES", 2)
+    assert check(no_deadlock(dials, done=is_reset)).holds
+    assert check(no_deadlock(dials, done=is_reset, jams=True)).broken
+
+
+def test_too_many_states_for_the_second_search_make_a_sample(monkeypatch):
+    monkeypatch.setattr(endless_runs, "_BUDGET_STATES", 10)
+    verdict = verify(no_deadlock(dials, done=is_reset), budget=1)
+    assert verdict.unknown
+    assert "too many" in verdict.reason
+
+
+class Counter(Node):
+    count: int = 0
+
+    @action
+    def tick(self, host):
+        self.count += 1
+        if self.count == 5:
+            host.send("nobody", self.count)
+
+
+def test_an_error_in_the_second_search_leaves_no_proof():
+    prop = no_deadlock(lambda: World.of(Counter("c")), done=lambda world: world["c"].count > 9)
+    verdict = check(prop, within=lambda world: world["c"].count < 3, beyond_bound=False)
+    assert verdict.unknown
+    assert "ended early" in verdict.reason
+
+
+def test_there_is_no_second_search_without_work_to_finish(monkeypatch):
+    monkeypatch.delattr(endless_runs, "limited")
+    assert check(no_deadlock(lambda: World.of(Dial("a")))).holds
+
+
+@pytest.mark.parametrize("options", [{"by": bfs()}, {"max_worlds": 40}, {"by": uniform(7, runs=9)}])
+def test_the_doubt_of_quiescent_is_the_same_after_any_search(options):
+    prop = quiescent(dinner)(lambda world: len(world["forks"].users) <= 2)
+    assert check(prop, **options).doubts == check(prop).doubts != ()
+
+
+# -- without done= ---------------------------------------------------------------------------------
+
+
+def test_callers_that_poll_forever_are_a_doubt_without_done():
+    (doubt,) = check(no_deadlock(dinner)).doubts
+    assert "done=" in doubt.answer
+    assert check(no_deadlock(dinner, second="fg")).holds
+    assert check(no_deadlock(dinner, allows=("endless-runs",))).holds
+
+
+# -- in virtual time -------------------------------------------------------------------------------
+
+
+class Watch(Node):
+    async def on_start(self, host):
+        while host.now >= 0:
+            await host.sleep(1)
+
+
+def timed_dinner(second, heart):
+    nodes = Forks("forks"), Diner("a", "fg"), Diner("b", second), heart("heart")
+    return World.of(*nodes, timing=Timing(latency=(0.01, 0.1)))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("heart", "options"),
+    [(Heart, {"by": simulated(runs=1, until=5)}), (Watch, {"max_worlds": 50})],
+)
+def test_a_run_in_virtual_time_that_never_finishes_is_a_doubt(heart, options):
+    def doubts(second):
+        prop = no_deadlock(timed_dinner, done=all_are_fed, second=second, heart=heart)
+        verdict = check(prop, **options)
+        assert verdict.unknown
+        return [doubt.waiver for doubt in verdict.doubts]
+
+    assert doubts("gf") == ["endless-runs"]
+    assert doubts("fg") == []
+
+
+class Gambler(Node):
+    async def on_start(self, host):
+        if host.choose([False, True]):
+            while True:
+                await host.sleep(1)
+
+
+@pytest.mark.slow
+def test_a_simulation_doubts_a_run_that_never_becomes_quiescent():
+    prop = quiescent(lambda: World.of(Gambler("g")))(lambda world: world["g"].is_up)
+    verdict = check(prop, by=simulated(runs=10, until=5, workers=1))
+    assert [doubt.waiver for doubt in verdict.doubts] == ["endless-runs"]
+
+
+def test_a_heartbeat_under_a_timing_passes():
+    prop = no_deadlock(timed_dinner, done=all_are_fed, second="fg", heart=Heart)
+    assert not verify(prop, budget=0.1).broken
