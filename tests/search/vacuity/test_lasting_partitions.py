@@ -20,6 +20,7 @@ from happysim import (
     unlimited,
 )
 from happysim.invariants import converges
+from happysim.networks import unordered
 
 
 @message
@@ -38,7 +39,8 @@ class Greeter(Node):
 
 
 def pair(faults, allows=()):
-    return lambda: World.of(Greeter("a"), Greeter("b"), faults=faults, allows=allows)
+    options = {"network": unordered(loses=False), "faults": faults, "allows": allows}
+    return lambda: World.of(Greeter("a"), Greeter("b"), **options)
 
 
 def all_have_heard(world):
