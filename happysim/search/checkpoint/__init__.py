@@ -22,6 +22,7 @@ from typing import Any
 
 from happysim.content.snapshots.snapshot import snapshots_in
 from happysim.errors import CheckpointError
+from happysim.model.client_role import Role, is_waiting_client
 from happysim.search import evaluation_journal
 from happysim.search.checkpoint.destination import Destination
 from happysim.search.checkpoint.file import read_head
@@ -29,7 +30,7 @@ from happysim.search.checkpoint.findings import findings_as_data, restore_findin
 from happysim.search.checkpoint.module_digests import digests_of_modules
 from happysim.search.property_checker import PropertyChecker, reads_messages
 from happysim.spec.constraint import parts_of
-from happysim.spec.property import Property
+from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
 from happysim.step.local_step import NodeState
 from happysim.worlds.tables.journal import (
@@ -125,6 +126,7 @@ class Checkpointer:
             "last_level": True,
             "exact_faults": True,
             "outages": self.tables.loses_in_outages,
+            "whole_checks": True,
             "all_crashes": self.all_crashes,
             "constrained": sorted(self.tables.constrained),
             "quiescent": self.checker.quiescent_worlds,
@@ -201,7 +203,7 @@ class Checkpoint:
         results = (each for prop in to.checker.journaled for each in prop.results.values)
         return any(reads_messages(each.reads) for each in results)
 
-    def _compare(self, to: Checkpointer) -> None:
+    def _compare(self, to: Checkpointer, *, has_other_starts: bool = False) -> None:
         """Raise `CheckpointError` for the first setting in which the two searches differ."""
         theirs, ours = dict(self.head["search"]), to.search.as_data()
         if "files" in theirs:
@@ -212,6 +214,8 @@ class Checkpoint:
             ours["first worlds"] = {name: ours["first worlds"][name] for name in given}
         if theirs.keys() != ours.keys():
             raise CheckpointError("its header does not identify the search")
+        if has_other_starts:
+            del ours["first worlds"]
         # Up to 0.11.0, a checkpoint could lack the queued states at the limit on depth.
         if "last_level" in self.head and _is_deeper(ours["max_depth"], theirs["max_depth"]):
             del ours["max_depth"]
@@ -231,6 +235,9 @@ class Checkpoint:
             self._compare(given)
             redo(given.tables, entries, self.head["digests"])
 
+        if "whole_checks" not in self.head and (lacking := _left_out(to, self.head)):
+            self._compare(to, has_other_starts=True)
+            raise LacksSteps(lacking)
         # No local step shows a loss in an outage, so the digests do not either.
         sees_losses = self.uses_up or to.checker.judges_quiescence
         if sees_losses and to.tables.loses_in_outages != bool(self.head.get("outages")):
@@ -284,6 +291,22 @@ class Checkpoint:
 def _is_deeper(ours: int | None, theirs: int | None) -> bool:
     """Return whether the limit on depth `ours` allows more than `theirs`. None is no limit."""
     return theirs is not None and (ours is None or ours > theirs)
+
+
+def _left_out(to: Checkpointer, head: dict[str, Any]) -> str:
+    """Name what the search of `to` checks, but a `head` without `whole_checks` may not have."""
+    tables = to.tables
+    recording = tables.clients.named(Role.RECORDING)
+    if any(node.name in recording and is_waiting_client(node.kind) for node in tables.nodes):
+        return "the pauses before host.invoke"
+    pasts = () if tables.pasts is None else tables.pasts.pasts
+    if any(tables.has_prefix or past.is_active is not None for past in pasts):
+        return "a part of the nodes' past"
+    of_ends = (prop for prop in to.search.properties if prop.sort is Sort.QUIESCENT)
+    has_quiescent = any(not (prop.is_of_deadlock or prop.divergence) for prop in of_ends)
+    if has_quiescent and (head.get("waiting") or tables.faults.may_stay_cut):
+        return "the states in which a client or a message waits forever"
+    return ""
 
 
 def _reorders_writes(tables: Tables) -> bool:
