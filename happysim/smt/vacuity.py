@@ -105,7 +105,7 @@ class _VacuityCheck:
         if search.stopped:
             for companion in [each for each in verdicts if search[each].unknown]:
                 if (is_reachable := self._is_reachable(companion)) is None:
-                    searched = " in the states that were searched, and z3 found no other"
+                    searched = " in the states that were searched"
                 elif is_reachable:
                     verdicts[companion] = placeholder(companion)
         if not search.complete and self.bounds.max_depth is None:

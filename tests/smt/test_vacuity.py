@@ -144,7 +144,6 @@ def test_a_witness_that_z3_does_not_decide_is_a_doubt(monkeypatch: pytest.Monkey
     monkeypatch.setattr(vacuity, "_EFFORT", 1)
     report = explore(election, one_leader, by=smt(search=False))
     (doubt,) = report[one_leader].doubts
-    assert "z3 found no other" in doubt
     assert doubt.waiver == "vacuous:single_leader_per_term"
 
 

@@ -25,13 +25,17 @@ class Holder(Node):
     ghost_known: frozenset[Received] = ghost(frozenset())
     ghost_known_at_request: frozenset[Received] = ghost(frozenset())
     ghost_grants: tuple[tuple[Received, frozenset[Received]], ...] = ghost(())
+    ghost_unanswered: int = ghost(0)
 
     def ghost_ask(self) -> None:
+        self.ghost_unanswered += 1
         self.ghost_known_at_request = self.ghost_known
 
     def ghost_receive(self, host: Host, token: int | None, lock: str = "") -> None:
         if token is None:
             return
+        assert self.ghost_unanswered, "the claim says nothing of a grant without a request"
+        self.ghost_unanswered -= 1
         grant = Received(lock, token)
         self.ghost_grants += ((grant, self.ghost_known_at_request),)
         self.ghost_known |= {grant}
