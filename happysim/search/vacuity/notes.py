@@ -9,6 +9,7 @@ from functools import partial
 
 from happysim.errors import ScenarioError
 from happysim.model.note import Note, assumption, doubt, unexplored, vacuous
+from happysim.model.start_names import crashes_of_start
 from happysim.model.timer import WAKE, is_wake
 from happysim.search.convergence.notes import limits_of_convergence
 from happysim.search.vacuity.absent_classes import absent_class_doubt, absent_classes, classes_in
@@ -143,7 +144,9 @@ def _of_property(prop: Property, report: Report, starts: list[World]) -> Iterato
     _check_source(prop)
     yield from unused_in_monitor(prop)
     if prop.sort is Sort.REACHABLE and report[prop].holds:
-        if report[prop].schedule == () and (len(starts) < 2 or _is_true_of_all(prop, starts)):
+        given = [e for e in starts if (e.cells, e.ledger) not in e.tables.start_crashes]
+        is_at_start = report[prop].schedule == () and not crashes_of_start(report[prop].start)
+        if is_at_start and (len(given) < 2 or _is_true_of_all(prop, given)):
             lack = "true from the start"
             note = vacuous(f"{prop.name} is {lack}, so it shows no step", lack, prop.name)
             yield vacuity_doubt(note, prop, "ask for a state that only steps lead to")

@@ -190,10 +190,14 @@ class _Diagram:
         states = states_of(self.run.worlds[0], self.columns)
         is_last = not (self.last if dead is None else dead) and self.run.wrong is not None
         gutter = f"{self.glyphs.flags[self._is_bad] if is_last else ' '} {0:>{self.digits}} "
-        lines = self._bare(self.glyphs.line, states)[len(gutter) :]
+        marks = list(self._bare(self.glyphs.line, states))
+        for crash in self.run.start_crashes:
+            if crash.node in self.columns:
+                marks[self.at[self.columns.index(crash.node)]] = self.glyphs.marks[Kind.CRASH]
+        lines = "".join(marks)[len(gutter) :]
         rows: list[list[Span]] = [[(names, "title")] for names in self._header()]
         rows.append([(gutter, self._end_style if is_last else "dim"), (lines, "")])
-        rows += self._rows_below(below.get(0, ()), states)
+        rows += self._rows_below([*map(str, self.run.start_crashes), *below.get(0, ())], states)
         if title:
             rows = [*self._paragraph(title, "title"), [], *rows]
         number, cycle_from, cluster = 0, None, cluster_of(self.run)
