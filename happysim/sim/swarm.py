@@ -108,7 +108,7 @@ class Swarm(Simulated):
         if isinstance(self.until, DefaultUntil) and (late := pace_of(first, True)) > 2 * paces[0]:
             paces.append(late)
         is_free = first.tables.topology.is_default
-        forgets = self.forgets and declared.faults.unsynced_loss
+        forgets = self.forgets and bool(declared.faults.unsynced_loss)
         swarm = self
         if declared.is_ordered:
             loss_max = self.loss_max if declared.loses else 0.0

@@ -80,7 +80,7 @@ def replicated_log(  # noqa: PLR0913 - each is a keyword that a user sets alone
     - `faults`: the fault budgets. By default servers crash and lose unsynced writes, messages are
       lost, reordered and duplicated, and there are partitions and one-way cuts.
     - `network`: `tcp()` if the servers talk over TCP. Resets then replace lost and duplicated
-      messages. `ordered()` gives FIFO links, which a crash empties.
+      messages. `ordered()` gives FIFO links, which a crash may empty.
     - `timeout`: the seconds that a client waits for a response, by default 1. It also sets the pace
       of simulated faults, so it should be about as long as an election timeout.
     - `timing`: a `Timing`, if safety depends on time, as with leases, or a handler reads its clock.
