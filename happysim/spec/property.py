@@ -58,7 +58,7 @@ from happysim.spec.liveness.fairness import Fairness, Liveness, Strength
 from happysim.spec.scenario import BOUNDS, Bounds, Scenario, ScenarioLike, scenario_of
 from happysim.spec.witness import is_companion
 from happysim.worlds.client_history.impossible import ImpossibleHistory
-from happysim.worlds.clients import has_waiting_node
+from happysim.worlds.clients import read_history_of_clients
 from happysim.worlds.views.nodes_by_name import NodesByName
 from happysim.worlds.world import World
 
@@ -153,7 +153,7 @@ class Property(Traits):
             world = worlds[0]
             if isinstance(world, World) and world.history_number < 0:
                 # If only the history shows that a client waits, the search starts over with it.
-                has_waiting_node(world)
+                read_history_of_clients(world)
         return wrong
 
     def ask(self, function: Callable[..., Any], *arguments: Any) -> str | None:

@@ -101,6 +101,18 @@ def has_waiting_node(world: Any, reads_history: bool = True) -> bool:
     return False
 
 
+def read_history_of_clients(world: Any) -> None:
+    """Read the history of `world` if nothing else shows whether one of its nodes waits.
+
+    The waits of the other clients are left unread, because a proof over retries must not read them.
+    """
+    for name, kinds in world.node_classes.items():
+        if role_of(kinds[0]).is_client and not all(map(has_lanes, kinds)) and world[name].is_up:
+            with suppress(ImpossibleHistory):
+                _ = world.history.open
+            return
+
+
 def _open_calls() -> Any:
     from happysim.model.waiting import open_calls  # noqa: PLC0415 - few models need it
 

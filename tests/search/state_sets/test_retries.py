@@ -311,3 +311,33 @@ def test_real_runs_withhold_an_unsound_proof(monkeypatch):
     report = explore(prop.scenario, prop, by=state_sets(), max_worlds=3000)
     assert report[prop].unknown
     assert any("This is a bug of happysim" in warning for warning in report.warnings)
+
+
+class Bank(Node):
+    seen: bool = False
+    total: int = 0
+
+    @remote
+    def pay(self, host) -> bool:
+        self.total += not self.seen
+        self.seen = True
+        return True
+
+
+class Payer(Node, client=True):
+    paid: bool = False
+
+    async def on_start(self, host):
+        while not self.paid:
+            with suppress(TimeoutError):
+                self.paid = await host.call("bank", Bank.pay(), timeout=1)
+            if not self.paid:
+                await host.sleep(1)
+
+
+def test_a_quiescent_property_of_a_client_that_retries_is_proved():
+    @quiescent(lambda: World.of(Bank("bank"), Payer("payer"), faults=Faults(drops=1)))
+    def pays_once(world):
+        return world["bank"].total == 1 and world["payer"].paid
+
+    assert check(pays_once, budget=1, workers=1).holds
