@@ -218,8 +218,12 @@ class _Diagram:
         rows.append([(self._bare(self.glyphs.end, states), "")])
         if cycle_from is not None:
             self._draw_cycle(rows[cycle_from:])
+        has_prefix = self.run.worlds[0].tables.has_prefix
+        if has_prefix:
+            rows += self._paragraph("  The run begins after the scenario's own steps.", "dim")
         if self.absent:
-            rows += self._paragraph(f"  Not involved in this run: {', '.join(self.absent)}", "dim")
+            label = "No step since then" if has_prefix else "Not involved in this run"
+            rows += self._paragraph(f"  {label}: {', '.join(self.absent)}", "dim")
         if cluster and self.shown is not None and len(cluster.texts) < self.last:
             rows += self._paragraph("  Packets in transit and routine timers have no row.", "dim")
         rows += self._conclusion(read)

@@ -145,6 +145,15 @@ def test_a_change_of_an_accessor_is_listed_unless_a_field_shows_it() -> None:
     assert show(check(monotonic(alone, field="data"), by=bfs())).count("→") == 1
 
 
+def test_a_node_that_moved_only_in_the_scenario_is_not_called_uninvolved() -> None:
+    def later() -> World:
+        return World.of(Packed("a"), Packed("b")).follow("act a")
+
+    text = show(check(always(later)(lambda world: world["b"].data == "ff"), by=bfs()))
+    assert "The run begins after the scenario's own steps.\n  No step since then: a\n" in text
+    assert "Not involved" not in text
+
+
 def test_a_restart_does_not_repeat_what_its_crash_has_lost() -> None:
     class Counter(Node):
         count: int = 0
