@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from itertools import combinations
 from typing import Any
 
 from happysim.content.wrong_calls import explained
@@ -11,10 +12,12 @@ from happysim.invariants.accessors import Accessor, NodeClasses, make_property, 
 from happysim.invariants.differences import difference_between
 from happysim.invariants.ignored_parts import reject_ignored_parts
 from happysim.invariants.subjects import Subjects
+from happysim.model.node import Node
 from happysim.sandbox.annotations import signature
 from happysim.spec.continuation_rule import ruled_out_text
 from happysim.spec.convergence.agreement import Agreement, Outcome
 from happysim.spec.convergence.answers import Answer
+from happysim.spec.convergence.caches import Copy, compared_parts
 from happysim.spec.convergence.divergence import Divergence
 from happysim.spec.convergence.replicas import Subject
 from happysim.spec.convergence.updates import Update, Updates
@@ -26,9 +29,12 @@ from happysim.step.local_step import DOWN
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
-# The history of one value: (has ever changed, highest so far, first lower value after that). The
-# last two items are absent until there is such a value.
+# The history of one value: (has ever changed, the paths of its tuples that have changed their
+# length, highest so far, first lower value after that). The last two items are absent until there
+# is such a value.
 _ValueHistory = tuple[Any, ...]
+# The keys that lead to a part of nested dicts.
+_Path = tuple[Any, ...]
 
 
 @explained
@@ -38,6 +44,7 @@ def converges(
     value: Accessor | None = None,
     of: NodeClasses | None = None,
     updates: Update | Collection[Update] | Any = None,
+    caches: NodeClasses | Any = None,
     **arguments: Any,
 ) -> Property:
     """State convergence: if the updates and faults stop, the replicas can agree for good.
@@ -62,6 +69,9 @@ def converges(
             Without this, the actions and the clients stop, and only replicas repair. If the
             scenario has a parameter `updates`, it goes there instead, unless that parameter's
             default is a number and this is not.
+        caches: The class of the replicas that may lack entries, or a tuple of classes. Such a
+            replica agrees while its value is None, and its dict may lack keys. The property is
+            then vacuous if no cache ever holds a value. It may go to the scenario, as `updates`.
         arguments: Keyword arguments for the scenario.
 
     Raises:
@@ -73,19 +83,24 @@ def converges(
     if updates is not None and stopping is None:
         arguments["updates"] = updates
 
+    cache_classes = () if caches is None else _cache_classes(caches, scenario)
+    if caches is not None and not cache_classes:
+        arguments["caches"] = caches
+
+    def copy_of(node: Any) -> Copy:
+        return Copy(read.read("value", node), issubclass(node.__class__, cache_classes))
+
+    def copies_in(world: World) -> dict[str, Copy]:
+        return {node.name: copy_of(node) for node in filter(read.is_up, read.nodes(world))}
+
     def difference(world: World) -> str:
-        nodes = filter(read.is_up, read.nodes(world))
-        values = [(each.name, read.read("value", each)) for each in nodes]
-        for name, own in values[1:]:
-            if not same(own, values[0][1]):
-                return difference_between(values[0], (name, own))
-        return ""
+        return _first_difference(copies_in(world))
 
     def converges(world: World) -> bool | str:
         """The replicas can agree for good, once the updates and faults stop."""
         continuations = divergence.continuations(world)
         if continuations is None:
-            return difference(world) or _is_compared_whole(world, read)
+            return difference(world) or _is_compared_whole(world, copies_in(world).values())
         if isinstance(world, World):
             difference(world)  # A diagram shows the fields that a property reads.
             world._log_read_of_all_but_history()
@@ -97,19 +112,33 @@ def converges(
 
     def value_of(node: Any) -> tuple[Any, ...]:
         is_replica = node.is_up and read.covers(node.__class__)
-        return (read.read("value", node),) if is_replica else ()
+        return tuple(copy_of(node)) if is_replica else ()
 
     divergence = Divergence(Subject(value_of, read.covers), stopping)
     DIVERGENCE.put(converges, divergence)
     witness = Witness(lambda world: bool(difference(world)), "the replicas never differed")
+    if cache_classes:
+        witness = Witness(lambda world: _is_cached(copies_in(world)), "no cache ever held a value")
     return make_property(converges, scenario, arguments, witness, sort=Sort.QUIESCENT, read=read)
 
 
-def _is_compared_whole(world: Any, read: Subjects) -> bool:
-    """Return True, or raise `ScenarioError` if the equal values in `world` differ in some part."""
-    values = [read.read("value", node) for node in filter(read.is_up, read.nodes(world))]
-    for value in values[1:]:
-        reject_ignored_parts("converges", world, values[0], value)
+def _first_difference(copies: Mapping[str, Copy]) -> str:
+    """Return how two of `copies`, which are by the names of their replicas, differ; or ""."""
+    for one, other in combinations(copies, 2):
+        first, second = compared_parts(copies[one], copies[other])
+        if not same(second, first):
+            return difference_between((one, first), (other, second))
+    return ""
+
+
+def _is_cached(copies: Mapping[str, Copy]) -> bool:
+    return any(copy.is_cache and copy.value not in (None, {}) for copy in copies.values())
+
+
+def _is_compared_whole(world: Any, copies: Collection[Copy]) -> bool:
+    """Return True, or raise `ScenarioError` if the equal `copies` in `world` differ in a part."""
+    for one, other in combinations(copies, 2):
+        reject_ignored_parts("converges", world, *compared_parts(one, other))
     return True
 
 
@@ -160,6 +189,24 @@ def _updates_of(updates: object, scenario: ScenarioLike) -> Updates | None:
     return named
 
 
+def _cache_classes(caches: object, scenario: ScenarioLike) -> tuple[type, ...]:
+    """Return the classes that `caches` names, or none if it is an argument for `scenario`."""
+    parameters = signature(scenario_of(scenario).function).parameters
+    own = parameters.get("caches")
+    if own is not None and not isinstance(own.default, int | float):
+        return ()
+    given = tuple(caches) if isinstance(caches, tuple | list) else (caches,)
+    classes = tuple(kind for kind in given if isinstance(kind, type) and issubclass(kind, Node))
+    if classes and len(classes) == len(given):
+        return classes
+    if own is None and all(it.kind is not it.VAR_KEYWORD for it in parameters.values()):
+        raise ScenarioError(
+            f"converges: caches={caches!r:.60} is not a class of nodes; "
+            "pass a subclass of Node, or a tuple of them"
+        )
+    return ()
+
+
 @explained
 def monotonic(
     scenario: ScenarioLike,
@@ -175,6 +222,9 @@ def monotonic(
     must not decrease in any, like a vector clock. A list must keep its earlier content as a prefix.
     None is less than everything else. It is vacuous if the value never changes.
 
+    A tuple is ordered like a ballot. If its length changes it may be a log, so a later rise that
+    replaces an item is an error. Return `list(log)` for a log, and `(version,)` to keep the order.
+
     Args:
         scenario: The scenario, as for `always`.
         field: The accessor for the value.
@@ -187,23 +237,27 @@ def monotonic(
     what = field if isinstance(field, str) else "value"
 
     def with_value(history: _ValueHistory, node: Any) -> _ValueHistory:
-        if len(history) > 2:
+        has_changed, resized, *values = history
+        if len(values) > 1:
             return history
         if not read.is_up(node):
-            return history if across_crashes else history[:1]
+            return history if across_crashes else (has_changed, frozenset())
         now = read.read("field", node)
-        if len(history) == 1:
-            return history[0], now
-        if same(now, history[1]):
+        if not values:
+            return has_changed, resized, now
+        [highest] = values
+        if same(now, highest):
             return history
-        return (True, now) if _is_at_least(now, history[1], what) else (True, history[1], now)
+        if not _is_at_least(now, highest, what):
+            return True, resized, highest, now
+        return True, _resized_tuples(now, highest, resized, field), now
 
-    past: Past[_ValueHistory] = read.past((False,), with_value)
+    past: Past[_ValueHistory] = read.past((False, frozenset()), with_value)
 
     def monotonic(world: World) -> bool | str:
         """The value of a node never decreases."""
         for node in read.nodes(world):
-            _, *values = past.of(world, node)
+            _, _, *values = past.of(world, node)
             if len(values) > 1:
                 return (
                     f"the {what} of {node.name} fell from {shown(values[0])} to {shown(values[1])}"
@@ -215,6 +269,45 @@ def monotonic(
 
     witness = Witness(has_changed, f"the {what} never changed")
     return make_property(monotonic, scenario, arguments, witness, past, read=read)
+
+
+def _resized_tuples(
+    new: Any, old: Any, resized: frozenset[_Path], field: Accessor
+) -> frozenset[_Path]:
+    """Add to `resized` the tuples whose length differs between `old` and the higher value `new`.
+
+    Raises `ScenarioError` if one of those has replaced an item, which a log must not.
+    """
+    for path, after, before in _tuples_in(new, old, ()):
+        # A ballot may begin as (), and then gets all its parts at once.
+        may_be_ballot = not before and len(after) > 1
+        if len(after) != len(before) and not may_be_ballot:
+            resized |= {path}
+        if path in resized and not same(after[: len(before)], before):
+            raise ScenarioError(
+                f"monotonic: a tuple whose length varies went from {shown(before)} to "
+                f"{shown(after)}; {_how_to_order(field if not path else None)}"
+            )
+    return resized
+
+
+def _how_to_order(field: Accessor | None) -> str:
+    """Say how to declare the order of a tuple, which is the whole `field` unless that is None."""
+    if not isinstance(field, str):
+        return "if it is a log, return it as a list; if >= is meant, wrap it, as in (version,)"
+    return (
+        f"if it is a log, pass `lambda node: list(node.{field} or ())`; "
+        f"if >= is meant, pass `lambda node: (node.{field} or (),)`"
+    )
+
+
+def _tuples_in(new: Any, old: Any, path: _Path) -> Iterator[tuple[_Path, Any, Any]]:
+    """Yield the path of each tuple of `new`, also in its dicts, the tuple, and that of `old`."""
+    if isinstance(new, tuple) and isinstance(old, tuple):
+        yield path, new, old
+    elif isinstance(new, Mapping) and isinstance(old, Mapping):
+        for key in old:
+            yield from _tuples_in(new[key], old[key], (*path, key))
 
 
 def _is_at_least(new: Any, old: Any, what: str) -> bool:

@@ -269,9 +269,13 @@ class Unknown(Verdict):
         """
         return kind_of(self.reason) is NoteKind.SAMPLED
 
+    @property
+    def is_explained_by_doubts(self) -> bool:
+        """For the engine: True if `reason` would only repeat the `doubts`."""
+        return self.withheld is not None or any(self.reason in doubt for doubt in self.doubts)
+
     def __str__(self) -> str:
-        is_repeated = self.withheld is not None or any(self.reason in e for e in self.doubts)
-        parts = [] if is_repeated else [self.reason]
+        parts = [] if self.is_explained_by_doubts else [self.reason]
         for doubt in self.doubts:
             parts += [doubt, doubt.answer]
         return f"Unknown ({'; '.join(parts)})"

@@ -125,6 +125,9 @@ CASES = [
     (growing, ({1}, {2}), (), "the value of a fell from {1} to {2}"),
     (growing, ({"k": 1}, {"l": 2}), (), "the value of a fell from {'k': 1} to {'l': 2}"),
     (growing, ([1], [2, 3]), (), "the value of a fell from [1] to [2, 3]"),
+    (growing, ((), ("x",), ("x", "y")), (), ""),
+    (growing, ((), (1, "b"), (2, "a")), (), ""),
+    (growing, (((1,),), ((2, 3),), ((3,),)), (), ""),
 ]
 
 
@@ -151,6 +154,28 @@ def test_sampling_strategies_agree(by):
     for invariant, a, b, reason in CASES[:: sized(3, 1)]:
         verdict = check(invariant(one_after_the_other, a=a, b=b), by=by)
         assert (verdict.reason if verdict.broken else "") == reason
+
+
+@pytest.mark.parametrize(
+    "plan",
+    [
+        ((), ("x",), ("y",)),
+        (("x",), ("y", "z")),
+        ({"k": ("x",)}, {"k": ("x", "y")}, {"k": ("x", "z")}),
+    ],
+)
+def test_a_tuple_that_may_be_an_overwritten_log_does_not_pass(plan):
+    with pytest.raises(HappysimError, match="if it is a log, "):
+        check(growing(one_after_the_other, a=plan))
+
+
+def test_both_accessors_that_this_error_shows_work():
+    plan = ((), ("x",), ("y",))
+    with pytest.raises(HappysimError) as raised:
+        check(growing(one_after_the_other, a=plan))
+    as_log, as_version = map(eval, re.findall("`(lambda .*?)`", str(raised.value)))
+    assert check(monotonic(one_after_the_other, as_log, of=Actor, a=plan)).broken
+    assert check(monotonic(one_after_the_other, as_version, of=Actor, a=plan)).holds
 
 
 def test_a_crash_breaks_monotonicity_unless_that_is_allowed():

@@ -168,7 +168,7 @@ def _why_unknown(verdict: Unknown) -> list[str]:
     lines = []
     for doubt in verdict.doubts:
         lines += [f"doubt: {doubt}", with_suite_advice(doubt.answer, verdict.of.scenario)]
-    return lines if verdict.withheld is not None else [*lines, verdict.reason]
+    return lines if verdict.is_explained_by_doubts else [*lines, verdict.reason]
 
 
 def _for_long_check(row: Row, result: PropertyResult, report: Report) -> Row:

@@ -71,7 +71,10 @@ def _notes_on_repairs(report: Report, tables: Tables) -> list[Note]:
     for prop, verdict in report.verdicts.items():
         passes = verdict.holds or (verdict.unknown and has_searched)
         if passes and prop.divergence is not None and prop.divergence.covers(tables):
-            notes += prop.divergence.new_continuations(tables).notes_on_repairs(prop.name)
+            # Beyond a sample or a bound, the run to an agreement may have fired any timer.
+            is_whole = isinstance(verdict, Holds) and not verdict.bounds
+            idle = {title for title, has_run in report.handlers.items() if is_whole and not has_run}
+            notes += prop.divergence.new_continuations(tables).notes_on_repairs(prop.name, idle)
     return notes
 
 

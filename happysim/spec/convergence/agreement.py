@@ -278,6 +278,8 @@ class Rounds:
         if not self._effort.ends_when_equal:
             return False
         replicas = self.agreement.replicas
+        if any(map(replicas.is_of_cache, self.run.values)):
+            return False  # A stale entry may be absent for a moment.
         return replicas.are_equal(self.run.values) and not replicas.uncompared(self.run.values)
 
     def _confirmed(self, answer: Answer) -> Outcome:

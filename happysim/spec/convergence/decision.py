@@ -55,6 +55,9 @@ class Decision:
             return found._replace(why=self.advice.about_undoing(found.end))
         if found.answer is Answer.FAILS and (writer := self.unfinished.writer_at(point)):
             return Outcome(Answer.UNFINISHED, why=self.advice.about_unfinished(writer))
+        keeps_changing = found.answer is Answer.FAILS and not found.is_steady
+        if keeps_changing and (why := self.advice.about_refills(found.end)):
+            return Outcome(Answer.UNDONE, found.end, is_steady=False, why=why)
         return found
 
     def _outcome(self, point: Point, effort: Effort, is_in_place: bool) -> Outcome:
@@ -75,10 +78,11 @@ class Decision:
         if found.answer is Answer.FAILS and is_evident:
             return found
         if repaired.answer is Answer.FAILS:
-            return Outcome(Answer.NEEDS_WRITE, why=self.advice.about(point, repaired.end))
+            why = self.advice.about(point, repaired.end, would_pass=found.answer.passes)
+            return Outcome(Answer.NEEDS_WRITE, why=why)
         if found.answer.passes and repaired.answer is Answer.UNCLEAR and effort.tries_other_orders:
             end = self._repairing.drained(start)
-            return Outcome(Answer.NEEDS_WRITE, why=self.advice.about(point, end))
+            return Outcome(Answer.NEEDS_WRITE, why=self.advice.about(point, end, would_pass=True))
         return repaired
 
     def _is_timely(self, point: Point) -> bool:

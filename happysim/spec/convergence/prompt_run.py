@@ -51,6 +51,7 @@ class PromptRun:
         turns: The turns so far.
         draws: The number of random draws so far.
         changes: The number of steps that have changed a value, once `watch_values` was called.
+            A cache that drops entries, or gets the agreed ones again, does not count.
         writes: The number of turns that may have been updates, although none is declared as one.
         ruled_out: The timers and actions that the assumption has kept from happening.
     """
@@ -72,6 +73,8 @@ class PromptRun:
         self._is_barred = is_barred
         self._flight_max = (_FLIGHT_MAX + len(self.flight)) * len(self.states)
         self._earlier_values: set[tuple[int, ...]] = set()
+        # The values that the replicas have had since the last of the `changes`.
+        self._recent_values: dict[int, None] = {}
         # The processes whose latest step may have woken a handler.
         self._waking: dict[int, None] = {}
 
@@ -83,6 +86,7 @@ class PromptRun:
     def watch_values(self) -> None:
         """Keep `values` up to date from now on. Turns need that, but `drain` does not."""
         self.values = list(self._replicas.values(self.states))
+        self._recent_values = dict.fromkeys(self.values)
 
     def next_round(self, is_shuffled: bool = False) -> list[tuple[int, Event | None]]:
         """Return the arguments of `take_turn` for one round."""
@@ -111,7 +115,8 @@ class PromptRun:
         changes = self.changes
         self._take(slot, event)
         self._take_wakes()
-        is_own_write = self.changes > changes
+        is_expiry = self._replicas.is_expiry(values[slot], self.values[slot])
+        is_own_write = self.changes > changes and not is_expiry
         only_resends = self.states[slot] == state and self.draws == turn.draws
         self.drain()
         if self.changes == changes:
@@ -195,8 +200,7 @@ class PromptRun:
                 replicas.has_written |= is_write
                 if is_write and self._is_barred and self._is_barred(slot, effect.state):
                     return
-                self.values[slot] = value
-                self.changes += 1
+                self._set_value(slot, value)
         self.schedule.append(effect.choice)
         self.states[slot] = effect.state
         self.flight += sent
@@ -204,3 +208,13 @@ class PromptRun:
             self._waking[slot] = None
         if replicas.tables.tracks_connections:
             replicas.tables.update_peers(self.states, effect)
+
+    def _set_value(self, slot: int, value: int) -> None:
+        replicas = self._replicas
+        is_cache = replicas.is_of_cache(self.values[slot]) and replicas.is_of_cache(value)
+        self.values[slot] = value
+        self._recent_values[value] = None
+        # An empty cache agrees with anything, so a refill is compared with the earlier values too.
+        if not (is_cache and replicas.are_equal(self._recent_values)):
+            self.changes += 1
+            self._recent_values = dict.fromkeys(self.values)

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Hashable, Iterable
 from copy import copy
 from functools import cache, partial
+from itertools import combinations
 from typing import Any, NamedTuple
 
 from happysim.content.json_form import frozen_form
 from happysim.content.uncompared import first_uncompared
 from happysim.errors import ScenarioError
 from happysim.spec.continuation_rule import ContinuationRule
+from happysim.spec.convergence.caches import Copy, agree, compared_parts, has_lost_entries
 from happysim.spec.convergence.method_runs import is_wake_event
 from happysim.spec.convergence.stopped_updates import StepsWithoutUpdates
 from happysim.spec.convergence.updates import IsReplica, Source, Updates
@@ -35,7 +37,8 @@ class AccessorError(ScenarioError):
 class Subject(NamedTuple):
     """What is compared: the nodes whose class `is_replica`.
 
-    `read` returns a tuple with the value of a node, which is empty unless that is a live replica.
+    `read` returns the value of a node and whether that is a cache, or () unless it is a live
+    replica.
     """
 
     read: Callable[[Any], tuple[Any, ...]]
@@ -86,7 +89,7 @@ class Replicas:
         self._uncompared = cache(self._uncompared_in)
         self._reads = 0
         self._numbers: dict[Hashable, int] = {}
-        self._values: list[Any] = []
+        self._copies: list[Copy] = []
 
     def over(self, tables: Tables) -> Replicas:
         """Return the same replicas in other `tables`."""
@@ -151,14 +154,28 @@ class Replicas:
         if not value:
             return ABSENT
         number = self._numbers.setdefault(frozen_form(value), len(self._numbers))
-        if number == len(self._values):
-            self._values.append(value[0])
+        if number == len(self._copies):
+            self._copies.append(Copy(*value))
         return number
 
     def are_equal(self, numbers: Iterable[int]) -> bool:
-        """Return whether the values with these `numbers` are equal, by content or by `==`."""
-        values = [self._values[number] for number in dict.fromkeys(numbers) if number != ABSENT]
-        return all(value == values[0] for value in values[1:])
+        """Return whether the values with these `numbers` are equal, but for what caches lack."""
+        copies = [self._copies[number] for number in dict.fromkeys(numbers) if number != ABSENT]
+        return all(agree(one, other) for one, other in combinations(copies, 2))
+
+    def is_of_cache(self, number: int) -> bool:
+        """Return whether the value with this `number` is that of a cache."""
+        return number != ABSENT and self._copies[number].is_cache
+
+    def has_lost_entries(self, old: int, new: int) -> bool:
+        """Return whether the value with the number `new` is `old` without some or all entries."""
+        if ABSENT in (old, new):
+            return False
+        return has_lost_entries(self._copies[old].value, self._copies[new].value)
+
+    def is_expiry(self, old: int, new: int) -> bool:
+        """Return whether a cache whose value goes from `old` to `new` only loses entries."""
+        return self.is_of_cache(old) and self.has_lost_entries(old, new)
 
     def uncompared(self, numbers: Iterable[int]) -> str:
         """Return a part in which the equal values with these `numbers` differ, or "".
@@ -166,11 +183,12 @@ class Replicas:
         A part that `allows=` accepts does not count.
         """
         distinct = [number for number in dict.fromkeys(numbers) if number != ABSENT]
-        parts = (self._uncompared(distinct[0], other) for other in distinct[1:])
+        parts = (self._uncompared(one, other) for one, other in combinations(distinct, 2))
         return min(filter(None, parts), default="")
 
     def _uncompared_in(self, one: int, other: int) -> str:
-        return first_uncompared(self._values[one], self._values[other], self.tables.allows)
+        first, second = compared_parts(self._copies[one], self._copies[other])
+        return first_uncompared(first, second, self.tables.allows)
 
     def world(self, point: Point) -> World:
         """Return `point` as a world without a partition."""

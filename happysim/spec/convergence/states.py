@@ -5,6 +5,7 @@ A search's tables say what it has covered, so they must not get steps from beyon
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any, NamedTuple
@@ -92,9 +93,9 @@ class Continuations:
         repaired, steps = self._repaired(world)
         return (*steps, *Ending(self.agreement, self._point(repaired), failure).steps(shrinks))
 
-    def notes_on_repairs(self, name: str) -> list[Note]:
-        """Return what a pass of the property `name` assumes. No search has an effect on it."""
-        return self._decision.advice.notes_on_repairs(name)
+    def notes_on_repairs(self, name: str, idle: Container[str]) -> list[Note]:
+        """Return what a pass of the property `name` assumes; see `Advice.notes_on_repairs`."""
+        return self._decision.advice.notes_on_repairs(name, idle)
 
     def _start_again(self) -> None:
         replicas = self._new_replicas()

@@ -84,7 +84,9 @@ def changes_own_value(
             if effect.raised is not None or after in seen:
                 continue
             seen.add(after)
-            if replicas.value(slot, after) != replicas.value(slot, state):
+            old = replicas.value(slot, state)
+            new = replicas.value(slot, after)
+            if new != old and not replicas.is_expiry(old, new):
                 return True
             if counts_locks and len(steps.runs.queued(slot, after)) > len(queued):
                 return True

@@ -590,6 +590,34 @@ def test_a_pass_names_a_write_that_it_has_taken_for_a_repair():
     assert not named.notes
 
 
+class Reloading(Node):
+    has_item: bool = False
+    reloads: bool = False
+
+    @action(when=lambda self: not self.has_item)
+    def add(self, host):
+        self.has_item = True
+        host.broadcast(Reloading.store())
+        if self.reloads:
+            host.set_timer("reload")
+
+    @remote
+    def store(self, host):
+        self.has_item = True
+
+    @on.timer("reload")
+    def reload(self, host):
+        pass
+
+
+@pytest.mark.parametrize(("reloads", "listed"), [(False, []), (True, ["timer `reload`"])])
+def test_a_proof_lists_no_timer_that_is_never_set(reloads, listed):
+    def pair():
+        return World.of(Reloading("a", reloads=reloads), Reloading("b"))
+
+    assert repairs_of(check(converges(pair, value="has_item", updates="add"))) == listed
+
+
 def test_a_strategy_that_cannot_check_it_assumes_nothing():
     pytest.importorskip("z3")
     verdict = verdict_of(pair_of, by=induction(), kind=Syncing)

@@ -34,6 +34,10 @@ class Voter(Node):
     log: tuple[str, ...] = durable(())
     committed: tuple[str, ...] = ()
 
+    @property
+    def listed_log(self):
+        return list(self.log)
+
     def grants(self, candidate):
         if not self.log or self.bug == "votes twice":
             self.log = (candidate,)
@@ -182,4 +186,4 @@ one_log = logs_agree(election, committed="committed")
 is_on_a_quorum = committed_on_quorum(
     election, committed="committed", log="log", quorum=lambda names: len(names) >= 3
 )
-votes_never_fall = monotonic(election, "log", of=Voter)
+votes_never_fall = monotonic(election, "listed_log", of=Voter)
