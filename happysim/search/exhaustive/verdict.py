@@ -112,8 +112,9 @@ def _convergence_verdict(search: CheckedSearch, holds: Holds, exploration: Explo
     """Return `holds` if the replicas were seen to agree from each state, or else `Unknown`."""
     prop = holds.of
     if why := why_undecided(prop.name, search.checker.answers):
-        is_accepted = waiver_for(prop.name) in search.tables.allows
-        return Unknown(prop, reason=sampled(why) if is_accepted else why)
+        if waiver_for(prop.name) in search.tables.allows:
+            why = sampled("some states are undecided")  # The accepted doubt has the cause, for -v.
+        return Unknown(prop, reason=why)
     is_bounded = exploration.depth_limited or exploration.outside
     if not (is_bounded or search.checker.converging[prop].are_agreements_final()):
         return Unknown(prop, reason=sampled(f"from some states, {Answer.HELD.value}"))

@@ -106,6 +106,12 @@ def test_that_doubt_is_printed_once():
     assert "".join(row.details).count("no lasting agreement") == 1
 
 
+def test_once_it_is_accepted_the_verdict_does_not_repeat_it():
+    verdict = check(agree(allows=("maybe-diverged:converges",)), by=bfs())
+    assert verdict.is_sampled
+    assert "no lasting agreement" not in str(verdict)
+
+
 def test_a_cache_may_stay_empty():
     assert check(agree(StaysEmpty, caches=Cache), by=bfs()).holds
 

@@ -18,6 +18,7 @@ from happysim import (
     eventually,
     message,
     on,
+    remote,
     replay,
     show,
     suites,
@@ -143,6 +144,26 @@ def test_a_change_of_an_accessor_is_listed_unless_a_field_shows_it() -> None:
     decoded = monotonic(alone, field=lambda node: int(node.data, 16))
     assert "255 → 10" in show(check(decoded, by=bfs()))
     assert show(check(monotonic(alone, field="data"), by=bfs())).count("→") == 1
+
+
+class Asking(Node):
+    data: str = "ff"
+
+    @remote
+    def read(self, host: Host) -> str:
+        return "0a"
+
+    @action(when=lambda self: self.name == "a")
+    async def ask(self, host: Host) -> None:
+        self.data = await host.call("b", Asking.read())
+
+
+def test_in_the_row_of_a_call_the_accessor_of_the_caller_has_its_name() -> None:
+    def pair() -> World:
+        return World.of(Asking("a"), Asking("b"))
+
+    decoded = monotonic(pair, field=lambda node: int(node.data, 16))
+    assert "a.field: 255 → 10" in show(check(decoded, by=bfs()))
 
 
 def test_a_node_that_moved_only_in_the_scenario_is_not_called_uninvolved() -> None:
