@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from happysim.content.describe import describe
 from happysim.content.freeze import freeze
 from happysim.content.wrong_calls import explained
+from happysim.model.client_role import has_lanes
 from happysim.model.program_node import is_program
 from happysim.model.raised import Raised, RaisedReason
 from happysim.model.waiting.text import value_text
@@ -23,7 +24,7 @@ from happysim.spec.liveness.livelock import Livelocks, wait_text
 from happysim.spec.property import Answer, Property, PropertyError
 from happysim.spec.property_decorators import always, quiescent
 from happysim.spec.scenario import ScenarioLike
-from happysim.worlds.clients import open_operations
+from happysim.worlds.clients import has_waiting_node, open_operations
 from happysim.worlds.timed_world import TimedWorld
 from happysim.worlds.world import World
 
@@ -75,7 +76,9 @@ def no_deadlock(
     without new faults leads from it to a terminal state, or to one in which `done(world)` is true
     and no client waits. So is a state after which a handler stays in one of the above waits.
 
-    Without `done`, it is a doubt if clients that end in some runs can go on forever in others.
+    Without `done`, it is a deadlock if the scripts and the nodes with `client=True` end in some
+    runs, and no run from some state ends them. Any other caller that goes on forever is a doubt,
+    unless its loop has no exit and no run ends it.
 
     A simulation checks cycles, and a state in which all nodes are up and no event is pending. It is
     a doubt if one of a few further runs does not finish after its faults have ended.
@@ -149,10 +152,25 @@ def _unanswered(world: World) -> Iterator[str]:
     for client, call in calls.items():
         if call is not None:
             yield f"{client} waits for {call.to} to answer {describe(freeze(call.message))}"
+    if not _may_have_open_operation(world):
+        return
     for lane in open_operations(world):
         if not (lane.is_given_up or lane.client in calls):
             operation = describe(freeze(lane.operation))
             yield f"{lane.client} waits for its operation {operation} to complete"
+
+
+def _may_have_open_operation(world: World) -> bool:
+    """Return False if the state shows, without its history, that no node has an open operation.
+
+    Once the history is read, a search keeps it. A client that polls then has no end of states.
+    """
+    if not isinstance(world, World) or not world.tables.clients or world.tables.has_programs:
+        return True
+    for name, kinds in world.node_classes.items():
+        if name in world.tables.clients and not (all(map(has_lanes, kinds)) and world[name].is_up):
+            return True
+    return has_waiting_node(world)
 
 
 def _waiting_handlers(world: World, is_done: bool) -> Iterator[str]:

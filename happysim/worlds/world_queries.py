@@ -5,7 +5,7 @@ Each method logs the parts that it reads, because a property's result is cached 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from happysim.content.freeze import Frozen
@@ -245,11 +245,10 @@ class WorldQueries(WorldParts, NodesByName):
                 found[process.name] = process._step(state.answers).asked if state.waiting else None
         return found
 
-    @property
-    def has_running_script(self) -> bool:
-        """For the engine: True if a client script has not ended."""
+    def has_running_script(self, names: Collection[str]) -> bool:
+        """For the engine: return whether a client script with one of `names` has not ended."""
         for slot, process in enumerate(self.tables.processes):
-            if isinstance(process, ScriptProcess):
+            if isinstance(process, ScriptProcess) and process.name in names:
                 state = self.tables.states[slot].values[self._read_state(slot)]
                 if process._step(state.answers).asked is not None:
                     return True

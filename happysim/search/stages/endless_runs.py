@@ -18,7 +18,7 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import NamedTuple
 
-from happysim.errors import HandlerDiffers, HappysimError, NoClock
+from happysim.errors import HandlerDiffers, HappysimError
 from happysim.model.note import Note, NoteKind, doubt, unexplored
 from happysim.search import jobs
 from happysim.search.stages.end_judge import Judge, LimitedJudge, WalkingJudge
@@ -30,8 +30,9 @@ from happysim.search.strategies.portfolio import Portfolio
 from happysim.search.vacuity.notes import passing_in
 from happysim.spec.declared_bounds import with_assumption
 from happysim.spec.judging.quiescence import LIVELOCKS
+from happysim.spec.liveness.callers import callers_in, finite_callers_in, have_ended
 from happysim.spec.liveness.fairness import Liveness
-from happysim.spec.liveness.livelock import Livelocks, callers_have_ended, search_for_end
+from happysim.spec.liveness.livelock import Livelocks, can_end_from_start, search_for_end
 from happysim.spec.liveness.properties import every_call_is_answered
 from happysim.spec.liveness.recovery_search import RECOVERY, RecoverySearch
 from happysim.spec.policy import capabilities
@@ -197,10 +198,13 @@ class _Ends:
             return self._doubt("from some state, no run to an end was found")
         if look.gap and self._has_timing:
             return self._doubt_from_runs()
-        if not self._expects_callers_to_end():
+        has_ended = self._end_of_callers()
+        if has_ended is None:
             return None
-        found = self._look(callers_have_ended).found
-        return None if found is None else self._doubt_on_callers(_after(found))
+        callers = self._look(has_ended)
+        if callers.found is not None:
+            return self._doubt_on_callers(_after(callers.found))
+        return self._doubt_on_callers("from some state") if callers.may_be_stuck else None
 
     def _doubt_from_runs(self) -> Note | None:
         if self._livelocks is None:
@@ -212,7 +216,8 @@ class _Ends:
             goals.append(replace(answered, scenario=self._scenario))
         if text := self._missed(goals):
             return self._doubt(text)
-        if self._expects_callers_to_end() and self._missed([self._goal(callers_have_ended, "")]):
+        has_ended = self._end_of_callers()
+        if has_ended is not None and self._missed([self._goal(has_ended, "")]):
             return self._doubt_on_callers("in a simulated run")
         return None
 
@@ -231,21 +236,24 @@ class _Ends:
 
         return Property(Sort.EVENTUALLY, self._scenario, goal, self._prop.name)
 
-    def _expects_callers_to_end(self) -> bool:
-        """Return whether nothing says what it is to finish, but some run ends each caller."""
-        if self._livelocks is None or not self._livelocks.leaves_callers_open(
-            self._scenario.tables
-        ):
-            return False
-        ending = search_for_end(self._scenario, self._prop.name, callers_have_ended)
+    def _end_of_callers(self) -> Callable[[World], bool] | None:
+        """Return a test for the end of the callers that are expected to end, or None if none is.
+
+        That is all of them if some run ends them all, and otherwise those whose code can end.
+        """
+        if self._livelocks is None or self._livelocks.has_done:
+            return None
         start = next(iter(self._scenario.worlds.values()))
-        try:
-            return ending.judge(start) is True and not ending.undecided(start.tables)
-        except NoClock:
-            return False
+        callers = callers_in(start)
+        finite = finite_callers_in(start)
+        if callers != finite and not can_end_from_start(
+            self._scenario, partial(have_ended, callers)
+        ):
+            callers = finite
+        return partial(have_ended, callers) if callers else None
 
     def _doubt_on_callers(self, where: str) -> Note:
-        text = f"a client that ends in other runs goes on forever {where}"
+        text = f"a client that is written to end may go on forever {where}"
         return self._doubt(text, "say what a finished run is, with done=lambda world: ...")
 
     def _doubt(self, text: str, answer: str = _USUAL_ANSWER) -> Note:

@@ -6,7 +6,7 @@ logged, so that a property is evaluated again only if something that it read has
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from typing import Any, NoReturn
 
 from happysim.content.describe import describe
@@ -458,13 +458,11 @@ class LiveWorld(NodesByName):
             if not isinstance(each, LiveNode)
         }
 
-    @property
-    def has_running_script(self) -> bool:
-        """For the engine: True if a client script has not ended."""
+    def has_running_script(self, names: Collection[str]) -> bool:
+        """For the engine: return whether a client script with one of `names` has not ended."""
         self._note_present("has_running_script")
-        clients = (
-            live for live in self._cluster.processes.values() if not isinstance(live, LiveNode)
-        )
+        processes = (self._cluster.processes[name] for name in names)
+        clients = (live for live in processes if not isinstance(live, LiveNode))
         return any(client.script.request is not None for client in clients)
 
     @property

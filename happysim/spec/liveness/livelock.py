@@ -4,6 +4,9 @@ A state is *finished* if `done` is true, where it is given, and no client waits.
 some run without new faults must reach a finished or a terminal state. Such a run must also end the
 wait of each blocked handler. Those need not all end at once, because in correct loops that share a
 lock, one of them always waits.
+
+Without `done`, such a run must also end the scripts and the nodes that say `client=True`, if their
+code can end and some run from the initial state does end them. Other callers get only a doubt.
 """
 
 from __future__ import annotations
@@ -13,10 +16,11 @@ from dataclasses import replace
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from happysim.model.client_role import Role, only_calls, role_of
-from happysim.model.node import Node
+from happysim.errors import NoClock
+from happysim.model.client_role import Role
 from happysim.model.tcp.notices import is_notice
 from happysim.model.waiting.text import result_of
+from happysim.spec.liveness.callers import finite_callers_in, have_ended
 from happysim.spec.liveness.recovery_search import RecoverySearch
 from happysim.spec.property import Property, Sort
 from happysim.spec.scenario import Scenario
@@ -39,6 +43,16 @@ def search_for_end(
     """Return a search for fault-free runs to a state that `is_end`, for the property `name`."""
     goal = Property(Sort.ALWAYS, scenario, is_end, name, is_condition=True)
     return RecoverySearch(goal, _STATES_MAX, _NEARBY)
+
+
+def can_end_from_start(scenario: Scenario, is_end: Callable[[World], bool]) -> bool:
+    """Return whether a fault-free run from the start of `scenario` is seen to reach `is_end`."""
+    search = search_for_end(scenario, "an end", is_end)
+    start = next(iter(scenario.worlds.values()))
+    try:
+        return search.judge(start) is True and not search.undecided(start.tables)
+    except NoClock:
+        return False
 
 
 class Livelocks:
@@ -69,15 +83,29 @@ class Livelocks:
         done = None if self._done is None else replace(self._done, is_condition=True)
         return search_for_end(self._scenario, self._name, partial(_has_finished, done))
 
+    @cached_property
+    def _clients(self) -> frozenset[str]:
+        """The clients that must be able to end from each state."""
+        declared = self._scenario.tables.clients.named(Role.SCRIPT, Role.DECLARED)
+        if self._done is not None or not declared:
+            return frozenset()
+        scenario = self._scenario.afresh()
+        clients = finite_callers_in(next(iter(scenario.worlds.values()))).intersection(declared)
+        must_end = clients and can_end_from_start(scenario, partial(have_ended, clients))
+        return clients if must_end else frozenset()
+
+    @cached_property
+    def _ending(self) -> RecoverySearch:
+        return search_for_end(self._scenario, self._name, partial(have_ended, self._clients))
+
     def has_work(self, tables: Tables) -> bool:
         """Return whether a state of `tables` can be unfinished. If not, none is a livelock."""
         return self._done is not None or bool(tables.clients) or tables.has_waiting_handlers
 
-    def leaves_callers_open(self, tables: Tables) -> bool:
-        """Return whether `tables` have callers, and no `done` says whether those must end."""
-        has_scripts = bool(tables.clients.named(Role.SCRIPT))
-        has_nodes = any(_is_caller(node.kind) for node in tables.nodes)
-        return self._done is None and (has_scripts or has_nodes)
+    @property
+    def has_done(self) -> bool:
+        """Whether the user has said what a finished state is."""
+        return self._done is not None
 
     def is_done_or_terminal(self, world: World) -> bool:
         """Return whether `world` is terminal, or satisfies `done` if that is given."""
@@ -89,7 +117,11 @@ class Livelocks:
         why = self._finishing.judge(world)
         if why is not True:
             return f"deadlock, although steps go on: {self._describe(world)}; {why}"
-        has_done = self._done is not None
+        if self._clients and (why := self._ending.judge(world)) is not True:
+            busy = [name for name in sorted(self._clients) if not have_ended([name], world)]
+            waits = f"{' and '.join(busy)} cannot {'all ' if len(busy) > 1 else ''}finish"
+            return f"deadlock, although steps go on: {waits}; {why}"
+        has_done = self.has_done
         for node in world.tables.names:
             for method, waiter in _blocked_methods(world, node, has_done).items():
                 if (node, method) not in self._unblocking:
@@ -104,24 +136,12 @@ class Livelocks:
 
     def searches(self) -> list[RecoverySearch]:
         """Return the searches that `judge` has needed so far. The first is for a finished state."""
-        return [self._finishing, *self._unblocking.values()]
+        return [self._finishing, self._ending, *self._unblocking.values()]
 
 
 def wait_text(node: str, waiter: Waiter) -> str:
     """Say what `waiter`, a handler of `node`, waits for."""
     return f"{node} waits in {waiter.place.method} for {waiter.awaited}"
-
-
-def callers_have_ended(world: World) -> bool:
-    """Return whether `world` is terminal, or no script and no handler of a caller goes on."""
-    names = (name for name, kinds in world.node_classes.items() if all(map(_is_caller, kinds)))
-    is_busy = world.has_running_script or any(world[name].awaiting for name in names)
-    return not is_busy or world.is_terminal
-
-
-def _is_caller(kind: type[Node]) -> bool:
-    """Return whether nodes of `kind` have handlers that wait, and are clients or only call."""
-    return kind.happysim_routines is not None and (role_of(kind).is_client or only_calls(kind))
 
 
 def _has_finished(done: Property | None, world: World) -> bool:

@@ -287,6 +287,74 @@ def test_callers_that_poll_forever_are_a_doubt_without_done():
     assert check(no_deadlock(dinner, allows=("endless-runs",))).holds
 
 
+class DiningClient(Diner, client=True):
+    pass
+
+
+def client_dinner(second="gf", beats=False):
+    hearts = [Heart("heart")] if beats else []
+    return World.of(Forks("forks"), DiningClient("a", "fg"), DiningClient("b", second), *hearts)
+
+
+polling_clients = no_deadlock(client_dinner)
+
+
+def test_declared_clients_that_poll_in_opposite_orders_are_a_deadlock(tmp_path):
+    verdict = check(polling_clients, max_worlds=2000)
+    assert "a and b cannot all finish" in verdict.reason
+    replayed = replay(read(save(trace_of(shrink(verdict)), tmp_path)), Path(__file__).parents[3])
+    assert replayed.broken
+
+
+@pytest.mark.parametrize("beats", [False, True])
+def test_the_history_of_clients_that_poll_adds_no_states(beats):
+    assert check(no_deadlock(client_dinner, second="fg", beats=beats), max_worlds=2000).holds
+
+
+def dines(forks):
+    for fork in forks:
+        while not (yield call("forks", Forks.take(fork))):
+            pass
+    yield call("forks", Forks.put_back())
+
+
+@pytest.mark.parametrize("second", ["fg", "gf"])
+def test_scripts_that_poll_in_opposite_orders_are_a_deadlock(second):
+    world = World.of(Forks("forks"), Script("a", dines, "fg"), Script("b", dines, second))
+    verdict = check(no_deadlock(world), max_worlds=20)
+    assert verdict.broken if second == "gf" else not verdict.doubts
+
+
+class Refuses(Forks):
+    def take(self, host, fork):
+        return False
+
+
+def hungry():
+    while not (yield call("forks", Forks.take("f"))):
+        pass
+
+
+def insatiable():
+    while True:
+        yield call("forks", Forks.take("f"))
+
+
+@pytest.mark.parametrize(
+    ("caller", "waivers"),
+    [
+        (Diner("a", "f"), ["endless-runs"]),
+        (DiningClient("a", "f"), ["endless-runs"]),
+        (Script("a", hungry), ["endless-runs"]),
+        (Script("a", insatiable), []),
+    ],
+)
+def test_a_caller_that_no_run_ends_is_a_doubt_if_its_loop_has_an_exit(caller, waivers):
+    verdict = check(no_deadlock(lambda: World.of(Refuses("forks"), caller)), max_worlds=20)
+    assert not verdict.broken
+    assert [doubt.waiver for doubt in verdict.doubts] == waivers
+
+
 # -- in virtual time -------------------------------------------------------------------------------
 
 
