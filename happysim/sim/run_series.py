@@ -59,7 +59,7 @@ from happysim.spec.evidence import (
     recovery_from,
     sometimes_of,
 )
-from happysim.spec.evidence_rule import Facts, evidence_notes
+from happysim.spec.evidence_rule import Facts, evidence_notes, vacuity_doubt
 from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.history_readers import HistoryReader, history_readers
 from happysim.spec.missed_calls import logging_simulation, missed_calls
@@ -326,7 +326,6 @@ class RunSeries:
             stuck, undecided, seconds, why = overtime(simulation, [*said], knobs.calm or 0.0)
         warnings = (
             f"{prop.name} may be stuck in the run with seed {knobs.seed}: {said[prop]}, and {why}"
-            + advice(prop.scenario, "; to set a deadline, give calm=")
             for prop in undecided
         )
         return replace(
@@ -703,7 +702,7 @@ class RunSeries:
         found += notes_on(self._answers)
         for at, text in sorted(self._suspicions.items()):
             if at not in self.broken:
-                found.append(Note(NoteKind.WARNING, text, detail=MAY_BE_STUCK))
+                found.append(_may_be_stuck(self.properties[at], text))
         found += self._notes_on_cut_runs()
         if self.policy.faults and self.made and not self.faults:
             # A suite plans its own faults, and its servers may offer no place for them.
@@ -769,5 +768,17 @@ def _keeps_live_state(monitor: str) -> Note:
 
 
 def _unevaluated(prop: Property) -> Note:
-    """Return the note that no run has evaluated `prop`."""
-    return vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
+    """Return the note that no run has evaluated `prop`. For `quiescent`, that is a doubt."""
+    note = vacuous(f"{prop.name} had nothing to check", "it had nothing to check", prop.name)
+    # Runs that never stop have their own check for deadlock.
+    if prop.sort is not Sort.QUIESCENT or prop.is_of_deadlock:
+        return note
+    return vacuity_doubt(note, prop, "let the runs become quiescent, or use leads_to")
+
+
+def _may_be_stuck(prop: Property, text: str) -> Note:
+    """Return the doubt `text` that a run has missed the goal `prop`. A suite gets a warning."""
+    if is_of_suite(prop.scenario):
+        return Note(NoteKind.WARNING, text, detail=MAY_BE_STUCK)
+    note = Note(NoteKind.WARNING, text, "it may be stuck", prop.name, MAY_BE_STUCK)
+    return doubt(note, "to set a deadline, give calm=", waiver=f"maybe-stuck:{prop.name}")

@@ -84,16 +84,22 @@ def test_a_stuck_run_is_reported_with_a_period_that_outlasts_its_timers():
     assert stuck.course.until - stuck.course.calm >= 8 * 90 * 10**9
 
 
+def test_a_run_that_may_be_stuck_is_a_doubt(monkeypatch):
+    monkeypatch.setattr(overtime, "_CALLS_MAX", 100)
+    (doubt,) = verdict(LongLease).doubts
+    assert doubt.waiver == "maybe-stuck:is_done"
+
+
 def test_a_period_that_the_user_gave_is_a_deadline():
     assert verdict(Lease, calm=30.0).broken
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("kind", "why"), [(LongLease, "has a timer"), (m.Wheel, "counting")])
-def test_a_timeout_that_is_out_of_reach_gets_a_warning(kind, why):
+def test_a_timeout_that_is_out_of_reach_is_a_doubt(kind, why):
     slow = verdict(kind, beat=0.1)
     assert slow.unknown
-    assert [why in each for each in slow.notes] == [True]
+    assert [why in each for each in slow.doubts] == [True]
 
 
 async def sleeps_often():
@@ -103,11 +109,11 @@ async def sleeps_often():
 
 @pytest.mark.parametrize("by", [swarm(runs=1, menu=(), workers=1), uniform(runs=1)])
 @pytest.mark.slow
-def test_a_program_that_counts_gets_a_warning(by):
+def test_a_program_that_counts_is_a_doubt(by):
     prop = eventually(World.of(program("app", sleeps_often)))(lambda world: world["app"].is_done)
     slow = check(prop, by=by)
     assert slow.unknown
-    assert any("may only be counting" in each for each in slow.notes)
+    assert any("may only be counting" in each for each in slow.doubts)
 
 
 class Remembers:
@@ -203,10 +209,10 @@ def test_a_stall_says_how_long_it_waited():
 
 
 @pytest.mark.slow
-def test_a_declared_duration_that_is_out_of_reach_gets_a_warning():
+def test_a_declared_duration_that_is_out_of_reach_is_a_doubt():
     slow = unseen(never=True, duration=10**7)
     assert slow.unknown
-    assert any("declared duration of 1e+07 s" in each for each in slow.notes)
+    assert any("declared duration of 1e+07 s" in each for each in slow.doubts)
 
 
 @pytest.mark.parametrize(("duration", "is_stuck"), [(2000, True), (10**9, False)])

@@ -364,6 +364,7 @@ def test_a_run_that_a_fault_blocks_is_not_quiescent(fault: Any) -> None:
     report = explore(ticking, prop, by=simulated(until=60, faults=[at(3.5, fault)]))
     assert report[prop].unknown
     assert report.warnings == ("all_came had nothing to check",)
+    assert [doubt.waiver for doubt in report[prop].doubts] == ["vacuous:all_came"]
 
 
 def test_a_reachable_property_gets_a_witness() -> None:
