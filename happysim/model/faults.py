@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import math
+import weakref
+from builtins import id  # A check for determinism replaces the builtin.
 from contextvars import ContextVar
-from dataclasses import dataclass, replace
-from functools import cached_property
-from typing import Any, Literal
+from dataclasses import dataclass, fields, replace
+from functools import cached_property, wraps
+from typing import Any, Literal, TypeVar
 
 from happysim.content.as_code import print_as_code
 from happysim.content.wrong_calls import explained_with
@@ -30,6 +32,9 @@ NAMED_BUDGETS = frozenset(
 _NARROWED_BY = {"crashes": "crashable", "drops": "droppable", "partitions": "splits"}
 # `Scenario.fault_limits`, while the function of a scenario runs.
 FAULT_LIMITS: ContextVar[tuple[tuple[str, int], ...]] = ContextVar("FAULT_LIMITS", default=())
+# By the `id` of each live `Faults`: the arguments that were passed. They are no part of its value.
+_GIVEN: dict[int, frozenset[str]] = {}
+_T = TypeVar("_T", bound=type)
 
 
 def budget_text(name: str, budget: float) -> str:
@@ -53,7 +58,28 @@ def _check_names(field: str, names: object) -> None:
         )
 
 
+def _recording_arguments(kind: _T) -> _T:
+    """Make the dataclass `kind` record in `_GIVEN` which arguments each instance gets."""
+    initialize = kind.__init__  # type: ignore[misc]
+    names = [field.name for field in fields(kind)]
+
+    @wraps(initialize)
+    def record(self: object, /, *arguments: Any, **keywords: Any) -> None:
+        initialize(self, *arguments, **keywords)
+        _GIVEN[id(self)] = frozenset([*names[: len(arguments)], *keywords])
+        weakref.finalize(self, _GIVEN.pop, id(self), None)
+
+    kind.__init__ = record  # type: ignore[misc]
+    return kind
+
+
+def arguments_given(faults: Faults) -> frozenset[str]:
+    """Return the names of the arguments that `faults` was made with. A copy has none."""
+    return _GIVEN.get(id(faults), frozenset())
+
+
 @explained_with(is_setup=True)
+@_recording_arguments
 @dataclass(frozen=True)
 class Faults:
     """Fault injection for a search: how many times each fault may occur in one run.

@@ -1,18 +1,15 @@
 """Finds an option of `Faults` that has no effect, because the fault that it shapes has no budget.
 
 A scenario that takes its budgets as arguments may well get a 0. So this is a doubt only if the call
-of `Faults` in its source does not name the budget at all.
+of `Faults` has not passed the budget at all.
 """
 
 from __future__ import annotations
 
-import ast
 from collections.abc import Iterator
 
-from happysim.model.faults import Faults
+from happysim.model.faults import Faults, arguments_given
 from happysim.model.note import Note, doubt, vacuous
-from happysim.sandbox.reachable_code import ReachableCode
-from happysim.sandbox.source_files import nodes_in, source_of
 from happysim.spec.report import Report
 from happysim.worlds.world import World
 
@@ -40,6 +37,7 @@ def idle_option_doubts(report: Report, start: World) -> Iterator[Note]:
     scenario, faults = report.scenario, start.tables.faults
     if scenario.fault_limits or start.tables.has_prefix:
         return
+    given = arguments_given(start.tables.declared.faults)
     for option, budgets in _NEEDS.items():
         value = getattr(faults, option)
         if not value or value == getattr(_NO_FAULTS, option):
@@ -48,17 +46,7 @@ def idle_option_doubts(report: Report, start: World) -> Iterator[Note]:
             continue
         if report.is_simulated and option in _OF_PLANS:
             continue
-        calls = _keywords_of_faults(scenario.function)
-        if any(option in names and names.isdisjoint((*budgets, None)) for names in calls):
+        if option in given and given.isdisjoint(budgets):
             text = f"Faults({option}=...) has no effect, because there are no {budgets[0]}"
             answer = f"add {budgets[0]}=1, or leave {option}= out"
             yield doubt(vacuous(text, f"no {budgets[0]}"), answer, waiver=f"unused:{option}")
-
-
-def _keywords_of_faults(function: object) -> Iterator[set[str | None]]:
-    """Yield the keywords of each call of `Faults` in the files of `function`. None is for `**`."""
-    for file in {reached.__code__.co_filename for reached in ReachableCode([function]).functions}:
-        for node in nodes_in(source_of(file)):
-            match node:
-                case ast.Call(ast.Name("Faults") | ast.Attribute(attr="Faults"), [], keywords):
-                    yield {keyword.arg for keyword in keywords}

@@ -1,5 +1,7 @@
 """An option of `Faults` is a doubt if the fault that it shapes has no budget."""
 
+import pickle
+
 import pytest
 
 from happysim import Faults, Node, World, action, always, bfs, check, simulated
@@ -43,3 +45,14 @@ def test_a_simulation_has_that_doubt_too():
 @pytest.mark.parametrize("crashes", [0, 1])
 def test_a_budget_that_is_named_may_be_zero(crashes):
     assert verdict_on(lambda: Faults(crashes=crashes, unsynced_loss=True)).holds
+
+
+def test_the_call_of_faults_need_not_be_in_the_source_of_the_scenario():
+    make = Faults
+    world = World.of(Lamp("a"), faults=make(unsynced_loss=True))
+    (doubt,) = check(always(world)(lambda world: world["a"].is_on in (False, True))).doubts
+    assert doubt.waiver == "unused:unsynced_loss"
+
+
+def test_the_arguments_that_were_passed_are_no_part_of_the_value():
+    assert pickle.dumps(Faults(crashes=0)) == pickle.dumps(Faults())
