@@ -7,6 +7,7 @@ as an action of its own.
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 from typing import Any
@@ -15,8 +16,11 @@ from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze, thaw
 from happysim.content.plain_text import count_of
 from happysim.errors import ProtocolError
+from happysim.model.caught_errors import runs_step
+from happysim.model.caught_name_errors import is_hidden_typo
 from happysim.model.host import listed
 from happysim.sandbox.annotations import signature
+from happysim.sandbox.ownership import Ownership
 
 
 class BoundAction(str):
@@ -57,6 +61,20 @@ def chose_too_late(where: str) -> ProtocolError:
     )
 
 
+class _GuardErrors(threading.local):
+    """The `NameError`s of the guard that this thread evaluates."""
+
+    logged: tuple[NameError, ...] = ()
+
+    def _log_error(self, error: BaseException, is_returned: bool = False) -> None:
+        if isinstance(error, NameError):
+            self.logged += (error,)
+
+
+_GUARD_ERRORS = _GuardErrors()
+_OWNERSHIP = Ownership()
+
+
 @dataclass(frozen=True)
 class Action:
     """The declaration of a guarded action, as the `@action` decorator records it.
@@ -89,11 +107,22 @@ class Action:
         steps = _bound(name, [row for _, row in self.constant])
         return replace(self, name=name, constant=_with_arguments(steps))
 
+    @runs_step("errors")
     def enabled(self, node: Any) -> tuple[str, ...]:
         """Return the steps whose guard holds for `node`: the name, or a `BoundAction` per value.
 
-        This runs the user's `when` and `over`, and lets their exceptions through.
+        This runs the user's `when` and `over`, and lets their exceptions through. It also raises
+        the `NameError` of a misspelled global that they have caught.
         """
+        errors = _GUARD_ERRORS
+        errors.logged = ()
+        steps = self._enabled(node)
+        for error in errors.logged:
+            if is_hidden_typo(error, _OWNERSHIP):
+                raise error
+        return steps
+
+    def _enabled(self, node: Any) -> tuple[str, ...]:
         when = self.when
         if when is not None and not self.when_takes_values:
             if not when(node):

@@ -643,3 +643,20 @@ def test_a_catch_all_does_not_hide_a_misspelled_global(kind, by):
 @pytest.mark.parametrize("by", ENGINES, ids=str)
 def test_a_name_error_may_be_expected_or_raised_on_purpose(by):
     assert not verdict_on(ExpectsNameErrors("a"), by=by).broken
+
+
+def is_ready(node):
+    with suppress(Exception):
+        return noed.is_up  # noqa: F821 - the bug
+
+
+class MisspellsInGuard(Node):
+    @action(when=is_ready)
+    def go(self, host):
+        pass
+
+
+@pytest.mark.parametrize("by", ENGINES, ids=str)
+def test_a_guard_does_not_hide_a_misspelled_global(by):
+    with pytest.raises(happysim.HappysimError, match="'noed' is not defined"):
+        verdict_on(MisspellsInGuard("a"), by=by)
