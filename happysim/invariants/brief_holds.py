@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from happysim.invariants.accessors import Accessor, Accessors, unwrapped
@@ -58,18 +58,36 @@ def _brief_flags(kind: Any, fields: frozenset[str]) -> list[tuple[str, str]]:
 
 
 def _set_and_cleared(block: list[ast.stmt]) -> set[str]:
-    """Return the fields that `block` sets to True and later to False, without a wait in between."""
+    """Return the fields that `block` sets and then clears, without a wait in between."""
     raised: set[str] = set()
     found = set()
     for statement in _in_sequence(block):
         match statement:
-            case ast.Assign([ast.Attribute(ast.Name("self"), field)], ast.Constant(True)):
-                raised.add(field)
-            case ast.Assign([ast.Attribute(ast.Name("self"), field)], ast.Constant(False)):
+            case ast.Assign([ast.Attribute(ast.Name("self"), field)], ast.Constant(False | None)):
                 found |= raised & {field}
-            case _ if any(isinstance(part, (*_WAITS, ast.Return)) for part in ast.walk(statement)):
+            case ast.Assign([ast.Attribute(ast.Name("self"), field)], value) if _may_hold(value):
+                if _contains([value], _WAITS):
+                    raised.clear()
+                raised.add(field)
+            case _ if _contains([statement], (ast.Return,)) or _always_waits(statement):
                 raised.clear()
     return found
+
+
+def _always_waits(statement: ast.stmt) -> bool:
+    """Return whether `statement` waits. An `if` must do that in its test, or in both branches."""
+    if isinstance(statement, ast.If) and not _contains([statement.test], _WAITS):
+        return _contains(statement.body, _WAITS) and _contains(statement.orelse, _WAITS)
+    return _contains([statement], _WAITS)
+
+
+def _contains(nodes: Sequence[ast.AST], kinds: tuple[type, ...]) -> bool:
+    return any(isinstance(part, kinds) for node in nodes for part in ast.walk(node))
+
+
+def _may_hold(value: ast.expr) -> bool:
+    """Return whether `value` is True, or is computed, as a token is."""
+    return not isinstance(value, ast.Constant) or value.value is True
 
 
 def _in_sequence(block: list[ast.stmt]) -> Iterator[ast.stmt]:

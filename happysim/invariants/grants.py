@@ -23,6 +23,8 @@ from happysim.worlds.world import World
 _NAME = "fencing_monotonic"
 # The parameters that are taken for the name of a lock, even if their values are not strings.
 _KEYS = ("key", "lock", "lock_id", "partition", "resource", "shard")
+# The fields of a result whose text may say whether it is a grant.
+_STATUSES = ("status", "state", "outcome", "result", "kind", "code", "reason", "error")
 
 # A remote method, the class of an operation, several of those, or a function of the operation.
 GrantSelector = Callable[..., Any] | Sequence[Callable[..., Any]]
@@ -190,7 +192,20 @@ def _may_be_denial(grant: Grant, other: Grant) -> bool:
     if type(result) is not type(theirs):
         return is_dataclass(result)
     names = _field_names(result) or list(getattr(result, "_fields", ()))
-    return any(getattr(result, name) is False and getattr(theirs, name) is True for name in names)
+    if isinstance(result, tuple) and not names:  # Such as ("busy", 1), or (holder, 1).
+        return bool(result) and isinstance(result[0], str | Enum)
+    for name in names:
+        mine = getattr(result, name)
+        others = getattr(theirs, name)
+        if mine is False and others is True:
+            return True
+        is_status = isinstance(mine, Enum) or (isinstance(mine, str) and name in _STATUSES)
+        if is_status and mine != others:
+            return True
+        # It names the holder instead of the client that has asked.
+        if mine == others == other.client != grant.client:
+            return True
+    return False
 
 
 def _may_name_lock(argument: Any, grant: Grant) -> bool:

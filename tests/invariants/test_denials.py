@@ -17,6 +17,18 @@ class Denied:
     token: int
 
 
+@message
+class Answer:
+    status: str
+    token: int
+
+
+@message
+class Held:
+    holder: str
+    token: int
+
+
 class Lock(Node):
     results: tuple = ()
 
@@ -39,7 +51,15 @@ def verdict_of(*results, **accessors):
 
 
 @pytest.mark.parametrize(
-    "results", [(Reply(True, 1), Reply(False, 1)), (Reply(True, 1), Denied(1)), (1, -1)]
+    "results",
+    [
+        (Reply(True, 1), Reply(False, 1)),
+        (Reply(True, 1), Denied(1)),
+        (1, -1),
+        (Answer("granted", 1), Answer("busy", 1)),
+        (Held("a", 1), Held("a", 1)),
+        (("ok", 1), ("busy", 1)),
+    ],
 )
 def test_a_result_that_may_be_a_denial_is_not_accused(results):
     with pytest.raises(HappysimError, match="may be a denial"):
@@ -51,6 +71,7 @@ def test_a_function_says_which_results_are_grants():
     assert verdict_of(*results, token=lambda reply: reply.token if reply.ok else None).holds
     assert verdict_of(*results, token=lambda reply: reply.token).broken
     assert verdict_of(Reply(True, 1), Reply(True, 1)).broken
+    assert verdict_of(Held("a", 1), Held("b", 1)).broken
 
 
 def test_zero_is_a_token_but_the_message_says_how_to_make_it_a_denial():

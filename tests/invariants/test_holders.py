@@ -73,3 +73,32 @@ def test_a_critical_section_without_a_wait_is_a_doubt(holds):
     assert doubt.waiver == "skipped:Quick.on_start"
     assert verdict(Quick("b"), allows=[doubt.waiver]).holds
     assert verdict(Hesitant("b")).holds
+
+
+class WithToken(Patient):
+    async def on_start(self, host):
+        await host.sleep(1)
+        self.holds = self.count + 1
+        self.count += 1
+        self.holds = None
+
+
+def test_a_token_that_is_set_and_cleared_without_a_wait_is_a_doubt():
+    world = World.of(Patient("a"), WithToken("b"))
+    (doubt,) = check(mutual_exclusion(world, holds="holds"), by=bfs()).doubts
+    assert doubt.waiver == "skipped:WithToken.on_start"
+
+
+class SeldomWaits(Patient):
+    async def on_start(self, host):
+        await host.sleep(1)
+        self.holds = True
+        if self.count:
+            await host.sleep(1)
+        self.holds = False
+
+
+def test_a_critical_section_that_may_skip_its_wait_is_a_doubt():
+    world = World.of(Patient("a"), SeldomWaits("b"))
+    (doubt,) = check(mutual_exclusion(world, holds="holds"), by=bfs()).doubts
+    assert doubt.waiver == "skipped:SeldomWaits.on_start"
