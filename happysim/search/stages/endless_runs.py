@@ -119,7 +119,7 @@ def _needs_search(verdict: Verdict, report: Report, start: World) -> bool:
         return livelocks is not None and livelocks.has_work(start.tables)
     if report.is_simulated:  # Without a quiescent state, it says that there was nothing to check.
         notes = (note for note in report.notes_on(prop) if note.subject == prop.name)
-        return all(note.kind is not NoteKind.VACUOUS for note in notes)
+        return all(note.kind not in (NoteKind.VACUOUS, NoteKind.ACCEPTED) for note in notes)
     return not expects_run(prop)
 
 

@@ -402,3 +402,16 @@ def test_a_simulation_doubts_a_run_that_never_becomes_quiescent():
 def test_a_heartbeat_under_a_timing_passes():
     prop = no_deadlock(timed_dinner, done=all_are_fed, second="fg", heart=Heart)
     assert not verify(prop, budget=0.1).broken
+
+
+def test_one_word_answers_a_simulation_that_is_never_quiescent():
+    def is_up(world):
+        return world["heart"].is_up
+
+    def waivers(*allows):
+        prop = quiescent(World.of(Heart("heart"), allows=allows))(is_up)
+        verdict = check(prop, by=simulated(runs=1, until=5, workers=1))
+        return [doubt.waiver for doubt in verdict.doubts]
+
+    assert waivers() == ["vacuous:is_up"]
+    assert waivers("vacuous:is_up") == []
