@@ -25,8 +25,8 @@ _CALM = 30.0
 
 def runs_for_goals(by: Policy | None) -> Simulated:
     """Return the strategy of those runs. It has the fault plans of `by`, if that has any."""
-    plans = by.faults if isinstance(by, Simulated) else ()
-    until = min(by.until, _UNTIL_MAX) if isinstance(by, Simulated) and plans else 0.0
+    plans = getattr(by, "faults", ())
+    until = min(getattr(by, "until", 0.0), _UNTIL_MAX) if plans else 0.0
     return Simulated(
         runs=_RUNS,
         until=until,

@@ -160,7 +160,7 @@ def sent_by(before, after, choice, left):
 def test_the_steps_are_those_that_happens_before_allows(system, faults):
     world, free = (
         World.of(*SYSTEMS[system](), network=each, faults=faults)
-        for each in (causal(), unordered())
+        for each in (causal(), unordered(loses=False))
     )
     states = set()
     explore_both(world, free, {}, [], states)

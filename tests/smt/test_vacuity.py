@@ -144,7 +144,7 @@ def test_a_witness_that_z3_does_not_decide_is_a_doubt(monkeypatch: pytest.Monkey
     monkeypatch.setattr(vacuity, "_EFFORT", 1)
     report = explore(election, one_leader, by=smt(search=False))
     (doubt,) = report[one_leader].doubts
-    assert doubt.waiver == "vacuous:single_leader_per_term"
+    assert doubt.waiver == "vacuous:one_leader"
 
 
 @pytest.mark.parametrize(("needs", "count"), [(1, 0), (2, 1)])

@@ -41,5 +41,6 @@ def test_a_history_needs_a_write():
 
 
 def test_a_posted_read_has_no_answer_to_check():
-    assert "only writes" in verdict_on(writes, posts_a_read).doubts[0]
-    assert verdict_on(writes, posts_a_read, reads).holds
+    assert any("only writes" in doubt for doubt in verdict_on(writes, posts_a_read).doubts)
+    (doubt,) = verdict_on(writes, posts_a_read, reads).doubts
+    assert doubt.waiver == "unrecorded:read"
