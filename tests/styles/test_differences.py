@@ -28,7 +28,7 @@ from happysim import (
 from happysim.logs import Event, check_log, log_mapping
 from happysim.objects import Register
 from tests.styles.designs import bank, election, lease, store, tickets
-from tests.styles.rows import STYLES, covers, warnings_of
+from tests.styles.rows import STYLES, covers
 
 
 def verdicts_on(prop, how=None, **arguments):
@@ -37,11 +37,12 @@ def verdicts_on(prop, how=None, **arguments):
     return [check(prop, **how or {}) for prop in props]
 
 
-def test_only_calls_show_a_deadlock_beside_a_heartbeat():
+def test_only_calls_show_the_cycle_of_a_deadlock_beside_a_heartbeat():
     """The checker sees whom a call or a lock waits for, but not what a node's fields mean."""
     plain, calls = verdicts_on(bank.never_hangs, holds_lock=True, has_heartbeat=True)
-    assert warnings_of(plain)
+    assert "although steps go on" in plain.reason
     assert calls.broken
+    assert "although steps go on" not in calls.reason
 
 
 def test_only_a_client_that_is_a_node_can_crash():

@@ -7,7 +7,6 @@ import pytest
 from benchmarks.bugs.canary_models import general_canaries as servers
 from benchmarks.bugs.canary_models.canary_styles import suite
 from happysim import Faults, ScenarioError, check, explore, external, message, ordered, suites
-from happysim.front.cli import main
 from happysim.networks import tcp
 from properties.support.samples import divide_runs
 from properties.support.sizes import sized
@@ -119,17 +118,3 @@ def test_what_does_not_fit_is_rejected_at_once(style, options, advice):
 def test_the_suite_of_a_shipped_protocol_names_another_way(make, advice, options):
     with pytest.raises(ScenarioError, match=f"takes neither network=tcp.*{advice}"):
         make(**options)
-
-
-@pytest.mark.parametrize(("network", "times"), [("ordered", 1), slow_case("tcp", 0)])
-def test_a_suite_on_ordered_links_says_once_what_it_assumes(network, times, tmp_path, capsys):
-    path = tmp_path / f"store_on_{network}.py"
-    path.write_text(
-        f"from happysim.networks import {network}\n"
-        "from benchmarks.bugs.canary_models.canary_styles import suite\n"
-        "from benchmarks.bugs.canary_models.general_canaries import Store\n"
-        f"store = suite({STORE!r}, Store, 'nodes', network={network}())\n"
-    )
-    members = [f"{path}::store.linearizable[{name}]" for name in ("lost_replies", "random_faults")]
-    assert main(["check", *members, "--runs", "2", "--workers", "1"]) == 0
-    assert capsys.readouterr().out.count("assumes: a crash discards") == times

@@ -182,6 +182,8 @@ is_answered = every_call_is_answered(store)
 
 @quiescent(store)
 def has_all_at_rest(world):
+    if not world.is_quiescent:  # The client waits forever, so its write was not acknowledged.
+        return True
     return backup_has_all(world) or "the backup lacks a write"
 
 
