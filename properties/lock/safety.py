@@ -328,7 +328,8 @@ def an_old_round_is_chosen(table: type[LockTable] = LockTable) -> World:
         each.machine = table(lock.servers, 0.5)
     network = Network("lan", default=Link(constant(0.0005)))
     clients = [Script("c1", posts, lock, 12), Script("c2", renews, lock)]
-    return World.of(*servers, *clients, network=network)
+    # The posted requests only use up log slots: nobody holds their tokens.
+    return World.of(*servers, *clients, network=network, allows=["unrecorded:ClientRequest"])
 
 
 def keeps(lock: DistributedLock) -> Iterator[Any]:

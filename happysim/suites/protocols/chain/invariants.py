@@ -201,10 +201,14 @@ def is_fail_stop(world: World) -> bool:
 
     A removed server stays down until another one has heard of the new chain, and the master waits
     for that before its next change. So a state shows whether the removal was accurate.
+
+    It must also have synced its first start. With an empty disk it cannot tell a restart from the
+    creation of the chain, and only a lease would keep it from serving reads.
     """
     latest = world["master"].chain
     known = max((each.chain for each in servers_of(world)), key=lambda chain: chain.epoch)
     if latest.epoch <= known.epoch:
         return True
-    removed = [name for name in known.servers if name not in latest.servers]
-    return latest.epoch == known.epoch + 1 and not any(world[name].is_up for name in removed)
+    removed = [world[name] for name in known.servers if name not in latest.servers]
+    have_stopped = all(server.life > 0 and not server.is_up for server in removed)
+    return latest.epoch == known.epoch + 1 and have_stopped

@@ -23,10 +23,13 @@ def active(world: World) -> list[Any]:
 
 
 def incarnation_ownership(world: World) -> bool | str:
-    """Only a member increments its own incarnation, so no other member knows it by a higher one."""
+    """Only a member increments its own incarnation, so no other member knows it by a higher one.
+
+    Every member is known by incarnation 0 from the beginning, even before its first start.
+    """
     for member in members_of(world):
         for name, claim in member.claims.items():
-            if name not in member.watched and claim.incarnation > world[name].incarnation:
+            if name not in member.watched and claim.incarnation > max(world[name].incarnation, 0):
                 return f"{member.name} knows {name} by an incarnation that it has not reached"
     return True
 
