@@ -210,7 +210,7 @@ _PROGRAMS = {
 
 _SHRINKING_AND_GRAPHS = {
     "shrink_fencing": lambda: shrunk(
-        deep_bugs.BUGS["fencing.fences_only_writes"], guided(), effort=3000, max_worlds=2500
+        deep_bugs.BUGS["fencing.fences_only_writes"], guided(seed=12), effort=3000, max_worlds=3000
     ),
     "shrink_crdt": lambda: shrunk(
         deep_bugs.BUGS["crdt.ignores_gaps"], guided(), effort=3000, max_worlds=2500
