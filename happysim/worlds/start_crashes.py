@@ -7,9 +7,10 @@ these states the crashes come first and are paid for, and then the other nodes h
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from itertools import islice
+from math import ceil
 
 from happysim.model.choice import Choice
 from happysim.model.note import sampled, unexplored
@@ -21,6 +22,9 @@ from happysim.worlds.world import World
 
 # The most such states for one of a scenario's own. Their number is exponential in the crashes.
 STARTS_MAX = 256
+# At most one random run in this many begins in such a state. It has used up a crash before
+# anything has happened, and most bugs need that crash later.
+_CRASHED_EVERY = 8
 _WITHOUT = "write Faults(start_crashes=False) to leave them out"
 _TOO_MANY = sampled(
     f"nodes can crash inside their first on_start in more than {STARTS_MAX} ways, and only some "
@@ -60,6 +64,19 @@ def with_crashed_starts(given: Mapping[str, World]) -> tuple[dict[str, World], s
                 tables.start_crashes[started.cells, started.ledger] = steps
                 worlds[start_name(str(name), steps)] = started
     return worlds, gap
+
+
+def weighted_starts(starts: Iterable[World]) -> list[int]:
+    """Return the indexes of the initial states `starts`, from which a random run draws uniformly.
+
+    Those that the scenario gave are repeated, so that the crashed ones get a small share of runs.
+    """
+    is_crashed = [(each.cells, each.ledger) in each.tables.start_crashes for each in starts]
+    given = [index for index, each in enumerate(is_crashed) if not each]
+    crashed = [index for index, each in enumerate(is_crashed) if each]
+    if not (given and crashed):
+        return given or crashed
+    return given * ceil((_CRASHED_EVERY - 1) * len(crashed) / len(given)) + crashed
 
 
 def _crashed(first: World, crashes: list[Choice]) -> Iterator[tuple[tuple[Choice, ...], World]]:

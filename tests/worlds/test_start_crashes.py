@@ -17,6 +17,7 @@ from happysim import (
     replay,
     simulated,
     state_sets,
+    uniform,
 )
 from happysim.search.verdict_run import run_of
 from happysim.spec.injected_faults import InjectedFaults
@@ -50,7 +51,14 @@ def has_a_root(world):
     return all(node.has_root for node in world.nodes() if node.is_up)
 
 
-@pytest.mark.parametrize("by", [None, bfs(), guided(), state_sets()], ids=str)
+def test_crashed_starts_get_one_random_run_in_eight():
+    worlds = has_a_root.over(stores, names="abc").scenario.worlds
+    indexes = start_crashes.weighted_starts(worlds.values())
+    assert set(indexes) == set(range(len(worlds)))
+    assert 8 * indexes.count(0) == 7 * len(indexes)
+
+
+@pytest.mark.parametrize("by", [None, bfs(), guided(), uniform(), state_sets()], ids=str)
 def test_a_half_formatted_disk_is_found(by):
     verdict = check(has_a_root, by=by)
     assert (verdict.start, *map(str, verdict.schedule)) == (CRASHED, "restart a")

@@ -193,6 +193,11 @@ class Episode:
         )
 
     @property
+    def start(self) -> int:
+        """The index of the last run's initial state among those of the search."""
+        return self.model.start_indexes[self.runs.start()]
+
+    @property
     def is_starved(self) -> bool:
         """Whether the runs have spent most of their time on fields that have grown large."""
         _, calls, _, _ = self._counts
@@ -245,12 +250,12 @@ class Episode:
         return run
 
     def _path_of(self, steps: Sequence[int]) -> Path:
-        return Path(self.runs.start(), self.model.schedule(steps))
+        return Path(self.start, self.model.schedule(steps))
 
     def _note_divergence(self, prop: Property) -> None:
         """Record the last run for `prop`, unless it has turned back from the state that failed."""
         model = self.model
-        start = self.runs.start()
+        start = self.start
         schedule = model.schedule(self.runs.steps())
         run = follow_under(UNTIMED, model.starts[start], schedule, prop, skip_missing=True)
         if run.wrong is not None:
@@ -261,7 +266,7 @@ class Episode:
         if self._observed is None or not is_observed(self.result.tally.runs):
             return None
         steps = [*map(self.model.steps.__getitem__, self.runs.steps())]
-        return self._observed.after(self.model.starts[self.runs.start()], steps)
+        return self._observed.after(self.model.starts[self.start], steps)
 
     def _new_hits(self) -> tuple[tuple[int, Hit], ...]:
         hits = tuple(

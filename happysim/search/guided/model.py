@@ -24,6 +24,7 @@ from happysim.search.vacuity.reached import Path
 from happysim.spec.property import Property
 from happysim.step import local_step
 from happysim.step.process import NodeProcess
+from happysim.worlds.start_crashes import weighted_starts
 from happysim.worlds.tables.rows import DROP, DUPLICATE, FREE, IGNORED, LOST, NOWHERE, RESET, Effect
 from happysim.worlds.world import World
 
@@ -130,6 +131,8 @@ class Model:
         admits: Callable[[int, int], bool] | None = None,
     ) -> None:
         self.starts, self.checker, self._fills_rows = starts, checker, fills_rows
+        # For each of `initial_states`: its index in `starts`.
+        self.start_indexes = weighted_starts(starts)
         self._patience = patience
         self.cap = cap
         self._admits = admits
@@ -203,13 +206,13 @@ class Model:
         self.idle_ticks, self._columns.masks_readings = IdleTicks(self.tables), True
 
     def initial_states(self) -> list[State]:
-        """Return the initial states."""
+        """Return the initial states, each as often as runs are to draw it."""
         tables, found = self.tables, list[State]()
         for world in self.starts:
             states = [tables.state(slot, cell) for slot, cell in enumerate(world.cells)]
             flight = tables.in_flight(world.cells)
             found.append((states, flight, world.ledger, world.history_number))
-        return found
+        return [found[index] for index in self.start_indexes]
 
     # -- steps -----------------------------------------------------------------------------------
 
@@ -331,9 +334,9 @@ class Model:
         return tuple(each if isinstance(each, Choice) else each.choice for each in taken)
 
     def note_found(self, start: int, steps: Sequence[int]) -> None:
-        """Record `steps` from the initial state `start` as the schedule of each new finding."""
+        """Record `steps` from `initial_states()[start]` as the schedule of each new finding."""
         new = [prop for prop in self.checker.property_checker.findings if prop not in self.found]
-        path = Path(start, self.schedule(steps))
+        path = Path(self.start_indexes[start], self.schedule(steps))
         self.found.update(dict.fromkeys(new, path))
         if self.checker.recorder is not None:
             self.checker.recorder.add_findings(new, path)

@@ -195,7 +195,7 @@ class StuckSearch(Prober):
             yield self._roots[hit.start][0], Violation(hit.schedule)
         episode.result.hits.clear()
         if self._counts()[2] > before[2] or self.random.unit() < _UNFRUITFUL:
-            name, root = self._roots[episode.runs.start()]
+            name, root = self._roots[episode.start]
             if found := self._counted_probe(self._last_run(root)):
                 yield name, found
         count_run(self.bounds, self.seen)

@@ -39,6 +39,7 @@ from happysim.spec.search_size import Unit
 from happysim.spec.suite import advice, is_of_suite
 from happysim.spec.verdict import Broken, Unknown, Verdict, found_after, lacks_size
 from happysim.worlds.confirmation import confirm
+from happysim.worlds.start_crashes import weighted_starts
 
 _TOO_EARLY = "the goal is reached from here if timers keep their delays"
 _SYNCHRONY = "; fair=eventual_synchrony() rules out runs in which they keep firing too early"
@@ -174,7 +175,8 @@ class TemporalSearch(CheckedSearch):
         """
         random = Random(policy.seed, f"run {self.runs}")
         self.runs += 1
-        start, first = self.initial_states[random.below(len(self.initial_states))]
+        indexes = weighted_starts(self.starts[name] for name, _ in self.initial_states)
+        start, first = self.initial_states[indexes[random.below(len(indexes))]]
         walk, picker = Walk(self.space, first), policy.picker(random, policy.steps)
         lasso = walk.closed()
         while lasso is None and len(walk.taken) < policy.steps and self._step(start, walk, picker):

@@ -57,7 +57,7 @@ class LazyWalks(PlainWalks):
     def _states_of_run(self, number: int, policy: RandomStrategy) -> Iterator[World]:
         """Make the run `number` of `policy`, and yield its states."""
         self._random = Random(self.seed, f"run {number}")
-        self.start = self._random.below(len(self.starts))
+        self.start = self.start_indexes[self._random.below(len(self.start_indexes))]
         picker = policy.picker(self._random, policy.steps)
         self._fault_rarity = 2 << self._random.below(_FAULT_RARITIES)
         self._uses_up, self.schedule, self.visited = number % 2 == 1, [], []

@@ -34,6 +34,7 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.search_size import Unit
 from happysim.spec.stop_reason import after_runs
 from happysim.spec.verdict import Unknown, Verdict, found_after
+from happysim.worlds.start_crashes import weighted_starts
 
 _RUNS_PER_TICK = 16
 
@@ -126,14 +127,16 @@ class RandomRuns(TablePolicy):
         `schedules`.
         """
         names, worlds, checker = list(search.starts), list(search.starts.values()), search.checker
+        indexes = weighted_starts(worlds)
 
         def note(start: int, schedule: list[Choice]) -> None:
             for prop in checker.findings:
                 if prop not in schedules:
                     schedules[prop] = (names[start], tuple(schedule))
 
-        def note_places(start: int, places: list[int]) -> None:
+        def note_places(drawn: int, places: list[int]) -> None:
             if any(prop not in schedules for prop in checker.findings):
+                start = indexes[drawn]
                 note(start, choices_at(worlds[start], places))
 
         if checker.tables.costly_slots and not search.needs_all_steps:
@@ -146,7 +149,7 @@ class RandomRuns(TablePolicy):
             return PlainWalks(search, note, self.seed)
         walks: Walks = native(
             MeteredTables(checker.tables, Meter(len(checker.tables.names))),
-            [world.numbers for world in worlds],
+            [worlds[index].numbers for index in indexes],
             checker,
             note_places,
             checker.tables.faults.blocks_links,

@@ -19,6 +19,7 @@ from happysim.search.runs.meter import Meter, MeteredTables
 from happysim.search.vacuity.observed_runs import ObservedRuns
 from happysim.spec.evidence import Seen
 from happysim.spec.property import Property
+from happysim.worlds.start_crashes import weighted_starts
 from happysim.worlds.tables.rows import Move, is_ignored
 from happysim.worlds.world import World
 
@@ -105,6 +106,7 @@ class PlainWalks:
     ) -> None:
         self.checker = search.checker
         self.starts = [self.checker.world_of(each.numbers) for each in search.starts.values()]
+        self.start_indexes = weighted_starts(search.starts.values())
         self.max_worlds = search.bounds.max_worlds
         self._within = search.bounds.within
         self.note, self.seed = note, seed
@@ -189,7 +191,7 @@ class PlainWalks:
 
     def _walk(self, number: int, policy: RandomStrategy) -> None:
         random = Random(self.seed, f"run {number}")
-        self.start = random.below(len(self.starts))
+        self.start = self.start_indexes[random.below(len(self.start_indexes))]
         picker = policy.picker(random, policy.steps)
         self.schedule, self.visited = [], []
         world = self.starts[self.start]

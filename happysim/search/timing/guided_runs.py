@@ -162,6 +162,8 @@ class _Episode:
         if fair:
             for each in self._adversaries:
                 each.steps.fairness = fair[0]
+        # By the `start` of a position: the index of its initial state.
+        self._indexes = model.start_indexes
         self._call_work = call_work(search)
         self._shapes, self._shape = Numbers(), cache(self._shape_of)
         self._saved: AdversaryState | None = None
@@ -187,14 +189,15 @@ class _Episode:
             stepper.at, inherited = borrowed[1]
         elif stepper.starts:
             first, inherited = stepper.starts[int(draw() * len(stepper.starts))], None
-            adversary = self._adversaries[first.start]
+            adversary = self._adversaries[self._indexes[first.start]]
             moment = adversary.steps.first(adversary.clocks())
             stepper.learn(moment)
             stepper.at = self._position(moment, first, 0)
         else:
             return
-        self.last = self._names[stepper.at.start], self._adversaries[stepper.at.start].steps, []
-        adversary, start = self._adversaries[stepper.at.start], stepper.at.flight
+        index = self._indexes[stepper.at.start]
+        self.last = self._names[index], self._adversaries[index].steps, []
+        adversary, start = self._adversaries[index], stepper.at.flight
         assert isinstance(start, Moment)
         left = _STEPS_MAX if draw() < _LONG else _STEPS_MAX // 10
         until, least = start.now + adversary.duration() * (1 + 2 * draw()), left - _STEPS_MIN
@@ -232,13 +235,14 @@ class _Episode:
 
     def _go_along(self, start: int, path: list[Moment]) -> None:
         """Check the states `path` of a run from the initial state `start`, but archive none."""
+        adversary = self._adversaries[self._indexes[start]]
         for first in self._stepper.starts:
             if first.start == start:
                 self._stepper.learn(path[0])
                 self._stepper.at = self._position(path[0], first, 0)
                 for each in path[1:]:
                     last = self._stepper.at
-                    if not self._check(each, self._adversaries[start], is_new=False):
+                    if not self._check(each, adversary, is_new=False):
                         self._stepper.at = last
                         break
 
@@ -290,7 +294,7 @@ class _Episode:
     def _note_hits(self, moment: Moment, steps: Steps, start: int) -> None:
         for prop in self._checker.findings:
             if prop not in self.hits:
-                self.hits[prop] = self._names[start], steps.schedule_of(moment)
+                self.hits[prop] = self._names[self._indexes[start]], steps.schedule_of(moment)
 
     def _observe(self, before: Position, moment: Moment, slot: int, adversary: Adversary) -> None:
         self._saved, self._adversary = None, adversary
