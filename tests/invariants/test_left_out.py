@@ -50,7 +50,8 @@ def upgrade_to(kind):
 
 @pytest.mark.parametrize("by", [bfs(), simulated(runs=1, until=30)], ids=["search", "simulation"])
 def test_an_upgrade_to_a_class_without_the_field_is_a_doubt(by):
-    (doubt,) = one_leader(Server("b", 2), faults=upgrade_to(Renamed), by=by).doubts
+    allows = ["unused:crashes", "unused:upgrades"]  # The simulation injects neither.
+    (doubt,) = one_leader(Server("b", 2), faults=upgrade_to(Renamed), by=by, allows=allows).doubts
     assert "skips Renamed, which lacks `leads`" in doubt
     assert doubt.waiver == "skipped:Renamed"
 

@@ -10,8 +10,21 @@ class Entries:
     log: tuple[int, ...]
 
 
+@message
+class Hello:
+    pass
+
+
 class ReplicaV1(Node):
     log: tuple[int, ...] = durable(())
+
+    def on_start(self, host):
+        if self.name == "b":
+            host.send("a", Hello())
+
+    @on(Hello)
+    def catch_up(self, host, sender, hello):
+        host.reply(Entries(self.log))
 
     @action(when=lambda self: self.name == "a" and len(self.log) < 2)
     def append(self, host):
@@ -26,6 +39,9 @@ class ReplicaV1(Node):
 
 class ReplicaV2(Node):
     records: list[int] = durable([])
+
+    def on_start(self, host):
+        host.send("a", Hello())
 
     @classmethod
     def migrate(cls, fields):
