@@ -89,6 +89,7 @@ def with_clients(
         *(kind(name, i) for i, name in enumerate(names)),
         *(Client(f"c{i}", i, names) for i in range(servers, servers + clients)),
         network=network or unordered(),
+        allows=["no-pause"],  # Stateright's clients call at once too.
     )
 
 

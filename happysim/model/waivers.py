@@ -38,6 +38,7 @@ DOUBTS = (
     "no-effect:EXCEPTION",
     "repairs:NAME",
     "only-quiescent",
+    "no-pause",
     # A node differs from Python.
     "identity:NAME",
     "one-pid",

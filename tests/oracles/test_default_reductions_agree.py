@@ -30,6 +30,7 @@ from happysim import (
 from happysim.kernel.switch import VARIABLE
 from happysim.search.interleaved import passes
 from happysim.search.interleaved.interleaving import Interleaving
+from happysim.search.stages.endless_runs import without_endless_runs
 from happysim.search.strategies.portfolio import Portfolio
 from properties.support.sizes import sized
 from tests.oracles.models.plain import NETWORKS, STATES, Ruled, random_protocol
@@ -114,6 +115,13 @@ def by_default(seed: int) -> Report:
     properties, options = case_of(seed)
     by = Portfolio(head_start=seed % 16, workers=1)
     return explore(properties[0].scenario, *properties, by=by, **options)
+
+
+@pytest.fixture(autouse=True)
+def only_the_main_search():
+    """Leave out the search for runs that never end, which is slow in an infinite model."""
+    with without_endless_runs():
+        yield
 
 
 def compare(seed: int) -> str:

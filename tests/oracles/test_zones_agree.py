@@ -330,6 +330,7 @@ class Enumeration:
             paused.pop(name, None)
         if step.choice.is_crash and self.kind == "ordered":
             kept = {each[:2] for each in step.sends if each.target != name}
+            kept |= {(name, target) for target in step.choice.spared}
             flying = [each for each in flying if name not in each.link or each.link in kept]
         if name:
             timers = {

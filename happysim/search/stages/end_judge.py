@@ -8,6 +8,7 @@ from collections.abc import Callable
 from happysim.spec.constraint import Predicate
 from happysim.spec.continuation_rule import ContinuationRule, fault_free_steps
 from happysim.worlds.tables.rows import Move
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # The most steps of one walk. It needs a limit, because a model with `max_depth` may be infinite.
@@ -17,10 +18,14 @@ Judge = Callable[[World], bool | str]
 
 
 class LimitedJudge:
-    """Asks `judge` about each state until that has cost `work_max`, and then passes the rest."""
+    """Asks `judge` about each state until that has cost `work_max`, and then passes the rest.
 
-    def __init__(self, judge: Judge, work_max: int) -> None:
+    It also stops once `is_futile` is true for the tables of the search.
+    """
+
+    def __init__(self, judge: Judge, work_max: int, is_futile: Callable[[Tables], bool]) -> None:
         self._judge = judge
+        self._is_futile = is_futile
         self._work_left: float = work_max
         self.has_given_up = False
 
@@ -38,6 +43,8 @@ class LimitedJudge:
         self._work_left -= world.tables.surcharges.total - before
         if answer is not True:
             self._work_left = math.inf  # A replay has to confirm it.
+        elif self._work_left < math.inf and self._is_futile(world.tables):
+            self._work_left = 0
         return answer
 
 

@@ -42,6 +42,7 @@ from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Broken, Holds, Verdict
 from happysim.spec.witness import IS_COMPANION, expects_run
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 _TITLE = "the search for runs that never end"
@@ -294,7 +295,12 @@ class _Ends:
     ) -> _Outcome:
         """Ask `judge`, which makes the `searches`, within `bounds` and the work for `states`."""
         scenario = self._scenario
-        limited_judge = LimitedJudge(judge, _WORK_PER_STATE * states)
+
+        def is_futile(tables: Tables) -> bool:
+            # Each undecided state takes seconds, except one that only a timing leaves open.
+            return not self._has_timing and any(search.undecided(tables) for search in searches())
+
+        limited_judge = LimitedJudge(judge, _WORK_PER_STATE * states, is_futile)
         probe = _probe(replace(self._prop, scenario=scenario), limited_judge, searches()[0])
         bounds = replace(bounds, budget=None, seconds=None, coverage=False)
         try:

@@ -87,7 +87,7 @@ class OrderedSteps(UnorderedSteps):
 
     def delivery_effects(self, slot: int, state: int, message: int) -> list[Effect]:
         effects = self._tables.delivery_effects(slot, state, message)
-        return [effect for effect in effects if not (effect.idle or effect.choice.spared)]
+        return [effect for effect in effects if not effect.idle and not effect.choice.spared]
 
 
 class TcpSteps(UnorderedSteps):

@@ -49,7 +49,9 @@ def hasty_clients(report: Report, properties: Iterable[Property], tables: Tables
         if is_timed:
             notes.append(assumption(f"{text}; to try each moment, {_remedy(kind)}", brief))
         else:
-            notes += [doubt(unexplored(text, brief, prop.name), _remedy(kind)) for prop in readers]
+            for prop in readers:
+                note = unexplored(text, brief, prop.name)
+                notes.append(doubt(note, _remedy(kind), waiver="no-pause"))
     return notes
 
 

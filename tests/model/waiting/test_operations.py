@@ -282,7 +282,7 @@ def test_an_operation_that_has_sent_something_is_not_held_back():
 
     verdict = check(linearizable(store, Register()))
     assert verdict.withheld.holds
-    assert [doubt.answer for doubt in verdict.doubts] == ["begin each operation in an @action"]
+    assert [doubt.waiver for doubt in verdict.doubts] == ["no-pause"]
     assert any("Sender does not pause before each host.invoke" in note for note in verdict.notes)
 
 
@@ -312,7 +312,7 @@ class ReaderWithAction(Node):
 def test_an_operation_that_is_open_in_the_initial_state_is_a_doubt(reader):
     # Its None would be stale if it could begin after the write.
     verdict = check(linearizable(lambda: world_of(Writer("w"), reader("r")), Register()))
-    assert [doubt.answer for doubt in verdict.doubts] == ["begin each operation in an @action"]
+    assert [doubt.waiver for doubt in verdict.doubts] == ["no-pause"]
 
 
 def test_an_operation_whose_write_others_can_read_is_not_held_back():
