@@ -277,6 +277,8 @@ class RunSeries:
             broken = _with_simultaneous(broken, simulation)
         seen: Seen | None = None
         if programs:
+            if UNCAUGHT.holding and simulation.world.is_terminal:
+                UNCAUGHT.begin_tail()  # No step is left in which a program could read its task.
             UNCAUGHT.note_held()
             seen = faults_among(simulation.struck).union(UNCAUGHT.take())
             costs.update(programs.simulated_costs)

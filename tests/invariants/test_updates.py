@@ -35,6 +35,7 @@ from happysim import (
 from happysim.clients import choose
 from happysim.invariants import converges
 from happysim.model.note import NoteKind
+from happysim.networks import unordered
 from happysim.proofs import state_sets
 from happysim.sans_io import connect
 from happysim.trace.file.format import dumps
@@ -301,11 +302,13 @@ class Resending(Eager):
 def test_a_node_that_is_down_is_given_up_only_if_it_cannot_restart(restarts):
     def world():
         faults = Faults(crashes=1, restarts=restarts, crashable=["b"])
-        return World.of(*map(Resending, "abc"), faults=faults)
+        return World.of(*map(Resending, "abc"), faults=faults, network=unordered(loses=False))
 
     def with_idle_writer():
         faults = Faults(crashes=1, restarts=restarts, crashable=["a"])
-        return World.of(Resending("a"), Eager("b"), Eager("c"), faults=faults)
+        return World.of(
+            Resending("a"), Eager("b"), Eager("c"), faults=faults, network=unordered(loses=False)
+        )
 
     limits = {"by": bfs(), "max_depth": 6}
     assert not check(converges(world, value="entry", updates="write"), **limits).broken

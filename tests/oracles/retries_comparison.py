@@ -87,7 +87,7 @@ class Comparison:
 
     def _real_steps(self):
         """Yield the steps of a breadth-first search, and then those of some random runs."""
-        (start,) = self.prop.scenario.with_new_tables().worlds.values()
+        (start,) = self.prop.scenario.with_new_tables().given_worlds.values()
         yield start, start
         queue = [start]
         known = {start}

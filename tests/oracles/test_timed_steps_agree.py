@@ -41,7 +41,7 @@ def possible_steps(plain: Enumeration, moments: set[Moment]) -> dict[tuple[str, 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_steps_are_offered_and_accepted_at_the_times_of_the_enumeration(seed: int) -> None:
     never = reachable(drawn_world, seed=seed, attempt=0)(lambda world: False)
-    [first] = never.scenario.worlds.values()
+    [first] = never.scenario.given_worlds.values()
     plain, follower, draw = Enumeration(first), Follower(first, never, TIMED), Random(seed)
     moment = follower.steps.first((EXACT,) * len(first.cells))
     moments = {plain.start()}

@@ -361,7 +361,7 @@ def shown(world: World, paused: tuple[str, ...], sees_messages: bool) -> Any:
 def compare(seed: int, moments_max: int = MOMENTS_MAX) -> None:
     for attempt in count():
         scenario = scenario_of(drawn_world, {"seed": seed, "attempt": attempt})
-        [first] = scenario.afresh().worlds.values()
+        [first] = scenario.afresh().given_worlds.values()
         plain = Enumeration(first)
         if len(reached := plain.reached(moments_max) or ()) >= WORLDS_MIN:
             break
@@ -385,7 +385,7 @@ def compare(seed: int, moments_max: int = MOMENTS_MAX) -> None:
 
 def compare_orders(seed: int, length: int) -> None:
     """Walk at random. `realise` must accept just the last steps that the enumeration can take."""
-    [first] = scenario_of(drawn_world, {"seed": seed, "attempt": 0}).worlds.values()
+    [first] = scenario_of(drawn_world, {"seed": seed, "attempt": 0}).given_worlds.values()
     plain, order, draw = Enumeration(first), list[str](), Random(seed)
     moments = {plain.start()}
     while len(order) < length and (possible := plain.next_steps(moments)):

@@ -25,9 +25,9 @@ def test_a_control_has_the_correct_class_wherever_the_scenario_gets_the_buggy_on
         (flexible_paxos.two_disjoint_quorums, MultiPaxosNode),
     ]:
         for prop, is_correct in [(control(bug), True), (from_the_start(bug), False)]:
-            (world,) = prop.scenario.worlds.values()
+            (world,) = prop.scenario.given_worlds.values()
             assert (world["n1"].__class__ is kind) == is_correct
-    (world,) = control(lock.a_lease_never_expires).scenario.worlds.values()
+    (world,) = control(lock.a_lease_never_expires).scenario.given_worlds.values()
     assert not isinstance(world["n1"].machine, lock.NeverExpires)
 
 

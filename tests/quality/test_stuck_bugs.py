@@ -66,7 +66,7 @@ SCHEDULES = {
 
 
 def after_schedule(prop: Property, name: str) -> World:
-    (world,) = prop.scenario.worlds.values()
+    (world,) = prop.scenario.given_worlds.values()
     steps = [step.strip() for step in re.split(r"[;\n]", SCHEDULES[name].strip())]
     steps = [step.rstrip("!") for step in steps if prop is BUGS[name] or not step.endswith("!")]
     return world.follow(*(re.sub(r"^(\w+)>(\w+)", r"deliver \1 -> \2", step) for step in steps))

@@ -48,7 +48,7 @@ def run(case: Case, seed: int, *judged: Property) -> Simulation:
 
 
 def loosened(world: World) -> World:
-    (found,) = scenario_of(world).loosened().worlds.values()
+    (found,) = scenario_of(world).loosened().given_worlds.values()
     return found
 
 

@@ -204,7 +204,7 @@ def test_the_validator_rejects_an_unplanned_reset_and_a_notice_that_is_too_late(
 
 def test_the_explorer_offers_resets_and_no_drops():
     broken = resent()
-    [world] = broken.of.scenario.worlds.values()
+    [world] = broken.of.scenario.given_worlds.values()
     offered = steps_after(follow(world, broken.schedule, broken.of), 1)
     assert {step.kind for step in offered} == {Kind.DELIVER, Kind.RESET, Kind.CRASH}
 
@@ -304,6 +304,6 @@ class Raises(Sender):
 
 def test_a_crash_by_an_exception_loses_what_a_node_has_sent_to_itself():
     scenario = scenario_of(lambda: World.of(Raises("b"), network=tcp()))
-    [world] = replace(scenario, after_raise=AfterRaise.CRASH).worlds.values()
+    [world] = replace(scenario, after_raise=AfterRaise.CRASH).given_worlds.values()
     assert not Simulation(world).run(1).world.in_flight
     assert not world.step("deliver b -> b Data(number=1)").in_flight

@@ -201,7 +201,7 @@ def test_so_does_a_run_with_clients_and_crashes_inside_handlers():
 
 def assert_is_valid_and_repeats(broken):
     assert flaw_of(broken) is None
-    [world] = broken.of.scenario.worlds.values()
+    [world] = broken.of.scenario.given_worlds.values()
     again = guided_replay(world, broken.of, guide_of(trace_of(broken), world), broken.course)
     assert again.wrong is not None
     assert sorted(timed_texts(again.schedule)) == sorted(timed_texts(broken.schedule))
@@ -224,7 +224,7 @@ def test_a_counterexample_is_valid_and_repeats_before_and_after_shrinking(seed, 
 @pytest.mark.parametrize("seed", range(sized(1, 2)))
 def test_the_runs_of_the_timed_adversary_obey_the_timing_and_the_budgets(seed):
     prop = few_losses(seed, is_timed=True)
-    [world] = prop.scenario.worlds.values()
+    [world] = prop.scenario.given_worlds.values()
     series = LiveRuns(world, no_handler_raises(prop.scenario), seed)
     kinds = set()
     for _ in range(sized(25, 80)):

@@ -12,6 +12,7 @@ from happysim.search.strategies.bfs import bfs
 from happysim.smt.prove import smt
 from happysim.spec.property import Property, Sort
 from happysim.spec.property_decorators import always
+from happysim.spec.verdict import without_doubts
 from happysim.worlds.world import World
 from properties.support.sizes import sized
 from tests.models import faults
@@ -93,7 +94,8 @@ def test_solver_and_search_agree_on_full_disks(faults: Faults, holds: bool) -> N
         return world["a"].is_up or world["b"].is_up
 
     for prop in (not_both_have_restarted, not_both_are_down):
-        proved, searched = check(prop, by=smt()), check(prop, by=bfs())
+        proved = without_doubts(check(prop, by=smt()))
+        searched = without_doubts(check(prop, by=bfs()))
         assert not proved.unknown
         assert proved.holds == searched.holds
         assert prop is not not_both_have_restarted or searched.holds == holds
@@ -110,6 +112,8 @@ def test_a_proof_counts_disk_faults_and_that_they_end_a_crash(
     def not_both_are_hurt(world: World) -> bool:
         return not (world["a"].is_hurt and world["b"].is_hurt)
 
-    proved, searched = check(not_both_are_hurt, by=smt()), check(not_both_are_hurt, by=bfs())
+    # With down_max=0 no step is possible, which is a doubt.
+    proved = without_doubts(check(not_both_are_hurt, by=smt()))
+    searched = without_doubts(check(not_both_are_hurt, by=bfs()))
     assert not proved.unknown
     assert proved.holds == searched.holds == holds

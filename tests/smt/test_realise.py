@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from dataclasses import replace
 from fractions import Fraction
 from typing import Any
 
@@ -122,7 +123,8 @@ def test_any_run_of_a_random_protocol_is_realisable_under_loose_bounds() -> None
         timers = {"tick": (0.5, None)}
         simulation = replay_in_time(world, run.schedule, timers=timers)
         steps = [str(choice) for choice in simulation.schedule if choice.kind is not Kind.CLOCK]
-        assert steps == [str(choice) for choice in taken], seed
+        # A simulation has no budgets, so all its drops are alike.
+        assert steps == [str(replace(choice, in_outage=False)) for choice in taken], seed
         kinds |= {choice.kind.value for choice in taken}
     assert {"act", "crash", "deliver", "drop", "duplicate", "fire", "invoke", "restart"} <= kinds
 

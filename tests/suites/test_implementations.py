@@ -344,7 +344,7 @@ def test_the_options_select_the_scenarios() -> None:
 def test_requests_are_duplicated_only_for_a_store_that_detects_duplicates() -> None:
     for detects in (False, True):
         suite = store(faults=None, exactly_once=detects)
-        (world,) = suite["linearizable[3_nodes_crashes]"].scenario.worlds.values()
+        (world,) = suite["linearizable[3_nodes_crashes]"].scenario.given_worlds.values()
         assert world.tables.faults.duplicates == detects
 
 

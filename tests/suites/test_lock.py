@@ -19,7 +19,7 @@ def test_classes_sizes_and_faults_are_those_given() -> None:
     faults = Faults(crashes=1, partitions=1)
     kinds = replicated.TrustsStaleWriters, MultiPaxosNode, replicated.AgesAtOnce
     suite = suites.lock(*kinds, servers=5, clients=2, faults=faults)
-    (world,) = suite["fencing_monotonic[guided]"].scenario.worlds.values()
+    (world,) = suite["fencing_monotonic[guided]"].scenario.given_worlds.values()
     assert world.tables.names == ("n1", "n2", "n3", "n4", "n5", "store", "c1", "c2")
     assert isinstance(world["n5"], MultiPaxosNode)
     assert isinstance(world["n5"].machine, replicated.AgesAtOnce)

@@ -137,7 +137,7 @@ def test_quorums_determine_the_cluster() -> None:
     assert "5_nodes" in cases_of(suites.flexible_paxos(phase_1=4, phase_2=2))
     rows, columns = grid([["a", "b"], ["c", "d"]])
     suite = suites.flexible_paxos(phase_1=rows, phase_2=columns)
-    (world,) = suite["safe_proposals[4_nodes]"].scenario.worlds.values()
+    (world,) = suite["safe_proposals[4_nodes]"].scenario.given_worlds.values()
     assert [each.name for each in world.nodes()] == ["a", "b", "c", "d"]
 
 

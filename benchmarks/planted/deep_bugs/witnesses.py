@@ -181,7 +181,7 @@ def steps_of(witness: str) -> list[str]:
 
 def schedule_of(prop: Property, steps: list[str]) -> list[str]:
     """Return the shortest enabled choice that matches each step, and skip a step without one."""
-    (world,) = prop.scenario.worlds.values()
+    (world,) = prop.scenario.given_worlds.values()
     schedule = []
     for step in steps:
         prefix = re.sub(r"^(\w+)>(\w+)", r"deliver \1 -> \2", step)

@@ -4,5 +4,5 @@ from happysim import Simulation
 
 
 def simulation_of(prop, seed):
-    (world,) = prop.scenario.worlds.values()
+    (world,) = prop.scenario.given_worlds.values()
     return Simulation(world, seed=seed, properties=[prop], trace=True)

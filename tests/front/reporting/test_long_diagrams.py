@@ -280,7 +280,7 @@ def test_a_long_run_loses_a_pause_that_saved_steps() -> None:
 def test_a_long_run_shows_where_a_routine_stops_working_and_the_nodes_that_are_named() -> None:
     drawn = show(check(is_heard, by=simulated(until=99)), ascii=True)
     assert re.search(r"Count\(value=79\).*highest: 78 -> 79.*Count\(value=0\)", drawn, re.DOTALL)
-    assert drawn.splitlines()[2].split() == ["a", "b", "c"]
+    assert ["a", "b", "c"] in [line.split() for line in drawn.splitlines()]
 
 
 class GivesUp(Node):

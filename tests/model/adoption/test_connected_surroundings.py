@@ -95,7 +95,7 @@ def test_the_clock_runs_for_a_reading_in_the_submit_of_a_suite():
         committed=lambda node: [],
         nodes=1,
     )
-    (world,) = next(iter(log)).scenario.worlds.values()
+    (world,) = next(iter(log)).scenario.given_worlds.values()
     assert world.follow("fire n1 tick")["n1"]._clock_ns == 2 * 10**9
 
 

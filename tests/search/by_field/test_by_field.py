@@ -290,7 +290,7 @@ class Wheel(Node):
 def test_a_world_can_be_pickled_after_a_search() -> None:
     scenario = scenario_of(lambda: World.of(Wheel("wheel")))
     explore(scenario, by=bfs())
-    (world,) = scenario.worlds.values()
+    (world,) = scenario.given_worlds.values()
     assert world.tables.first_states is not None
     pickle = pytest.importorskip("cloudpickle")
     assert pickle.loads(pickle.dumps(world)) == world

@@ -39,7 +39,7 @@ NS = 10**9
 @pytest.mark.parametrize(("network", "timing", "faults"), COMBINATIONS)
 def test_runs_and_edited_plans_obey_the_timing(network, timing, faults):
     never = reachable(chat, network=network, timing=timing, faults=faults)(lambda world: False)
-    [world] = never.scenario.worlds.values()
+    [world] = never.scenario.given_worlds.values()
     follower, draw = Follower(world, never, TIMED), floats(1, "runs")
     steps = follower.steps
     adversary = Adversary(steps, draw)

@@ -121,7 +121,7 @@ def test_a_run_without_new_outcomes_is_not_changed_by_looking_for_them(network: 
 def test_a_search_and_both_replays_take_the_same_steps(network: str, disk: Disk) -> None:
     faults = Faults(crashes=1, unsynced_loss=True, tears=1, partial_sends=1)
     case = torn_handlers(NETWORKS[network]())._replace(faults=faults)
-    [loose] = scenario_of(case.scenario).loosened().worlds.values()
+    [loose] = scenario_of(case.scenario).loosened().given_worlds.values()
     kinds = set()
     for seed in range(sized(25, 40)):
         plans = [replace(CRASHES, every=1.0)]

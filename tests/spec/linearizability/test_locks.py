@@ -29,8 +29,8 @@ def test_a_search_confirms_each_pattern_violation() -> None:
             operation = draw.choice([Acquire(), Release()])
             result = None if returned is None else draw.random() < 0.8
             calls.append(TimedCall(f"c{at}", operation, begin, returned, result))
-        wrong = evident_violation(calls, Lock())
-        broken = linearize(History.timed(calls), SearchedLock()).broken
+        wrong = evident_violation(calls, Lock(owners=False))
+        broken = linearize(History.timed(calls), SearchedLock(owners=False)).broken
         assert broken or wrong is None, calls
         seen[broken, wrong is not None] += 1
     assert min(seen[True, True], seen[False, False]) > 50

@@ -121,7 +121,7 @@ def test_the_steps_that_a_property_takes_count_as_work() -> None:
 
 def guided_runs(prop, steps, work):
     """Return how many guided runs `work` pays for, from the states along `steps`."""
-    (world,) = prop.scenario.worlds.values()
+    (world,) = prop.scenario.given_worlds.values()
     last = world.follow(*steps)
     verdict = check(always(prop.scenario)(lambda now: now != last), by=replay(steps))
     trace = trace_of(verdict)
@@ -173,7 +173,7 @@ def writers():
 @pytest.mark.slow
 def test_a_check_of_the_history_counts_as_more_work_than_one_of_the_state() -> None:
     of_state = always(writers)(lambda world: world["store"].value != -1)
-    (world,) = of_state.scenario.worlds.values()
+    (world,) = of_state.scenario.given_worlds.values()
     steps = [str(next(iter(world.steps()))[0])]
     runs = [guided_runs(p, steps, 10_000) for p in (linearizable(writers, Register()), of_state)]
     assert 0 < 2 * runs[0] < runs[1]

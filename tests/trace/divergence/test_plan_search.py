@@ -165,7 +165,7 @@ def search_for(monkeypatch: pytest.MonkeyPatch, sizes: tuple, voter: type = Vote
     def differ(world):
         return world["c"].sizes != sizes
 
-    (world,) = differ.scenario.worlds.values()
+    (world,) = differ.scenario.given_worlds.values()
     return PlanSearch(trace_of(verdict), differ, world, any_failure=True, speed=1.0)
 
 

@@ -125,5 +125,5 @@ def test_an_action_takes_the_message_that_its_cause_now_sends(
     assert isinstance(verdict, Broken)
     monkeypatch.setattr(plan_search, "_TAIL_STEPS", 0)
     prop = no_stale_vote(model)
-    (world,) = prop.scenario.worlds.values()
+    (world,) = prop.scenario.given_worlds.values()
     assert PlanSearch(trace_of(verdict), prop, world, any_failure=True, speed=1.0).follow()

@@ -27,7 +27,7 @@ def run() -> Run:
         at(4.5, Partition(["source"], ["n1"])),
     ]
     simulation = Simulation(ticking(), faults=faults, trace=True).run(10)
-    (world,) = scenario_of(ticking()).loosened().worlds.values()
+    (world,) = scenario_of(ticking()).loosened().given_worlds.values()
     return follow(world, simulation.schedule)
 
 
@@ -57,7 +57,7 @@ def test_a_fault_on_several_links_is_labelled_once() -> None:
     simulation = Simulation(
         ticking(to=("n1", "n2")), trace=True, faults=[at(1.5, Swizzle(("n1",)))]
     )
-    (world,) = scenario_of(ticking(to=("n1", "n2"))).loosened().worlds.values()
+    (world,) = scenario_of(ticking(to=("n1", "n2"))).loosened().given_worlds.values()
     time, told = timeline(follow(world, simulation.run(1.9).schedule)).environment[0]
     assert (time, told.count("clog"), told.count("n1 -> "), told.count("-> n1")) == (1.5, 1, 2, 2)
 
@@ -72,7 +72,7 @@ def test_no_text_of_a_picture_lies_on_another(
     often = [randomly(fault, every=0.7, lasting=0.4) for fault in (Clog(), Crash(), Partition())]
     world = ticking(count=9, to=("n1", "n2"))
     schedule = Simulation(world, seed=1, faults=often, trace=True).run(10).schedule
-    (first,) = scenario_of(world).loosened().worlds.values()
+    (first,) = scenario_of(world).loosened().given_worlds.values()
     plot(follow(first, schedule), tmp_path / "p.png", title="many")
     monkeypatch.undo()
     (figure,) = drawn

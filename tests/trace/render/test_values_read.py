@@ -42,7 +42,7 @@ def votes():
 
 def row_of_the_vote(prop):
     verdict = shrink(check(prop))
-    (world,) = prop.scenario.worlds.values()
+    (world,) = prop.scenario.given_worlds.values()
     assert PAYLOAD not in "".join(map(str, verdict.schedule))
     lines = diagram(follow(world, verdict.schedule, prop), width=250).splitlines()
     return next(each for each in lines if PAYLOAD in each)

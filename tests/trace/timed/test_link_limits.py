@@ -27,7 +27,7 @@ def limits(link=PLAIN, *, steps=(), degraded="", now=0, has_tails=False, links=(
     def scenario():
         return ticking(link)
 
-    (world,) = scenario_of(scenario).loosened().worlds.values()
+    (world,) = scenario_of(scenario).loosened().given_worlds.values()
     schedule = tuple(Choice.parse(text, time * MS) for time, text in steps)
     broken = Broken(always(scenario)(lambda world: True), schedule=schedule)
     known = Links(broken, world, Course(9 * SECOND, links=links, **course), has_tails)
