@@ -9,7 +9,6 @@ from happysim.model.commands import CommandRequest
 from happysim.model.named_messages import named_messages
 from happysim.model.waiting.methods import methods_named
 from happysim.model.waiting.requests import RemoteRequest
-from happysim.spec.objects import Get, Read
 from happysim.spec.property import Property
 from happysim.spec.property_marks import READS_CALLS
 from happysim.spec.witness import Witness
@@ -59,6 +58,8 @@ def result_witness(prop: Property, tables: Tables) -> Witness | None:
 
 
 def _only_reads(operation: type) -> bool:
+    from happysim.spec.objects import Get, Read  # noqa: PLC0415 - few need it
+
     return operation in (Read, Get)
 
 
