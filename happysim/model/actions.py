@@ -71,6 +71,7 @@ class _GuardErrors(threading.local):
             self.logged += (error,)
 
 
+_NO_ERRORS: tuple[NameError, ...] = ()
 _GUARD_ERRORS = _GuardErrors()
 _OWNERSHIP = Ownership()
 
@@ -115,7 +116,7 @@ class Action:
         the `NameError` of a misspelled global that they have caught.
         """
         errors = _GUARD_ERRORS
-        errors.logged = ()
+        errors.logged = _NO_ERRORS
         steps = self._enabled(node)
         for error in errors.logged:
             if is_hidden_typo(error, _OWNERSHIP):

@@ -181,6 +181,11 @@ def is_read(kind: type) -> bool:
     return kind in (Read, Get, Dequeue)
 
 
+def only_reads(kind: type) -> bool:
+    """Return whether `kind` is a built-in operation that changes nothing."""
+    return kind in (Read, Get)
+
+
 def has_result(kind: type) -> bool:
     """Return whether the built-in operation `kind` has a result, which can be wrong."""
     return not issubclass(kind, _WITHOUT_RESULT)

@@ -9,9 +9,9 @@ import pytest
 
 from happysim import bfs, explore
 from tests.search.checkpoints import narrow_faults
-from tests.support.kernels import needs_native
+from tests.support.kernels import needs_native, one_kernel
 
-pytestmark = needs_native
+pytestmark = [needs_native, one_kernel]
 # By scenario: the options for the faults of its checkpoint, and the steps that those lack.
 CASES = {
     "disks": ({"unsynced_loss": "in order"}, "lose writes out of order"),

@@ -7,9 +7,9 @@ import pytest
 
 from happysim import bfs, explore
 from tests.search.checkpoints import partial_checks
-from tests.support.kernels import needs_native
+from tests.support.kernels import needs_native, one_kernel
 
-pytestmark = needs_native
+pytestmark = [needs_native, one_kernel]
 
 
 @pytest.mark.parametrize(

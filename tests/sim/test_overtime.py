@@ -209,10 +209,10 @@ def test_a_stall_says_how_long_it_waited():
 
 
 @pytest.mark.slow
-def test_a_declared_duration_that_is_out_of_reach_is_a_doubt():
+def test_a_declared_duration_that_is_out_of_reach_gets_a_warning():
     slow = unseen(never=True, duration=10**7)
     assert slow.unknown
-    assert any("declared duration of 1e+07 s" in each for each in slow.doubts)
+    assert any("declared duration of 1e+07 s" in each for each in slow.notes)
 
 
 @pytest.mark.parametrize(("duration", "is_stuck"), [(2000, True), (10**9, False)])

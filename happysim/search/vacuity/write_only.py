@@ -26,7 +26,7 @@ def result_witness(prop: Property, tables: Tables) -> Witness | None:
     calls = READS_CALLS.of(prop.function)
     if calls is None or calls.specification is None or not calls.operations:
         return None
-    from happysim.spec.remote_operations import has_result  # noqa: PLC0415 - few need it
+    from happysim.spec.remote_operations import has_result, only_reads  # noqa: PLC0415 - rare
 
     def operation_of(kind: type) -> type | None:
         if issubclass(kind, RemoteRequest):
@@ -45,22 +45,16 @@ def result_witness(prop: Property, tables: Tables) -> Witness | None:
     named = [it for it in map(operation_of, _named_by_clients(tables)) if it is not None]
     if not named:
         return None
-    if all(map(_only_reads, named)):
+    if all(map(only_reads, named)):
         served = map(operation_of, _handled(tables))
-        if all(it is None or _only_reads(it) for it in served):
+        if all(it is None or only_reads(it) for it in served):
             return None  # There is no write that a client could call.
-        has_written = partial(has_completed, lambda operation: not _only_reads(operation))
+        has_written = partial(has_completed, lambda operation: not only_reads(operation))
         return Witness(has_written, "the clients' history had only reads", is_inferred=True)
     if any(map(has_result, named)) and not _has_posts(tables):
         return None
     has_read = partial(has_completed, has_result)
     return Witness(has_read, "the clients' history had only writes", is_inferred=True)
-
-
-def _only_reads(operation: type) -> bool:
-    from happysim.spec.objects import Get, Read  # noqa: PLC0415 - few need it
-
-    return operation in (Read, Get)
 
 
 def _handled(tables: Tables) -> set[type]:

@@ -43,7 +43,7 @@ class LivePasts:
         world = self._world
         for slot, fields in self._fields.items():
             live = fields.live
-            kinds = world.node_classes[live.name]
+            kinds: Sequence[Any] = world.node_classes[live.name]
             covering = [past for past in world.pasts if any(map(past.covers, kinds))]
             if covering:
                 live.host.copy_fields = fields.copy_now

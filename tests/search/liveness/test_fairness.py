@@ -371,7 +371,7 @@ def test_recovers_tolerates_bad_luck_but_not_permanent_loss() -> None:
     for prop, holds in ((broken.backing_off_in_step, True), (broken.answer_lost, False)):
         verdict = check(recovers(prop.scenario, calm_worlds=50)(prop.function))
         assert (verdict.holds, verdict.broken) == (holds, not holds)
-    cut = heard(faults=Faults(partitions=1))
+    cut = heard(faults=Faults(partitions=1), network=unordered(loses=False))
     assert check(recovers(cut.scenario)(cut.function)).holds
     answered = every_call_is_answered(calls).function
     assert [check(recovers(calls, wants=n)(answered)).holds for n in (1, 2)] == [False, True]

@@ -3,6 +3,7 @@
 import pytest
 
 from happysim import Node, World, action, always, bfs, check
+from tests.support.kernels import needs_native, one_kernel
 
 
 class Voter(Node):
@@ -42,6 +43,8 @@ def test_under_symmetry(function):
     assert verdict_on(function, 5, [f"vacuous:{function.__name__}"], symmetric).holds
 
 
+@needs_native
+@one_kernel
 def test_with_a_checkpoint(tmp_path):
     assert verdict_on(few_leaders, 2, by=bfs(checkpoint=tmp_path / "one")).holds
     assert verdict_on(few_leaders, 5, by=bfs(checkpoint=tmp_path / "other")).doubts
