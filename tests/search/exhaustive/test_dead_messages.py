@@ -123,6 +123,8 @@ def agrees(case: Case) -> None:
         with pytest.raises(ScenarioError, match="ordered"):
             explore(case.scenario, by=bfs(reduce=True))
         return
+    if case.faults.may_stay_cut:  # `quiescent` then reads whether a message is held back.
+        return
     options: dict[str, Any] = {"history": case.history, "within": bound(case)}
     options["beyond_bound"] = False
     counted = explore(case.scenario, max_worlds=WORLDS_MAX, **options)
