@@ -157,12 +157,15 @@ class Grants:
                     "gives its token, or None if it is not a grant"
                 )
 
-    def advice_on_zero(self, first: Grant, second: Grant) -> str:
-        """Return a suffix for the violation by two grants, if the result 0 may be a denial."""
+    def reject_late_zero(self, grants: Sequence[Grant]) -> None:
+        """Raise `ScenarioError` if the result 0 is among `grants`, and is not the first."""
         is_bare = self._grant is not None and self._token is None
-        if is_bare and second.span.call.result == 0 and first.token != 0:
-            return "; if 0 is a denial, pass token=lambda result: result or None"
-        return ""
+        results = [grant.span.call.result for grant in grants]
+        if is_bare and 0 in results and results[0] != 0:
+            raise ScenarioError(
+                f"{_NAME}: the result 0 may be a denial; if it is, pass "
+                "token=lambda result: result or None, and otherwise token=lambda result: result"
+            )
 
     def reject_other_locks(self, first: Grant, second: Grant) -> None:
         """Raise `ScenarioError` if two grants that are out of order may be of different locks."""

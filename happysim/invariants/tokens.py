@@ -127,7 +127,9 @@ def fencing_monotonic(  # noqa: PLR0913 - its two forms have different accessors
             if violation := token_violation(first, second):
                 grants.reject_denials(first, second)
                 grants.reject_other_locks(first, second)
-                return violation + grants.advice_on_zero(first, second)
+                if 0 in (first.token, second.token):
+                    grants.reject_late_zero(found)
+                return violation
         return True
 
     def holders(world: World) -> list[tuple[str, str]]:

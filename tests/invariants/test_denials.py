@@ -74,8 +74,13 @@ def test_a_function_says_which_results_are_grants():
     assert verdict_of(Held("a", 1), Held("b", 1)).broken
 
 
-def test_zero_is_a_token_but_the_message_says_how_to_make_it_a_denial():
-    assert "if 0 is a denial" in verdict_of(1, 0).reason
+def test_zero_is_a_token_only_if_it_comes_first():
+    assert verdict_of(0, 1).holds
+    assert verdict_of(0, 0).broken
+    with pytest.raises(HappysimError, match="0 may be a denial"):
+        verdict_of(1, 0)
+    assert verdict_of(1, 0, 2, token=lambda result: result or None).holds
+    assert verdict_of(1, 0, token=lambda result: result).broken
 
 
 def test_the_end_of_a_lease_is_not_a_part_of_its_token():
