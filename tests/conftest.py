@@ -7,7 +7,6 @@ import sys
 import threading
 from collections.abc import Generator, Iterator
 from dataclasses import replace
-from importlib import import_module
 
 import pytest
 from _pytest import pytester
@@ -20,12 +19,12 @@ from happysim.front.plugin.ci import CI_VARIABLES
 from happysim.front.plugin.keys import NEVER_CHECKED
 from happysim.front.policy_options import load_policies
 from happysim.model.assertions import text as assertion_text
-from happysim.model.program_form import FINER_OPTIONS
 from happysim.search.stages import beyond_bound
 from happysim.trace import pass_doubts
 from happysim.trace.divergence.other_hash_seeds import doubt_about
 from properties.support.sizes import sized
 from tests.quality import bugs
+from tests.support.finer_steps import WITH_FINER_OPTIONS, finer_steps  # noqa: F401 - a fixture
 
 try:
     import fcntl
@@ -61,18 +60,8 @@ pass_doubts.doubt_about = lambda trace, *rest: doubt_about(
 # Programs get `cuts=0` and `preemptions=0` as if those were written out, because most tests are
 # about something else, and count states. Nor does a second search follow for files or adopted
 # objects. The fixture `finer_steps` restores the real defaults.
-_WITH_FINER_OPTIONS = [
-    import_module(f"happysim.{name}") for name in ("programs.program", "search.stages.finer_steps")
-]
-for _module in _WITH_FINER_OPTIONS:
+for _module in WITH_FINER_OPTIONS:
     _module.FINER_OPTIONS = ()
-
-
-@pytest.fixture
-def finer_steps(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Give the programs and objects that a test creates their second search."""
-    for module in _WITH_FINER_OPTIONS:
-        monkeypatch.setattr(module, "FINER_OPTIONS", FINER_OPTIONS)
 
 
 # With the default threshold, garbage collection takes a tenth of the test time.

@@ -39,6 +39,7 @@ from happysim.programs.servers.postgres.engine import Postgres
 from happysim.programs.servers.redis.engine import Redis
 from happysim.programs.servers.virtual_clock import unsupported
 from tests.support.commands import Command, commands
+from tests.support.finer_steps import finer_steps  # noqa: F401 - Wine has no conftest
 from tests.support.tables import slow_case
 
 ROOT = Path(__file__).resolve().parents[1]

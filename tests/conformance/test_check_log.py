@@ -87,7 +87,7 @@ def by_node(lines):
 def transitions(world):
     """Yield every step with its next state. A duplicating network keeps an ignored message."""
     for choice, slot, move in world.enabled():
-        if not choice.crashing:
+        if not (choice.crashing or choice.in_outage):  # A logged drop needs a budget.
             stays = move.is_ignored and world.tables.network.kind == "duplicating"
             yield Step(world, choice), world if stays else world.take(choice, slot, move)
 
