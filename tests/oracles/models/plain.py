@@ -7,6 +7,7 @@ equal. The enumeration reads only the tables, and follows `docs/faults.md` and `
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator
+from functools import partial
 from itertools import product
 from random import Random
 from typing import Any, NamedTuple
@@ -24,7 +25,12 @@ from happysim import (
     unordered,
 )
 
-NETWORKS = {"unordered": unordered, "ordered": ordered, "duplicating": duplicating}
+# The plain search knows no losses in an outage.
+NETWORKS = {
+    "unordered": partial(unordered, loses=False),
+    "ordered": ordered,
+    "duplicating": duplicating,
+}
 STATES = range(3)
 # An effect is a list of ("go", state), ("keep", value), ("sync",), ("set",), ("tell", kind) to all
 # peers, and ("reply", kind). Its cause is "timer", "restart" or the kind of a message.
