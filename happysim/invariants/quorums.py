@@ -24,6 +24,7 @@ from happysim.invariants.shipped import default_accessor
 from happysim.invariants.subjects import Subjects
 from happysim.model.raised import AfterRaise
 from happysim.spec.property import Property
+from happysim.spec.property_marks import HAS_ONE_FAILURE
 from happysim.spec.scenario import ScenarioLike
 from happysim.spec.witness import Witness
 from happysim.worlds.past import Past
@@ -99,6 +100,7 @@ def committed_on_quorum(
     lack = "nothing was ever committed"
     if quorum != "majority" or voters is not None:
         lack += ", or even all nodes are not a quorum"
+    HAS_ONE_FAILURE.put(committed_on_quorum, True)
     witness = Witness(has_entry, lack, name="commits")
     return make_property(committed_on_quorum, scenario, arguments, witness, past, read=read)
 

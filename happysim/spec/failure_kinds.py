@@ -8,6 +8,7 @@
     that of a built-in        the wording of its message (`message_kinds.py`)
     a missed goal             the wording of the message of the user's goal
     an inconsistent history   there is only one
+    an entry without quorum   there is only one
 
 Shrinkers keep it (`same_failure.py`), a replay compares it with the saved one (`saved_failure.py`),
 and a long check lists each once for the faults that it needs (`injected_faults.py`).
@@ -26,7 +27,7 @@ from happysim.spec.identity.failed_check import check_in, reason_of_part
 from happysim.spec.judging.skipped_failures import skipping
 from happysim.spec.message_kinds import kind_of_message
 from happysim.spec.property import Property
-from happysim.spec.property_marks import PARTS
+from happysim.spec.property_marks import HAS_ONE_FAILURE, PARTS
 from happysim.spec.verdict import Broken
 
 # A mark on the function of `recovers`: that of its goal, with whose message a reason begins.
@@ -46,8 +47,8 @@ def kind_of_failure(prop: Property, reason: str, names: Collection[str]) -> str:
         return _kind_of_raised(raised, names)
     if check := check_in(reason):
         return check.kind
-    if prop.sort.is_of_clients:  # The message is ours, and describes the run instead of its cause.
-        return ""
+    if prop.sort.is_of_clients or HAS_ONE_FAILURE.of(prop.function):
+        return ""  # The message is ours, and describes the run instead of its cause.
     message = " ".join(reason.partition("\n")[0].split())
     for part in PARTS.of(prop.function):
         if f"{message}: ".startswith(f"{part.name}: "):

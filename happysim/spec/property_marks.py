@@ -33,6 +33,8 @@ class ReadsCalls(NamedTuple):
 READS_CALLS: FunctionMark[ReadsCalls | None] = FunctionMark("happysim_reads_calls", default=None)
 # A mark on the function of `together`: the properties that it combines.
 PARTS: FunctionMark[tuple[Property, ...]] = FunctionMark("happysim_parts", default=())
+# A mark on a property that fails in only one way, so that its message just describes the run.
+HAS_ONE_FAILURE: FunctionMark[bool] = FunctionMark("happysim_has_one_failure", default=False)
 # A mark that saves a simulation work: can the named process's last step have violated the property?
 IS_NEWS: FunctionMark[Callable[[Any, str], bool] | None] = FunctionMark(
     "happysim_is_news", default=None

@@ -20,6 +20,7 @@ from happysim import (
     on,
     program,
     replay,
+    shrink,
     suites,
     swarm,
     uniform,
@@ -185,6 +186,16 @@ def test_a_crashed_node_does_not_count_for_an_entry_that_it_never_had(kind, befo
 
     prop = committed_on_quorum(scenario, committed="committed", log="log")
     assert lack in check(prop, by=replay([*during, *ELECTION])).reason
+
+
+def test_shrinking_drops_a_crash_that_only_changes_the_message():
+    def scenario():
+        return cluster(Server, faults=Faults(crashes=1), acks_needed=0)
+
+    prop = committed_on_quorum(scenario, committed="committed", log="log")
+    found = check(prop, by=replay(["crash b", *ELECTION]))
+    assert "b went down without it" in found.reason
+    assert "b lacks it" in shrink(found).reason
 
 
 def test_a_node_that_is_down_from_the_start_counts_for_earlier_entries():

@@ -133,7 +133,10 @@ def test_interrupts_anywhere_change_nothing(
         file.unlink(missing_ok=True)
         options = replace(options, depth_first=False)
         FUSE.left = -1
-        wanted = outcome(case, options, bfs(how.get("memory", "exact")))
+        # At a limit on states, a search with a checkpoint leaves its last state to the resumed one.
+        whole = file if options.max_worlds else None
+        wanted = outcome(case, options, bfs(how.get("memory", "exact"), checkpoint=whole))
+        file.unlink(missing_ok=True)
         found = None
         for left in [*interrupts, -1]:
             FUSE.left = left
