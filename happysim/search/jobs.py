@@ -318,7 +318,8 @@ def _with_separate_witnesses(
 
     A witness need not be symmetric, and a checkpoint lists the properties of its search.
     """
-    if not report.complete:
+    is_whole_to_depth = report.stopped is None and bounds.max_depth is not None
+    if not (report.complete or is_whole_to_depth):
         return report
     scenario = report.scenario
     plain = replace(bounds, by=Bfs(), symmetry=False, budget=None, coverage=False)

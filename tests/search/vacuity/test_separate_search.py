@@ -43,6 +43,12 @@ def test_under_symmetry(function):
     assert verdict_on(function, 5, [f"vacuous:{function.__name__}"], symmetric).holds
 
 
+def test_under_symmetry_and_a_limit_on_depth():
+    symmetric = [("a", "b")]
+    assert verdict_on(few_leaders, 2, symmetric=symmetric, max_depth=3).holds
+    assert verdict_on(few_leaders, 5, symmetric=symmetric, max_depth=3).doubts
+
+
 @needs_native
 @one_kernel
 def test_with_a_checkpoint(tmp_path):
