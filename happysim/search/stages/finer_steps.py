@@ -1,9 +1,9 @@
 """The second search of programs, with one preemption, one partial read, and crashes inside steps.
 
 These multiply the states, and make each step slower. So they are tried only after the search
-without them has found nothing, and only if that one has started a thread, delivered a segment
-of a stream, or changed a file that survives a crash. A proof needs both searches to end. If the
-second does not, the result is a sample.
+without them has left a property unbroken, and only if that one has started a thread, delivered a
+segment of a stream, or changed a file that survives a crash. A proof needs both searches to end.
+If the second does not, the result is a sample.
 
 Likewise adopted objects get other values of their large draws, and another order of their sets.
 Those are never all, so their result is always a sample.
@@ -78,10 +78,14 @@ def with_finer_steps_tried(
     notes = [*report.notes, *(note for prop in properties for note in report[prop].notes)]
     untried = {note.detail.option for note in notes if _is_untried(note)}
     options = [option for option in FINER_OPTIONS if option in untried]
-    if not (options and properties) or finer_options(report.scenario) or _is_final(report, bounds):
+    if not (options and properties) or finer_options(report.scenario):
         return report
-    if of_objects := [_NAMES[option] for option in options if option in _OF_OBJECTS]:
-        why = f"the runs with {' or '.join(of_objects)} of an object can only be sampled"
+    if _is_final(report, bounds):
+        proved = [prop for prop in properties if report[prop].holds]
+        why = f"the search ended before the runs with {_names_of(options)}"
+        return _as_samples(report, proved, MissingProof(why, Remedy.MORE_RUNS), bounds)
+    if of_objects := [option for option in options if option in _OF_OBJECTS]:
+        why = f"the runs with {_names_of(of_objects)} of an object can only be sampled"
         report = _as_samples(report, properties, MissingProof(why, Remedy.MORE_RUNS), bounds)
         # A draw that is least forever is no fair one, so it must not keep a goal from being met.
         properties = [prop for prop in properties if not _needs_fairness(prop)]
@@ -100,6 +104,10 @@ def with_finer_steps_tried(
     return second.joined_report(search, progress)
 
 
+def _names_of(options: Sequence[str]) -> str:
+    return " or ".join(_NAMES[option] for option in options)
+
+
 def _is_untried(note: str) -> bool:
     return isinstance(note, Note) and isinstance(note.detail, Untried)
 
@@ -114,12 +122,21 @@ def _needs_fairness(prop: Property) -> bool:
 
 
 def _is_final(report: Report, bounds: Bounds) -> bool:
-    if report.has_failure or report.has_hung or report.stopped in _FINAL_STOPS:
+    """Return whether no second search may follow the one that gave `report`."""
+    if report.has_hung or report.stopped in _FINAL_STOPS:
+        return True
+    # The user is waiting to see a failure, so only the proof of another property is worth a delay.
+    if report.has_failure and not any(map(_is_proof_of_user, report.verdicts.values())):
         return True
     if capabilities(bounds.by).has_schedule or (bounds.budget and bounds.budget.has_yielded):
         return True
     # The first search has ended early, because it has found all that it was asked for.
     return report.stopped == "done" and not any(e.holds for e in report.verdicts.values())
+
+
+def _is_proof_of_user(verdict: Verdict) -> bool:
+    """Return whether `verdict` is a proof, and not of the property that every search adds."""
+    return verdict.holds and verdict.of.sort not in (Sort.NO_RAISE, Sort.REACHABLE)
 
 
 class _SecondSearch:
@@ -203,7 +220,7 @@ class _SecondSearch:
 
     @property
     def _what(self) -> str:
-        return " or ".join(_NAMES[option] for option in self._options)
+        return _names_of(self._options)
 
     def _with_doubt(self, problem: str) -> Report:
         note = Note(NoteKind.UNEXPLORED, f"no search could try {self._what}: {problem}")

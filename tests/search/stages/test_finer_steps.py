@@ -7,6 +7,7 @@ import ssl
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
+from dataclasses import replace
 
 import pytest
 
@@ -25,6 +26,7 @@ from happysim import (
 from happysim.search.stages import finer_steps as second_search
 from happysim.spec import gate
 from happysim.spec.budget import Budget
+from happysim.spec.scenario import Bounds
 from happysim.trace.file.format import TraceError, dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
@@ -215,6 +217,35 @@ def test_a_proof_that_is_asked_for_gets_more_than_the_budget(monkeypatch):
     monkeypatch.setattr(second_search, "_BUDGET_MIN", 0)
     prop = no_deadlock(shop, has_lock=True)
     assert explore(prop.scenario, prop, budget=Budget(0.01, wants_proof=True))[prop].holds
+
+
+def sells_nothing(world):
+    return world["shop"].globals.stock["sold"] == 0
+
+
+def is_never_short(world):
+    return world["shop"].globals.stock["pears"] >= 0
+
+
+def test_a_failure_of_another_property_does_not_hide_a_data_race():
+    def racy_shop():
+        return World.of(program("shop", in_two_threads, sell, latency=0))
+
+    fails = always(racy_shop)(sells_nothing)
+    racy = always(racy_shop)(is_never_short)
+    report = explore(racy_shop, fails, racy, by=bfs())
+    assert report[fails].broken
+    assert report[racy].broken
+
+
+def test_there_is_no_proof_if_no_second_search_can_follow():
+    racy = always(shop)(is_never_short)
+    first = explore(shop, racy, by=bfs(), beyond_bound=False)
+    assert first[racy].holds
+    stopped = replace(first, stopped="memory")
+    report = second_search.with_finer_steps_tried(stopped, Bounds(by=bfs()), None, None, False)
+    assert not any(verdict.holds for verdict in report.verdicts.values())
+    assert any("a preemption" in note for note in report[racy].notes)
 
 
 def test_no_second_search_follows_a_plain_bug_or_a_program_without_threads(monkeypatch):
