@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import copy
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 from happysim.errors import SearchRestart
@@ -112,6 +113,7 @@ class PropertyChecker:
                 cycles = self._register(MemoizedProperty(prop.name, prop.judge_cycles))
                 self._state_checks.append((prop, cycles))
         self._step_checks = self._checks_of(properties, Sort.STEP_ALWAYS)
+        self._has_outages = tables.loses_in_outages
         # A checkpoint does not save the undecided states, so it allows only the quiescent ones.
         continued = [] if journaled else diverging_in(properties, tables)
         self.converging = {prop: ConvergenceCheck(prop, tables) for prop in continued}
@@ -291,19 +293,52 @@ class PropertyChecker:
 
     def step(self, index: int, before: Numbers, after: Numbers) -> int:
         """See `Checker.step`."""
-        worlds = self.world_of(before), self.world_of(after)
+        worlds = [self.world_of(before), self.world_of(after)]
         self._read.clear()
         outside = None if self._within is None else self._within(worlds[1]).wrong
         if outside is None:
             result = self._evaluate(self._step_checks, index, *worlds, after=after)
             if result & FOUND and self.hides_partitions and before == after:
                 raise ReductionIsVisible  # This step may stand for a partition.
-            return result
-        return (
-            LOCAL
-            if self._evaluate_cut_off(self._step_checks, index, outside, *worlds, after=after)
-            else 0
-        )
+        else:
+            checks = self._step_checks
+            is_local = self._evaluate_cut_off(checks, index, outside, *worlds, after=after)
+            result = LOCAL if is_local else 0
+            worlds = worlds[:1]
+        if self._has_outages and (self.hides_dead_messages or not self.tables.uses_up):
+            for which, world in enumerate(worlds):
+                if not self._check_stuttering(which, world):
+                    result &= ~LOCAL
+        return result
+
+    def _check_stuttering(self, which: int, world: World) -> bool:
+        """Restart the search if a step property rejects a step that leaves `world` as it is.
+
+        This search omits losses in an outage, which are such steps for a property that reads no
+        messages. `which` is 0 for the state before a step, and 1 for the state after it. Return
+        whether the result depends only on local states and the history.
+        """
+        is_local = True
+        for prop, cached in self._step_checks:
+            try:
+                wrong, local, reads = cached(world, world)
+            except PropertyError:
+                wrong = PROPERTY_RAISES
+            if wrong is None:
+                if not local:
+                    self._check_reads(prop.name, reads)
+                is_local &= local
+                self._read.append(_reads_of_one_state(which, reads))
+            elif self._local_only:
+                raise PropertyError(
+                    f"{prop.name} rejects a step that changes no node, and with reduce=True the "
+                    "steps that lose a dead message in an outage are left out; search without it"
+                )
+            elif self.tables.uses_up:
+                raise ReductionIsVisible
+            else:
+                raise IgnoredNotUsedUp
+        return is_local
 
     def _evaluate_cut_off(
         self,
@@ -509,6 +544,14 @@ def diverging_in(properties: Sequence[Property], tables: Tables) -> list[Propert
 def reads_messages(reads: Iterable[tuple[Any, ...]]) -> bool:
     """Return whether the `reads` of an `Evaluation` include messages in flight."""
     return any(what in _IN_FLIGHT for _, what, *_ in reads)
+
+
+@lru_cache(maxsize=1024)
+def _reads_of_one_state(
+    which: int, reads: tuple[tuple[Any, ...], ...]
+) -> tuple[tuple[Any, ...], ...]:
+    """Return the `reads` of an `Evaluation` whose arguments were both the state number `which`."""
+    return tuple(dict.fromkeys((which, *key) for _, *key in reads))
 
 
 def is_decided(properties: Sequence[Property], found: Collection[Property], tables: Tables) -> bool:

@@ -9,6 +9,7 @@ import pytest
 from happysim import (
     Faults,
     Node,
+    PropertyError,
     Timing,
     World,
     always,
@@ -22,14 +23,18 @@ from happysim import (
     guided,
     on,
     quiescent,
+    reachable,
     recovers,
     remote,
     simulated,
+    smt,
+    step_always,
     uniform,
 )
 from happysim.errors import ScenarioError, ScheduleError
 from happysim.model.choice import Choice
 from happysim.networks import duplicating, ordered, unordered
+from happysim.proofs import state_sets
 
 
 class Sender(Node):
@@ -106,12 +111,50 @@ def test_other_networks_keep_it(fault):
         assert not check(quiescent(pair, network=network, **{fault: 1})(has_arrived)).broken
 
 
-def test_an_invariant_pays_nothing_for_it():
+@pytest.mark.parametrize("kind", [always, step_always])
+def test_an_invariant_pays_nothing_for_it(kind):
     def states(network):
-        prop = always(pair, network=network, crashes=1, partitions=1)(lambda world: True)
+        prop = kind(pair, network=network, crashes=1, partitions=1)(lambda *worlds: True)
         return explore(prop.scenario, prop, by=bfs()).worlds
 
     assert states(unordered()) == states(unordered(loses=False))
+
+
+def waits_for_the_sender(before, after):
+    """Return whether the step restarts b or fires a's timer, if b is down."""
+    stays_down = not before["b"].is_up and not after["b"].is_up
+    return not stays_down or before["a"].timers != after["a"].timers
+
+
+@pytest.mark.parametrize("by", [None, bfs(), dfs(), guided(), uniform()], ids=str)
+def test_a_step_property_sees_a_loss_as_a_step_that_changes_no_node(by):
+    verdict = check(step_always(pair, crashes=1)(waits_for_the_sender), by=by)
+    assert verdict.broken
+    assert verdict.schedule[-1].in_outage
+
+
+def test_a_step_property_sees_a_loss_in_the_initial_state():
+    world = pair(crashes=1).after("fire a send", "crash b")
+    verdict = check(step_always(world)(waits_for_the_sender), by=bfs())
+    assert verdict.schedule == (Choice.parse(LOSS),)
+
+
+def test_no_search_that_omits_losses_proves_such_a_step_property():
+    prop = step_always(pair, crashes=1)(waits_for_the_sender)
+    assert check(prop.over(pair, crashes=1, network=unordered(loses=False))).holds
+    assert not check(prop, by=state_sets()).holds
+    with pytest.raises(PropertyError, match="rejects a step that changes no node"):
+        check(prop, by=bfs(reduce=True))
+    pytest.importorskip("z3")
+    assert not check(prop, by=smt()).holds
+
+
+def test_a_property_that_reads_messages_sees_a_loss():
+    def is_lost(world):
+        return not (world["a"].timers or world.in_flight or world["b"].has_it)
+
+    assert check(reachable(pair, crashes=1)(is_lost)).holds
+    assert check(always(pair, crashes=1)(lambda world: not is_lost(world))).broken
 
 
 def test_it_needs_an_outage_and_neither_a_budget_nor_droppable():

@@ -230,6 +230,7 @@ class PropertyCheck(Check):
         faults = region.graph.tables.faults
         # A step property also sees the faults of the network, which change no local state.
         has_hidden_steps = bool(faults.drops or faults.duplicates or faults.blocks_links)
+        has_hidden_steps |= region.graph.tables.loses_in_outages
         # So does the delivery of an ignored message, which is a step on ordered links.
         has_hidden_steps |= region.graph.network.is_weaker
         self.scope = Scope(states=has_hidden_steps or not is_of_steps, steps=is_of_steps)
