@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from happysim.errors import HappysimError
 from happysim.model.program_control import ProgramEffort, RunsDiffer, SimulatedCost, WrongMerge
+from happysim.model.program_form import PREEMPTIONS
 from happysim.programs.config import ProgramConfig
 from happysim.programs.errors import StartAgain
 from happysim.programs.heap.difference import first_difference
@@ -57,7 +58,7 @@ _THREADS_MAX = 1200
 # one new state in _CHECKED_EVERY.
 _CHECKED_FIRST, _CHECKED_EVERY = 8, 61
 # A merge is a step into a known state by a new path. The first merges are all audited, and then one
-# in _AUDITED_EVERY; see `audit.py`.
+# in _AUDITED_EVERY; see `audit.py`. A second search does not repeat the audits of the first.
 _AUDITED_FIRST, _AUDITED_EVERY = 8, 61
 # Measuring a state is slower than hashing it. So after the first ones, one in _SIZED_EVERY is
 # measured, and stands for those that follow.
@@ -271,10 +272,18 @@ class TransitionCache:
             return move, False
         elif fingerprinter.encoding and self._may_merge:
             self._merge_count += 1
-            if self._merge_count <= _AUDITED_FIRST or self._merge_count % _AUDITED_EVERY == 0:
+            is_due = self._merge_count <= _AUDITED_FIRST or self._merge_count % _AUDITED_EVERY == 0
+            if is_due and not self._is_of_first_search(instance):
                 self.merges.append(move)
         after.incoming.append(move)
         return move, after.is_up and after.may_pause
+
+    def _is_of_first_search(self, instance: Instance) -> bool:
+        """Return whether this is a second search, and the first has had the run of `instance`."""
+        config = self.config
+        if config.finer_options != (PREEMPTIONS,) or PREEMPTIONS not in config.left_out:
+            return False
+        return not (instance.loop.threads.preemptions or config.names[1:])
 
     def _move(
         self,

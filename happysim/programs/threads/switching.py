@@ -18,7 +18,7 @@ from builtins import id
 from collections import Counter
 from collections.abc import Callable
 from contextvars import copy_context
-from functools import partial
+from functools import lru_cache, partial
 from itertools import count
 from operator import attrgetter
 from types import FrameType
@@ -65,6 +65,7 @@ _SPINNING_AFTER = 10_000
 # Lines in the rest of the standard library are not traced, because its caches change which run.
 _CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
 _CACHED_PROPERTY = "functools", "cached_property.__get__"
+_EMULATION = "happysim.programs.", "happysim.sandbox."
 # Python 3.11 is slow to look up a member of an enum.
 _SIGNAL = Wait.SIGNAL
 _TURN = Wait.TURN
@@ -478,6 +479,9 @@ class ThreadScheduler:
     # -- preemption between lines ----------------------------------------------------------------
 
     def _trace_call(self, frame: FrameType, event: str, argument: object) -> Any:
+        # This runs at every call, and reading `f_code` is slow because it calls the audit hook.
+        if _is_never_traced(frame.f_globals.get("__name__")):
+            return None
         is_traced = is_own(self.loop.config.ownership, frame) or _is_container_method(frame)
         return self._trace_line if is_traced else None
 
@@ -547,6 +551,15 @@ def _set_locals(objects: list[threading.local], values: list[dict[str, Any]]) ->
             space = threading.local.__getattribute__(each, "__dict__")
             space.clear()
             space.update(held)
+
+
+@lru_cache(maxsize=4096)
+def _is_never_traced(module: object) -> bool:
+    """Return whether the name `module` alone rules out a preemption in its code."""
+    if module in _CONTAINERS or module == _CACHED_PROPERTY[0]:
+        return False
+    name = str(module)
+    return name.partition(".")[0] in sys.stdlib_module_names or name.startswith(_EMULATION)
 
 
 def _is_container_method(frame: FrameType) -> bool:

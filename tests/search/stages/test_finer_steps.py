@@ -23,6 +23,7 @@ from happysim import (
     simulated,
     uniform,
 )
+from happysim.programs.states import audit
 from happysim.search.stages import finer_steps as second_search
 from happysim.spec import gate
 from happysim.spec.budget import Budget
@@ -246,6 +247,24 @@ def test_there_is_no_proof_if_no_second_search_can_follow():
     report = second_search.with_finer_steps_tried(stopped, Bounds(by=bfs()), None, None, False)
     assert not any(verdict.holds for verdict in report.verdicts.values())
     assert any("a preemption" in note for note in report[racy].notes)
+
+
+def test_only_merges_after_a_preemption_are_audited_again(monkeypatch):
+    audited = []
+    monkeypatch.setattr(audit, "_compare", lambda cache, *_: audited.append(cache.config))
+
+    async def has_no_line_to_preempt():
+        loop = asyncio.get_running_loop()
+        for _ in range(2):
+            await loop.run_in_executor(None, int)
+
+    def jobs():
+        return World.of(program("p", has_no_line_to_preempt))
+
+    assert check(no_deadlock(jobs), by=bfs()).holds
+    assert {config.preemptions for config in audited} == {0}
+    assert check(no_deadlock(shop, has_lock=True), by=bfs()).holds
+    assert {config.preemptions for config in audited} == {0, 1}
 
 
 def test_no_second_search_follows_a_plain_bug_or_a_program_without_threads(monkeypatch):
