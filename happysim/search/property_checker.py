@@ -329,12 +329,7 @@ class PropertyChecker:
                     self._check_reads(prop.name, reads)
                 is_local &= local
                 self._read.append(_reads_of_one_state(which, reads))
-            elif self._local_only:
-                raise PropertyError(
-                    f"{prop.name} rejects a step that changes no node, and with reduce=True the "
-                    "steps that lose a dead message in an outage are left out; search without it"
-                )
-            elif self.tables.uses_up:
+            elif self.tables.uses_up and not self._local_only:
                 raise ReductionIsVisible
             else:
                 raise IgnoredNotUsedUp

@@ -9,7 +9,6 @@ import pytest
 from happysim import (
     Faults,
     Node,
-    PropertyError,
     Timing,
     World,
     always,
@@ -126,7 +125,7 @@ def waits_for_the_sender(before, after):
     return not stays_down or before["a"].timers != after["a"].timers
 
 
-@pytest.mark.parametrize("by", [None, bfs(), dfs(), guided(), uniform()], ids=str)
+@pytest.mark.parametrize("by", [None, bfs(), bfs(reduce=True), dfs(), guided(), uniform()], ids=str)
 def test_a_step_property_sees_a_loss_as_a_step_that_changes_no_node(by):
     verdict = check(step_always(pair, crashes=1)(waits_for_the_sender), by=by)
     assert verdict.broken
@@ -143,8 +142,6 @@ def test_no_search_that_omits_losses_proves_such_a_step_property():
     prop = step_always(pair, crashes=1)(waits_for_the_sender)
     assert check(prop.over(pair, crashes=1, network=unordered(loses=False))).holds
     assert not check(prop, by=state_sets()).holds
-    with pytest.raises(PropertyError, match="rejects a step that changes no node"):
-        check(prop, by=bfs(reduce=True))
     pytest.importorskip("z3")
     assert not check(prop, by=smt()).holds
 

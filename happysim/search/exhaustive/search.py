@@ -137,6 +137,12 @@ class Exhaustive(CheckedSearch):
             why = f"because {diverging[0].name} needs all messages in flight"
             self._notes.append(ignored("reduce", why))
             return None
+        checks_steps = any(prop.sort is Sort.STEP_ALWAYS for prop in self.properties)
+        # A search that has started again for such a property has `all_crashes`.
+        if checks_steps and self.bounds.all_crashes and self.tables.loses_in_outages:
+            why = "because a step property may see the loss of a dead message in an outage"
+            self._notes.append(ignored("reduce", why))
+            return None
         self._notes += symmetry_notes(self.scenario, self.bounds, "with reduce=True")
         return ReducedModel(self.tables)
 
