@@ -1,5 +1,7 @@
 """History variables see a scenario's own steps, and a leadership inside one handler."""
 
+from dataclasses import dataclass
+
 import pytest
 
 from happysim import (
@@ -155,6 +157,62 @@ def test_a_leader_inside_one_handler_counts(by, kind, second_term):
 )
 def test_it_counts_wherever_the_handler_runs(options):
     assert check(one_leader(pair(**{"kind": Brief, **options})), by=bfs()).broken
+
+
+@dataclass
+class Core:
+    leads: bool = False
+
+    def turn(self):
+        self.leads = not self.leads
+
+    def reign(self, host):
+        self.leads = True
+        host.send("ear", Order())
+        self.leads = False
+
+
+class BriefInside(Node):
+    term: int = durable(1)
+    has_led: bool = durable(False)
+    core: Core = Core()
+
+    @action(when=lambda self: not self.has_led)
+    def lead(self, host):
+        self.has_led = True
+        self._reign(host)
+
+
+class ByMethod(BriefInside):
+    def _reign(self, host):
+        self.core.reign(host)
+
+
+class ByVariable(BriefInside):
+    def _reign(self, host):
+        core = self.core
+        core.turn()
+        host.send("ear", Order())
+        core.turn()
+
+
+class ByFunction(BriefInside):
+    def _reign(self, host):
+        reign_of(self, host=host)
+
+
+def reign_of(node, host):
+    node.core.reign(host)
+
+
+@STRATEGIES
+@pytest.mark.parametrize("kind", [ByMethod, ByVariable, ByFunction])
+@pytest.mark.parametrize("second_term", [1, 2])
+def test_it_counts_whatever_code_sets_the_field(by, kind, second_term):
+    world = pair(kind, second_term)
+    verdict = check(single_leader_per_term(world, term="term", leads="core.leads"), by=by)
+    assert verdict.broken == (second_term == 1)
+    assert not any("vacuous" in doubt for doubt in getattr(verdict, "doubts", ()))
 
 
 class Hopeful(Brief):
