@@ -3,6 +3,7 @@
 An invariant skips a class that lacks one of its fields. That is right for a client or a store, and
 wrong for a server that only has another name for that field. So a skipped class is a doubt if it
 has a further field that could be it, and either its messages or that field's name suggest so.
+So is one that has a term and acts by itself, as a candidate does and a store or a voter does not.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from happysim.model.client_role import Role, role_of
 from happysim.model.node import Node, own_fields
 from happysim.model.note import Note, doubt, unexplored
 from happysim.model.program_node import is_program
-from happysim.model.waiting.methods import functions_of
+from happysim.model.waiting.methods import functions_of, methods_named
 from happysim.sandbox.cpython import names_in
 from happysim.worlds.world import World
 
@@ -57,10 +58,12 @@ def skipped_classes(read: _Reader, start: World) -> Iterator[Note]:
                 yield _doubt(read, kind, "although an upgrade links it with a class that it covers")
             elif not read.is_narrowed:
                 missing = read.missing_fields(kind)
-                models = (start[other] for other in covered if read.covers(classes[other][0]))
+                models = [start[other] for other in covered if read.covers(classes[other][0])]
                 reasons = (_resemblance(missing, start[name], model, start) for model in models)
                 if reason := next(filter(None, reasons), ""):
                     yield _doubt(read, kind, reason)
+                elif any(_may_campaign(missing, start[name], model) for model in models):
+                    yield _doubt(read, kind, "although it has a term, and acts by itself")
 
 
 def _resemblance(missing: Mapping[str, str], node: Any, model: Any, start: World) -> str:
@@ -91,11 +94,31 @@ def _resemblance(missing: Mapping[str, str], node: Any, model: Any, start: World
     return ""
 
 
+def _may_campaign(missing: Mapping[str, str], node: Any, model: Any) -> bool:
+    """Return whether `node` has a term and a further field, and runs without a message."""
+    kind = node.__class__
+    if "leads" not in missing or not issubclass(kind, Node) or role_of(kind).is_client:
+        return False
+    fields = _further_fields(node, model)
+    if "term" in missing:
+        term = _named_like("term", fields, node, model, missing["term"])
+        if not term:
+            return False
+        fields.remove(term)
+    starters = methods_named(kind, ["on_start", *kind.happysim_handlers.actions])
+    return bool(fields) and any(map(_is_own, starters))
+
+
+def _further_fields(node: Any, model: Any) -> list[str]:
+    """Return the fields that `node` has, and `model` lacks."""
+    known = own_fields(model.__class__)
+    return [field for field in own_fields(node.__class__) if field not in known]
+
+
 def _candidates(name: str, node: Any, model: Any) -> list[str]:
     """Return the fields that only `node` has, and that could stand for `name` of `model`."""
-    known = own_fields(model.__class__)
-    fields = [field for field in own_fields(node.__class__) if field not in known]
-    if name not in known:
+    fields = _further_fields(node, model)
+    if name not in own_fields(model.__class__):
         return fields
     return [field for field in fields if _may_stand_for(getattr(node, field), getattr(model, name))]
 

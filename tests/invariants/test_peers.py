@@ -112,3 +112,51 @@ def test_so_is_a_client_that_sends_the_same_request_as_the_holders():
 
     assert waivers(exclusion(Worker("b"))) == ["skipped:Worker"]
     assert not waivers(exclusion(Observer("b")))
+
+
+@message
+class Announce:
+    term: int
+
+
+class Standby(Node):
+    term: int = 1
+    boss: str | None = None
+
+    @action(when=lambda self: self.boss is None)
+    def take_over(self, host):
+        self.boss = self.name
+
+
+class Follower(Witness):
+    @action(when=lambda self: self.term == 1)
+    def suspect(self, host):
+        self.term = 2
+
+
+class Storage(Node):
+    term: int = 0
+    writer: str | None = None
+
+    @on(Announce)
+    def write(self, host, sender, announce):
+        self.writer = sender
+
+
+class User(Node):
+    sent: int = 0
+
+    @action(when=lambda self: not self.sent)
+    def ask(self, host):
+        self.sent += 1
+        host.send("storage", Announce(1))
+
+
+def test_so_is_a_class_with_a_term_and_a_further_field_that_acts_by_itself():
+    def one_leader(*others, **of):
+        world = World.of(Server("a"), Witness("other"), *others)
+        return single_leader_per_term(world, term="term", leads="leads", **of)
+
+    assert waivers(one_leader(Standby("b"))) == ["skipped:Standby"]
+    assert not waivers(one_leader(Standby("b"), of=Server))
+    assert not waivers(one_leader(Follower("b"), Storage("storage"), User("user")))
