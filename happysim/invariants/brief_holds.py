@@ -1,22 +1,29 @@
 """Doubts on critical sections that begin and end in one step.
 
-`mutual_exclusion` sees nodes only between their steps, so it would miss such a holder.
+`mutual_exclusion` sees nodes only between their steps, so it would miss such a holder. The source
+shows which constants a method assigns without a wait, and the accessor says what they mean.
 """
 
 from __future__ import annotations
 
 import ast
 from collections.abc import Iterator, Sequence
+from enum import Enum
+from inspect import getattr_static
+from types import FunctionType
 from typing import Any
 
+from happysim.errors import ScenarioError
 from happysim.invariants.accessors import Accessor, Accessors, unwrapped
 from happysim.model.note import Note, doubt, unexplored
 from happysim.model.waiting.methods import functions_of
-from happysim.sandbox.cpython import names_in
+from happysim.sandbox.cpython import closure_of, names_in
 from happysim.sandbox.source_files import definitions_of
 from happysim.worlds.world import World
 
 _WAITS = (ast.Await, ast.AsyncWith, ast.AsyncFor)
+# The value of an expression that is not a constant.
+_COMPUTED = object()
 
 
 def brief_holds(read: Accessors, holds: Accessor, start: World) -> Iterator[Note]:
@@ -24,9 +31,9 @@ def brief_holds(read: Accessors, holds: Accessor, start: World) -> Iterator[Note
 
     It looks at the classes in the initial state `start` that `read` covers.
     """
-    classes = dict.fromkeys(kind for kinds in start.node_classes.values() for kind in kinds)
-    for kind in filter(read.covers, classes):
-        for method, field in _brief_flags(kind, _names_read(holds)):
+    names = {kind: name for name, kinds in start.node_classes.items() for kind in kinds}
+    for kind in filter(read.covers, names):
+        for method, field in _Flags(read, holds, kind, start[names[kind]]).brief():
             place = f"{kind.__name__}.{method}"
             brief = f"mutual_exclusion skips the critical section of {place}"
             note = unexplored(f"{brief}, which sets and clears `{field}` in one step", brief)
@@ -34,44 +41,141 @@ def brief_holds(read: Accessors, holds: Accessor, start: World) -> Iterator[Note
             yield doubt(note, answer, waiver=f"skipped:{place}")
 
 
-def _names_read(holds: Accessor) -> frozenset[str]:
-    if isinstance(holds, str):
-        return frozenset([holds])
-    code = getattr(unwrapped(holds), "__code__", None)
-    return frozenset() if code is None else names_in(code)
+class _Flags:
+    """The fields of `kind` that `holds` reads. `node` has that class, or gets it by an upgrade."""
 
-
-def _brief_flags(kind: Any, fields: frozenset[str]) -> list[tuple[str, str]]:
-    """Return each method of `kind` with each of the `fields` that it sets only briefly."""
-    found = set()
-    latest = {method: function.__qualname__ for method, function in functions_of(kind)}
-    for method, function in functions_of(kind):
+    def __init__(self, read: Accessors, holds: Accessor, kind: Any, node: Any) -> None:
+        self._read = read
+        self._kind = kind
+        self._node = node
+        self._fields = _names_read(holds, kind).intersection(kind.happysim_fields)
         # An overridden method may never run.
-        if function.__qualname__ != latest[method]:
-            continue
-        for definition in definitions_of(function.__code__):
-            for part in ast.walk(definition):
+        latest = {method: function.__qualname__ for method, function in functions_of(kind)}
+        self._methods = [
+            (method, function)
+            for method, function in functions_of(kind)
+            if function.__qualname__ == latest[method]
+        ]
+        # The values that methods assign to those fields, as (field, value). 1 stands for a token.
+        self._values = [
+            (field, 1 if value is _COMPUTED else value)
+            for _, function in self._methods
+            for part in _parts_of(function)
+            for field, value in self._assigned(part, function)
+        ]
+
+    def brief(self) -> list[tuple[str, str]]:
+        """Return each method with each of the fields that it sets only briefly."""
+        found = set()
+        for method, function in self._methods:
+            for part in _parts_of(function):
                 for block in getattr(part, "body", None), getattr(part, "orelse", None):
                     if isinstance(block, list):
-                        found |= {(method, field) for field in _set_and_cleared(block) & fields}
-    return sorted(found)
+                        fields = self._set_and_cleared(block, function)
+                        found |= {(method, field) for field in fields}
+        return sorted(found)
 
-
-def _set_and_cleared(block: list[ast.stmt]) -> set[str]:
-    """Return the fields that `block` sets and then clears, without a wait in between."""
-    raised: set[str] = set()
-    found = set()
-    for statement in _in_sequence(block):
-        match statement:
-            case ast.Assign([ast.Attribute(ast.Name("self"), field)], ast.Constant(False | None)):
-                found |= raised & {field}
-            case ast.Assign([ast.Attribute(ast.Name("self"), field)], value) if _may_hold(value):
-                if _contains([value], _WAITS):
-                    raised.clear()
-                raised.add(field)
-            case _ if _contains([statement], (ast.Return,)) or _always_waits(statement):
+    def _set_and_cleared(self, block: list[ast.stmt], function: FunctionType) -> set[str]:
+        """Return the fields that `block` of `function` sets and clears, with no wait in between."""
+        raised: set[str] = set()
+        found = set()
+        for statement, owner in self._in_sequence(block, function, ()):
+            if _contains([statement], (ast.Return,)) or _always_waits(statement):
                 raised.clear()
-    return found
+            for field, value in self._assigned(statement, owner):
+                if self._may_hold(field, value):
+                    raised.add(field)
+                elif field in raised:
+                    found.add(field)
+        return found
+
+    def _in_sequence(
+        self, block: list[ast.stmt], function: FunctionType, callers: tuple[FunctionType, ...]
+    ) -> Iterator[tuple[ast.stmt, FunctionType]]:
+        """Yield the statements of `block` and of the helpers that it calls, with their function."""
+        for statement in block:
+            yield statement, function
+            match statement:
+                case ast.Try(finalbody=last):
+                    yield from self._in_sequence(last, function, callers)
+                case ast.Expr(ast.Call(ast.Attribute(ast.Name("self"), name))):
+                    helper = dict(self._methods).get(name)
+                    if helper is None or helper in callers:
+                        continue
+                    for definition in definitions_of(helper.__code__):
+                        if isinstance(definition, ast.FunctionDef):
+                            yield from self._in_sequence(
+                                definition.body, helper, (*callers, helper)
+                            )
+
+    def _assigned(self, part: ast.AST, function: FunctionType) -> list[tuple[str, object]]:
+        """Return the field and the value that `part` of `function` assigns, if it is one."""
+        match part:
+            case ast.Assign([ast.Attribute(ast.Name("self"), field)], value):
+                if field in self._fields:
+                    return [(field, _constant(value, function))]
+        return []
+
+    def _may_hold(self, field: str, value: object) -> bool:
+        """Return whether a node may be a holder if its `field` has `value`."""
+        if value is _COMPUTED or value is True:  # A token is computed.
+            return True
+        if value is None or value is False:
+            return False
+        # The accessor may also need a value in another field, or be true by that alone.
+        settings = [{}, *({other: given} for other, given in self._values if other != field)]
+        rivals = [given for other, given in self._values if other == field]
+        deciding = [
+            setting
+            for setting in settings
+            if not all(self._holds_with({**setting, field: rival}) for rival in rivals)
+        ]
+        holds = (self._holds_with({**setting, field: value}) for setting in deciding)
+        return not deciding or any(holds)
+
+    def _holds_with(self, changes: dict[str, object]) -> bool:
+        """Return whether the node in its initial state, but with these `changes`, is a holder."""
+        node = object.__new__(self._kind)
+        known = (field for field in self._kind.happysim_fields if hasattr(self._node, field))
+        vars(node).update({field: getattr(self._node, field) for field in known})
+        vars(node).update(changes, name=self._node.name, is_up=True, timers=())
+        try:
+            return bool(self._read.read("holds", node))
+        except ScenarioError:  # No run need have this state.
+            return False
+
+
+def _names_read(holds: Accessor, kind: Any) -> set[str]:
+    """Return the names that `holds` uses, also through the methods and properties of `kind`."""
+    names: set[str] = set()
+    pending: list[Any] = [holds]
+    while pending:
+        accessor = unwrapped(pending.pop())
+        if isinstance(accessor, FunctionType):
+            pending += names_in(accessor.__code__)
+        elif isinstance(accessor, str) and accessor not in names:
+            names.add(accessor)
+            if accessor not in kind.happysim_fields:
+                pending.append(getattr_static(kind, accessor, None))
+    return names
+
+
+def _parts_of(function: FunctionType) -> Iterator[ast.AST]:
+    for definition in definitions_of(function.__code__):
+        yield from ast.walk(definition)
+
+
+def _constant(value: ast.expr, function: FunctionType) -> object:
+    """Return the literal, named text or member of an enum that `value` is, or else `_COMPUTED`."""
+    if isinstance(value, ast.Constant):
+        return value.value
+    first, *attributes = ast.unparse(value).split(".")
+    if first in function.__code__.co_varnames:
+        return _COMPUTED
+    found = (function.__globals__ | closure_of(function)).get(first, _COMPUTED)
+    for attribute in attributes:
+        found = getattr(found, attribute, _COMPUTED)
+    return found if isinstance(found, str | int | Enum) else _COMPUTED
 
 
 def _always_waits(statement: ast.stmt) -> bool:
@@ -83,15 +187,3 @@ def _always_waits(statement: ast.stmt) -> bool:
 
 def _contains(nodes: Sequence[ast.AST], kinds: tuple[type, ...]) -> bool:
     return any(isinstance(part, kinds) for node in nodes for part in ast.walk(node))
-
-
-def _may_hold(value: ast.expr) -> bool:
-    """Return whether `value` is True, or is computed, as a token is."""
-    return not isinstance(value, ast.Constant) or value.value is True
-
-
-def _in_sequence(block: list[ast.stmt]) -> Iterator[ast.stmt]:
-    for statement in block:
-        yield statement
-        if isinstance(statement, ast.Try):
-            yield from statement.finalbody

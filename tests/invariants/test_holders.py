@@ -1,6 +1,7 @@
 """`mutual_exclusion` misses no holder in silence, and takes no two locks for one."""
 
 from copy import copy
+from enum import Enum
 
 import pytest
 
@@ -102,3 +103,72 @@ def test_a_critical_section_that_may_skip_its_wait_is_a_doubt():
     world = World.of(Patient("a"), SeldomWaits("b"))
     (doubt,) = check(mutual_exclusion(world, holds="holds"), by=bfs()).doubts
     assert doubt.waiver == "skipped:SeldomWaits.on_start"
+
+
+class Phase(Enum):
+    IDLE = 0
+    INSIDE = 1
+
+
+class Staged(Node):
+    phase: object = "idle"
+    ticket: int = 0
+
+    async def on_start(self, host):
+        self.phase = "idle"
+        self.phase = "asking"
+        self.phase = "idle"
+        self.ticket = 1
+        self.phase = "inside"
+        await host.sleep(1)
+        self.phase = "idle"
+
+    @property
+    def is_inside(self):
+        return self.phase in ("inside", Phase.INSIDE)
+
+
+class Asks(Staged):
+    async def on_start(self, host):
+        self.phase = Phase.IDLE
+        self.phase = "asking"
+        self.phase = "idle"
+
+
+class ByText(Staged):
+    def on_start(self, host):
+        self.ticket = 1
+        self.phase = "inside"
+        self.phase = "idle"
+
+
+class ByEnum(Staged):
+    def on_start(self, host):
+        self.ticket = 1
+        self.phase = Phase.INSIDE
+        self.phase = Phase.IDLE
+
+
+class ByHelper(Staged):
+    def on_start(self, host):
+        self.ticket = 1
+        self.phase = "inside"
+        self._leave()
+
+    def _leave(self):
+        self.phase = "idle"
+
+
+@pytest.mark.parametrize("kind", [ByText, ByEnum, ByHelper, Asks])
+@pytest.mark.parametrize(
+    "holds",
+    [
+        "is_inside",
+        lambda node: node.phase not in ("idle", "asking", Phase.IDLE),
+        lambda node: node.ticket > 0 and node.is_inside,
+    ],
+)
+def test_the_accessor_decides_which_values_mark_the_critical_section(kind, holds):
+    verdict = check(mutual_exclusion(World.of(Staged("a"), kind("b")), holds=holds), by=bfs())
+    waivers = [doubt.waiver for doubt in getattr(verdict, "doubts", ())]
+    assert waivers == ([] if kind is Asks else [f"skipped:{kind.__name__}.on_start"])
