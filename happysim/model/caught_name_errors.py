@@ -1,25 +1,25 @@
-"""Recognizes a misspelled global that the user's `except Exception` has hidden.
+"""Recognizes a misspelled global or an unset variable that `except Exception` has hidden.
 
-As for assertions, `NameError.__init__` reports each new error. An unset local variable does not
-count, because a handler that waits is compiled to code that reads those on purpose.
+As for assertions, `NameError.__init__` reports each new error.
 """
 
 from __future__ import annotations
 
+import ast
 import re
 import traceback
 from collections.abc import Callable
-from dis import opmap
 from functools import cache
 
 from happysim.model.caught_assertions import Fate, fate_in
 from happysim.sandbox.cpython import set_special_method
+from happysim.sandbox.internal_errors import instruction_at
 from happysim.sandbox.ownership import Owner, Ownership
-from happysim.sandbox.source_files import source_of
+from happysim.sandbox.source_files import nodes_in, source_of
 
 # It follows the text of the error.
 TYPO_ADVICE = "; it was caught, but only `except NameError` expects it"
-_EXPECTS = re.compile(r"NameError|[rR]aises")
+_EXPECTS = re.compile(r"NameError|UnboundLocalError|[rR]aises")
 
 
 @cache
@@ -32,18 +32,37 @@ def watch_name_errors(watcher: Callable[[NameError], None]) -> None:
         watcher(error)
 
     set_special_method(NameError, "__init__", record)
+    set_special_method(UnboundLocalError, "__init__", record)
 
 
 def is_hidden_typo(error: NameError, ownership: Ownership) -> bool:
-    """Return whether the user's code has read an undefined global, and caught any exception."""
+    """Return whether the user's code has read an undefined name, and caught any exception."""
     last = error.__traceback__
     if last is None:
         return False
     while last.tb_next is not None:
         last = last.tb_next
-    if last.tb_frame.f_code.co_code[last.tb_lasti] != opmap["LOAD_GLOBAL"]:
+    instruction = instruction_at(last)
+    # An instruction may do two things, as `STORE_FAST_LOAD_FAST` does.
+    if "LOAD_" not in instruction and instruction != "STORE_FAST":
         return False
     catcher, line = next(traceback.walk_tb(error.__traceback__))
     if any(ownership.of_frame(frame) is not Owner.USER for frame in (last.tb_frame, catcher)):
         return False
-    return fate_in(source_of(catcher.f_code.co_filename), line, _EXPECTS) is Fate.CAUGHT
+    source = source_of(catcher.f_code.co_filename)
+    if instruction != "LOAD_GLOBAL" and _is_in_cleanup(source, line):
+        return False
+    return fate_in(source, line, _EXPECTS) is Fate.CAUGHT
+
+
+def _is_in_cleanup(source: str, line: int) -> bool:
+    """Return whether `line` is in a `finally` or an `except` block.
+
+    Correct code there may try to release what it has never acquired, and ignore each error.
+    """
+    for node in nodes_in(source):
+        if isinstance(node, ast.Try | ast.TryStar):
+            for part in (*node.handlers, *node.finalbody):
+                if part.lineno <= line <= (part.end_lineno or 0):
+                    return True
+    return False

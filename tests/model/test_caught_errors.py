@@ -645,6 +645,55 @@ def test_a_name_error_may_be_expected_or_raised_on_purpose(by):
     assert not verdict_on(ExpectsNameErrors("a"), by=by).broken
 
 
+class ReadsUnset(Node):
+    def on_start(self, host):
+        host.set_timer("go", seconds=1)
+
+    @on.timer("go")
+    def go(self, host):
+        if self.name == "other":
+            unset = 1
+        with suppress(Exception):
+            host.send("s", Ping(unset))
+
+
+class ReadsUnsetAfterWaiting(Node):
+    async def on_start(self, host):
+        try:
+            if self.name == "other":
+                unset = 1
+            await host.call("s", Server.get())
+            host.send("s", Ping([unset for _ in range(2)]))
+        except Exception:
+            return
+
+
+class CleansUp(Node):
+    async def on_start(self, host):
+        try:
+            await host.sleep(1)
+            if self.name == "other":
+                token = 1
+            with suppress(UnboundLocalError):
+                host.send("s", Ping(token))
+        finally:
+            with suppress(Exception):
+                host.send("s", Ping(token))
+
+
+@pytest.mark.parametrize("by", ENGINES, ids=str)
+@pytest.mark.parametrize("kind", [ReadsUnset, ReadsUnsetAfterWaiting])
+def test_a_catch_all_does_not_hide_an_unset_variable(kind, by):
+    verdict = verdict_on(kind("a"), by=by)
+    assert verdict.broken
+    assert "variable 'unset'" in verdict.reason
+
+
+@pytest.mark.parametrize("by", ENGINES, ids=str)
+def test_an_unset_variable_may_be_expected_or_be_read_in_a_cleanup(by):
+    assert not verdict_on(CleansUp("a"), by=by).broken
+
+
 def is_ready(node):
     with suppress(Exception):
         return noed.is_up  # noqa: F821 - the bug
