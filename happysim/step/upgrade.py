@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from itertools import compress
-from typing import Self
+from typing import Any, Self
 
-from happysim.content.freeze import (
-    Frozen,
-    freeze,
-    thaw,
-)
-from happysim.errors import (
-    ProtocolError,
-)
+from happysim.content.freeze import Frozen, freeze, thaw
+from happysim.errors import HappysimError, ProtocolError
 from happysim.model.disk import Image
 from happysim.model.node import Node
+from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox
 from happysim.step.local_step import DOWN, Event, NodeState, Version
 from happysim.step.node_fields import freeze_fields
@@ -54,8 +50,8 @@ class NodeUpgrades(NodeSetup):
     def upgraded(self, state: NodeState, number: int) -> NodeState:
         """Return the crashed `state` converted to upgrade `number`, copying durable fields by name.
 
-        Raises `ProtocolError` if the new class's `migrate` returns a name that is not one of its
-        durable fields.
+        Raises `ProtocolError` if the new class's `migrate` raises, or returns a name that is not
+        one of its durable fields.
         """
         old = self.at(state)
         new = self.upgrades[number - 1]
@@ -145,7 +141,7 @@ def migrated_fields(
     if migrate is None:
         carried = {name: each for name, each in carried.items() if name in new_durable}
     else:
-        carried = sandbox.run(migrate, carried)
+        carried = _run_migration(migrate, carried, sandbox)
     unknown = sorted(set(carried) - set(new_durable))
     if unknown:
         raise ProtocolError(
@@ -160,6 +156,24 @@ def migrated_fields(
         freeze(carried[name], f"{sandbox.where}: {name}") if name in carried else default
         for name, default in zip(new.happysim_fields, defaults, strict=True)
     )
+
+
+def _run_migration(
+    migrate: Callable[[dict[str, Any]], dict[str, Any]],
+    fields: dict[str, Any],
+    sandbox: RejectingSandbox,
+) -> dict[str, Any]:
+    """Return `migrate(fields)`, which runs in `sandbox`. Raises `ProtocolError` if that raises."""
+    given = ", ".join(fields) or "none"
+    try:
+        return sandbox.run(migrate, fields)
+    except HappysimError:
+        raise
+    except exception_or_panic() as error:
+        raise ProtocolError(
+            f"{sandbox.where} raised {type(error).__name__}: {error}; it gets a dict of the old "
+            f"class's durable fields, which are {given}"
+        ) from error
 
 
 def _durable_names(kind: type[Node]) -> tuple[str, ...]:

@@ -134,6 +134,17 @@ def test_an_unknown_field_from_migrate_is_an_error() -> None:
         world.after("crash a", "restart a as Careless")
 
 
+def test_an_exception_of_migrate_names_the_class_and_the_node() -> None:
+    class Forgetful(Node):
+        @classmethod
+        def migrate(cls, fields: dict[str, Any]) -> dict[str, Any]:
+            return {"sum": fields["sum"]}
+
+    world = pair(("a", Forgetful))
+    with pytest.raises(ProtocolError, match=r"Forgetful\.migrate on a raised KeyError: 'sum'"):
+        world.after("crash a", "restart a as Forgetful")
+
+
 def test_a_message_that_a_node_does_not_handle_is_an_error_or_dropped() -> None:
     steps = ["crash a", "restart a as Counter2", "fire a beat"]
     unknown = "deliver a -> b AddMany(amounts=(1, 1))"
