@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import NamedTuple
 
 from happysim.content.describe import describe
 from happysim.content.freeze import Frozen, freeze
@@ -14,27 +15,39 @@ from happysim.spec.objects import Append, Delete, Get, KeyValue, Put, UnknownOpe
 from happysim.spec.property import Property
 from happysim.spec.remote_operations import as_operation
 from happysim.worlds.client_history.history import Call
-from happysim.worlds.tables.tables import Tables
 
 
-def unread_key_doubts(properties: Sequence[Property], tables: Tables) -> Iterator[Note]:
-    """Yield a doubt on each such check in `properties`. `tables` are of a complete search."""
+class _Keys(NamedTuple):
+    read: set[Frozen]
+    written: set[Frozen]
+
+
+def unread_key_doubts(properties: Sequence[Property], calls: Sequence[Call]) -> Iterator[Note]:
+    """Yield a doubt on each such check in `properties`. `calls` are those of all runs."""
+    for prop, model in _stores_in(properties):
+        keys = _disjoint_keys(calls, model)
+        if keys is not None and keys.read and keys.written:
+            written = min(map(describe, keys.written))
+            lack = f"no client reads a key that is written, such as {written}"
+            answer = f"read that key, and not only {min(map(describe, keys.read))}"
+            yield vacuity_doubt(nothing_to_check(prop.name, lack), prop, answer)
+
+
+def may_have_unread_keys(properties: Sequence[Property], calls: Sequence[Call]) -> bool:
+    """Return whether such a doubt on one of `properties` is possible, once `calls` were made."""
+    return any(_disjoint_keys(calls, model) is not None for _, model in _stores_in(properties))
+
+
+def _stores_in(properties: Sequence[Property]) -> Iterator[tuple[Property, KeyValue]]:
     for prop in properties:
         for checked in calls_read_by(prop):
-            if type(checked.specification) is not KeyValue:  # A subclass may have initial keys.
-                continue
-            read, written = _keys_in(tables.histories.calls(), checked.specification)
-            if read and written and read.isdisjoint(written):
-                lack = (
-                    f"no client reads a key that is written, such as {min(map(describe, written))}"
-                )
-                answer = f"read that key, and not only {min(map(describe, read))}"
-                yield vacuity_doubt(nothing_to_check(prop.name, lack), prop, answer)
+            if type(checked.specification) is KeyValue:  # A subclass may have initial keys.
+                yield prop, checked.specification
 
 
-def _keys_in(calls: list[Call], model: KeyValue) -> tuple[set[Frozen], set[Frozen]]:
-    """Return the keys that `calls` read, and those that they write. Both are empty if unknown."""
-    read, written = set(), set()
+def _disjoint_keys(calls: Sequence[Call], model: KeyValue) -> _Keys | None:
+    """Return the keys that `calls` read and write, or None if they may do both to one key."""
+    keys = _Keys(set(), set())
     for call in calls:
         request = call.operation
         if isinstance(request, CommandRequest):
@@ -42,11 +55,13 @@ def _keys_in(calls: list[Call], model: KeyValue) -> tuple[set[Frozen], set[Froze
         try:
             operation = as_operation(request, model)
         except UnknownOperation:
-            return set(), set()
+            return None
         if isinstance(operation, Get):
-            read.add(freeze(operation.key))
+            keys.read.add(freeze(operation.key))
         elif isinstance(operation, Put | Append | Delete):
-            written.add(freeze(operation.key))
+            keys.written.add(freeze(operation.key))
         else:  # A `PutIf` reads the key that it writes.
-            return set(), set()
-    return read, written
+            return None
+        if not keys.read.isdisjoint(keys.written):
+            return None
+    return keys

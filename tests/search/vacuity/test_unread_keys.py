@@ -1,6 +1,8 @@
 """A check of a key-value store needs a read of a key that is written."""
 
-from happysim import Node, World, check, linearizable, remote
+import pytest
+
+from happysim import Node, World, check, linearizable, remote, simulated, uniform
 from happysim.objects import KeyValue
 
 
@@ -29,11 +31,11 @@ class Reader(Node, client=True):
             await host.call("store", Store.get(key))
 
 
-def verdict_on(keys, allows=()):
+def verdict_on(keys, allows=(), by=None):
     def store():
         return World.of(Store("store"), Writer("w"), Reader("r", keys=keys), allows=allows)
 
-    return check(linearizable(store, KeyValue()))
+    return check(linearizable(store, KeyValue()), by=by)
 
 
 def test_reads_of_only_other_keys_are_a_doubt():
@@ -44,3 +46,10 @@ def test_reads_of_only_other_keys_are_a_doubt():
 
 def test_one_read_of_a_written_key_is_enough():
     assert verdict_on(("y", "x")).holds
+
+
+@pytest.mark.parametrize("keys", [("y",), ("y", "x")])
+@pytest.mark.parametrize("by", [uniform(runs=5), simulated(runs=2)], ids=["runs", "simulation"])
+def test_a_sample_has_the_same_doubt(keys, by):
+    verdict = verdict_on(keys, by=by)
+    assert len(verdict.doubts) == (0 if "x" in keys else 1)
