@@ -28,7 +28,7 @@ from happysim.search.liveness.dispatch import jobs_for
 from happysim.search.outside_bound import CutOff
 from happysim.search.runs import work as prices
 from happysim.search.schedule import follow_under
-from happysim.search.stages.follow_up_limits import LimitReached, limited, unfinished
+from happysim.search.stages.follow_up_limits import LimitReached, cap_after, limited, unfinished
 from happysim.search.stages.past_exceptions import without_proofs
 from happysim.search.strategies.short import ShortBfs, short_runs, step_price
 from happysim.search.timing.early_timers import with_timer_note
@@ -221,7 +221,8 @@ class _Sample:
         self._open = {prop: prop for prop in properties}
         try:
             with rare_collection(OBJECTS_PER_COLLECTION):
-                limited(partial(self._search, properties, reached), self._report, self._bounds)
+                sample = partial(self._search, properties, reached)
+                limited(sample, self._report, self._bounds, cap_after(self._report))
         except KeyboardInterrupt:
             raise
         except BaseException as error:

@@ -22,7 +22,13 @@ from happysim.errors import HandlerDiffers, HappysimError
 from happysim.model.note import Note, NoteKind, doubt, unexplored
 from happysim.search import jobs
 from happysim.search.stages.end_judge import Judge, LimitedJudge, WalkingJudge
-from happysim.search.stages.follow_up_limits import LimitReached, limited, unfinished, without_proof
+from happysim.search.stages.follow_up_limits import (
+    LimitReached,
+    cap_after,
+    limited,
+    unfinished,
+    without_proof,
+)
 from happysim.search.stages.stopped_clocks import StoppedClocks
 from happysim.search.stages.watched import EndedSearch
 from happysim.search.strategies.bfs import Bfs
@@ -152,9 +158,8 @@ class _Ends:
     def verdict(self) -> Verdict:
         """Return the verdict on the property."""
         verdict = self._report[self._prop]
-        extra = _CAP_PER_STATE * self._report.worlds if verdict.holds else 0.0
         try:
-            return limited(partial(self._judged, verdict), self._report, self._bounds, extra)
+            return limited(partial(self._judged, verdict), self._report, self._bounds)
         except HandlerDiffers:
             raise
         except (HappysimError, LimitReached) as error:
@@ -284,7 +289,13 @@ class _Ends:
         judge: Judge = livelocks.judge
         if not self._has_timing:  # Time may rule out the step of a walk.
             judge = WalkingJudge(judge, bounds.within)
-        return self._searched(judge, livelocks.searches, bounds, max(report.worlds, _PAID_STATES))
+        states = max(report.worlds, _PAID_STATES)
+        search = partial(self._searched, judge, livelocks.searches, bounds, states)
+        seconds = cap_after(report) + _CAP_PER_STATE * report.worlds
+        try:
+            return limited(search, report, self._bounds, seconds)
+        except LimitReached as error:  # The look must still follow, because it may give a doubt.
+            return _Outcome(gap=str(error))
 
     def _searched(
         self,

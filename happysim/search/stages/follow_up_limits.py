@@ -1,11 +1,13 @@
 """The limits on a search that follows the main one, to look for a failure or a doubt.
 
-Its size is counted in work, so that its result is the same on any machine. Clocks end it only if
-the code hangs or is far slower than its price, and then the main search has proved nothing.
+Its size is counted in work, so that its result is the same on any machine. A small search for a
+doubt always does that work, unless a call hangs or the user has set a time limit. A large search
+for a failure also has a cap on time. If a limit ends either, the main search has proved nothing.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from dataclasses import replace
 from typing import TypeVar
@@ -24,9 +26,9 @@ _T = TypeVar("_T")
 UNFINISHED = "unfinished follow-up"
 # The limit on one call of the user's code, in wall-clock seconds.
 _CALL_SECONDS = 10.0
-# The cap on such a search, in CPU seconds. It also gets as long as the main search took.
+# The cap on a search for a failure, in CPU seconds. It also gets as long as the main search took.
 _SECONDS_MAX = 30.0
-# The user's time limit lowers that cap, but not below this. No search is priced at more than 3 s.
+# What the user's time limit leaves to any search at least. None is priced at more than 3 s.
 _SECONDS_MIN = 10.0
 
 
@@ -34,15 +36,18 @@ class LimitReached(Exception):
     """A limit on time or memory has ended a search. Its text says which."""
 
 
-def limited(
-    function: Callable[[], _T], report: Report, bounds: Bounds, extra_seconds: float = 0.0
-) -> _T:
-    """Call `function` after the search that gave `report` within `bounds`.
+def cap_after(report: Report) -> float:
+    """Return the cap on a search for a failure that follows `report`, in CPU seconds."""
+    return _SECONDS_MAX + report.seconds
 
-    A search whose work grows with that one gets `extra_seconds`. Raises `LimitReached` if it hangs,
-    or runs out of time or memory.
+
+def limited(
+    function: Callable[[], _T], report: Report, bounds: Bounds, seconds: float = math.inf
+) -> _T:
+    """Call `function` after the search that gave `report` within `bounds`, with a cap of `seconds`.
+
+    Raises `LimitReached` if it hangs, or runs out of time or memory.
     """
-    seconds = _SECONDS_MAX + report.seconds + extra_seconds
     if bounds.seconds is not None and bounds.has_time_limit:
         seconds = min(seconds, max(_SECONDS_MIN, bounds.seconds - report.seconds))
     watchdog = Watchdog(None, bounds.memory_mib, _CALL_SECONDS, Cap(seconds))

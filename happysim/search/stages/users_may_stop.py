@@ -56,9 +56,6 @@ def _applies(report: Report, bounds: Bounds) -> bool:
 
 def _guarded_notes(prop: Property, report: Report, bounds: Bounds) -> list[Note]:
     """Return the notes on `prop`. An error or a limit gives one that prevents a proof."""
-    # Code that is too slow for a budget would only reach the cap again.
-    if bounds.budget is not None and bounds.budget.is_capped and not report[prop].holds:
-        return [unfinished(_TITLE, "the time ran out")]
     try:
         names = limited(partial(_needed_actions, prop, report, bounds), report, bounds)
     except HandlerDiffers:

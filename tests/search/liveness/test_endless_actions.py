@@ -24,7 +24,8 @@ from happysim import (
     uniform,
     weakly_fair,
 )
-from happysim.search.stages import users_may_stop
+from happysim.sandbox import watchdog
+from happysim.search.stages import follow_up_limits, users_may_stop
 from happysim.search.stages.follow_up_limits import LimitReached
 from happysim.testing import verify
 from tests.support.kernels import one_kernel
@@ -208,6 +209,12 @@ def test_a_proof_names_it():
     prop = declare(lambda world: world["t"].quarter == 0)
     assert check(prop).withheld.exhaustive
     assert advice_on(prop) == "unfair('push')"
+
+
+def test_no_cap_on_time_ends_this_search(monkeypatch):
+    monkeypatch.setattr(follow_up_limits, "_SECONDS_MAX", -1e6)
+    monkeypatch.setattr(watchdog, "_POLL_SECONDS", 0.001)
+    assert advice_on(follows()) == "unfair('reprice')"
 
 
 def test_there_is_no_proof_if_this_search_cannot_end(monkeypatch):

@@ -139,11 +139,11 @@ def test_the_limit_of_a_job_does_not_depend_on_when_it_runs():
         limit.spend(steps=0, calls=0, surcharge=4 * SECOND)
 
 
-def test_no_further_sample_follows_a_search_that_the_cap_has_cut(monkeypatch):
+def test_the_search_for_a_doubt_also_follows_a_search_that_the_cap_has_cut(monkeypatch):
     monkeypatch.setattr(budgets, "CAP_FACTOR", 0)
     prop = is_backed_up()
     budget = Budget(must_yield=True)
     monkeypatch.setattr(budget.hard_cap, "readings", lambda: (budget.work / 100, 0.0))
     report = explore(prop.scenario, prop, by=portfolio(workers=1), budget=budget)
     assert budget.is_capped
-    assert any("endless action ended early" in note for note in report[prop].notes)
+    assert not any("ended early" in note for note in report[prop].notes)

@@ -25,7 +25,8 @@ from happysim import (
     tcp,
     uniform,
 )
-from happysim.search.stages import endless_runs
+from happysim.sandbox import watchdog
+from happysim.search.stages import endless_runs, follow_up_limits
 from happysim.testing import verify
 from happysim.trace.file.record import trace_of
 from happysim.trace.file.storage import read, save
@@ -257,6 +258,12 @@ class Counter(Node):
         self.count += 1
         if self.count == 5:
             host.send("nobody", self.count)
+
+
+def test_the_look_for_a_livelock_has_no_cap_on_time(monkeypatch):
+    monkeypatch.setattr(follow_up_limits, "_SECONDS_MAX", -1e6)
+    monkeypatch.setattr(watchdog, "_POLL_SECONDS", 0.001)
+    assert check(polling, by=bfs()).broken
 
 
 def test_an_error_in_the_second_search_leaves_no_proof():
