@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
 from itertools import combinations
-from typing import Any
+from typing import Any, NamedTuple
 
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
@@ -29,12 +29,32 @@ from happysim.step.local_step import DOWN
 from happysim.worlds.past import Past
 from happysim.worlds.world import World
 
-# The history of one value: (has ever changed, the paths of its tuples that have changed their
-# length, highest so far, first lower value after that). The last two items are absent until there
-# is such a value.
-_ValueHistory = tuple[Any, ...]
 # The keys that lead to a part of nested dicts.
 _Path = tuple[Any, ...]
+
+
+class _ValueHistory(NamedTuple):
+    """The history of one value of `monotonic`.
+
+    Attributes:
+        has_changed: Whether it has ever changed.
+        resized: The paths of its tuples that have changed their length.
+        values: The highest value so far, and the first lower one after that, as far as they exist.
+    """
+
+    has_changed: bool = False
+    resized: frozenset[_Path] = frozenset()
+    values: tuple[Any, ...] = ()
+
+    @classmethod
+    def of(cls, flat: tuple[Any, ...]) -> _ValueHistory:
+        """Return the history that has this `flat` form."""
+        return cls(flat[0], flat[1], flat[2:])
+
+    @property
+    def flat(self) -> tuple[Any, ...]:
+        """The plain tuple that states and checkpoints hold."""
+        return self.has_changed, self.resized, *self.values
 
 
 @explained
@@ -237,35 +257,36 @@ def monotonic(
     what = field if isinstance(field, str) else "value"
 
     def with_value(history: _ValueHistory, node: Any) -> _ValueHistory:
-        has_changed, resized, *values = history
-        if len(values) > 1:
+        if len(history.values) > 1:
             return history
         if not read.is_up(node):
-            return history if across_crashes else (has_changed, frozenset())
+            return history if across_crashes else _ValueHistory(history.has_changed)
         now = read.read("field", node)
-        if not values:
-            return has_changed, resized, now
-        [highest] = values
+        if not history.values:
+            return history._replace(values=(now,))
+        [highest] = history.values
         if same(now, highest):
             return history
         if not _is_at_least(now, highest, what):
-            return True, resized, highest, now
-        return True, _resized_tuples(now, highest, resized, field), now
+            return _ValueHistory(True, history.resized, (highest, now))
+        return _ValueHistory(True, _resized_tuples(now, highest, history.resized, field), (now,))
 
-    past: Past[_ValueHistory] = read.past((False, frozenset()), with_value)
+    def update(flat: tuple[Any, ...], node: Any) -> tuple[Any, ...]:
+        return with_value(_ValueHistory.of(flat), node).flat
+
+    past: Past[tuple[Any, ...]] = read.past(_ValueHistory().flat, update)
 
     def monotonic(world: World) -> bool | str:
         """The value of a node never decreases."""
         for node in read.nodes(world):
-            _, _, *values = past.of(world, node)
+            values = _ValueHistory.of(past.of(world, node)).values
             if len(values) > 1:
-                return (
-                    f"the {what} of {node.name} fell from {shown(values[0])} to {shown(values[1])}"
-                )
+                highest, lower = map(shown, values)
+                return f"the {what} of {node.name} fell from {highest} to {lower}"
         return True
 
     def has_changed(world: World) -> bool:
-        return any(past.of(world, node)[0] for node in read.nodes(world))
+        return any(_ValueHistory.of(past.of(world, node)).has_changed for node in read.nodes(world))
 
     witness = Witness(has_changed, f"the {what} never changed")
     return make_property(monotonic, scenario, arguments, witness, past, read=read)

@@ -257,10 +257,11 @@ class _StoppedRun(PromptRun):
     def lose_messages(self, has_arrived: bool) -> None:
         """Lose the messages in flight, or, if each `has_arrived`, those that they cause."""
         envelopes = self._replicas.tables.envelopes.values
-        for message in list(self.flight) if has_arrived else ():
-            slot = envelopes[message].target
-            if self._replicas.status(slot, self.states[slot]) == UP:
-                self._take(slot, message)
+        if has_arrived:
+            for message in list(self.flight):
+                slot = envelopes[message].target
+                if self._replicas.status(slot, self.states[slot]) == UP:
+                    self._take(slot, message)
         self.flight = []
 
     def name_of(self, step: _Step) -> _StepName:
