@@ -4,8 +4,9 @@ pytest gets a placeholder for such a fixture and for each one that depends on it
 a fixture that asserts in its teardown, which would see no effects outside the runs, and for one
 that turns out to open a socket or to start a thread.
 
-A marked test also defers its other fixtures with a teardown. Those are movable: if a run cannot set
-them up, they are moved outside the runs.
+A marked test also defers its other fixtures with a teardown, and those that follow a deferred one,
+so that they keep their order. Those are movable: if a run cannot set them up, they are moved
+outside the runs.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from _pytest.fixtures import call_fixture_func
 from happysim.content.overriding import overriding
 from happysim.front.plugin.every_order import event_loops
 from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
-from happysim.front.plugin.every_order.inside_runs import Call, Subtests, mentions
+from happysim.front.plugin.every_order.inside_runs import Call, Subtests, log_phases, mentions
 from happysim.front.plugin.keys import DECLARED, MARK
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.annotations import signature
@@ -46,6 +47,8 @@ _RUNNER = "pytest_asyncio.plugin", "_function_scoped_runner"
 _WIDER = pytest.StashKey[list[Any]]()
 # A fault could hit a fixture inside a run, and a server would get its requests in each run.
 _OPTIONS_AGAINST_MOVING = ("faults", "cancels", "redis", "postgres")
+# Plugins read the values of these fixtures, which a user may override.
+_READ_BY_PLUGINS = ("anyio_backend", "event_loop_policy")
 
 
 class _NeedsRun(AttributeError):
@@ -90,7 +93,7 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
         or (is_own and mentions(function, "get_event_loop"))
         or (is_own and definition.scope == "function" and _asserts_at_its_end(function))
     )
-    is_movable = not needs_run and (bool(deferred) or _has_teardown(definition, function, request))
+    is_movable = not needs_run and (bool(deferred) or _wants_run(definition, function, request))
     placeholder = SetUpInEachRun(definition.argname, function, given, is_movable=is_movable)
     if needs_run or is_movable:
         with overriding(definition, "func", lambda **_: placeholder):
@@ -117,22 +120,35 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
     return value
 
 
-def _has_teardown(definition: Any, function: Any, request: Any) -> bool:
-    """Return whether a fixture of a marked test has a teardown that should see each run."""
+def _wants_run(definition: Any, function: Any, request: Any) -> bool:
+    """Return whether a fixture of a marked test has a teardown, or follows a deferred one."""
     item = request._pyfuncitem
     mark = item.get_closest_marker(MARK)
     if mark is None or any(map(mark.kwargs.get, _OPTIONS_AGAINST_MOVING)):
         return False
     # pytest wraps `teardown_method` and `teardown_function` in fixtures of its own.
     is_users = _is_own(function, item) or definition.argname.startswith("_xunit")
-    may_tear_down = inspect.isgeneratorfunction(function) or mentions(function, "addfinalizer")
-    return definition.scope == "function" and is_users and may_tear_down
+    if definition.scope != "function" or not is_users or definition.argname in _READ_BY_PLUGINS:
+        return False
+    results = (earlier.cached_result for earlier in request._fixture_defs.values())
+    follows_deferred = any(_is_deferred(result[0]) for result in results if result)
+    return follows_deferred or _may_tear_down(definition, function, request)
 
 
-def move_outside(item: pytest.Function, values: Iterable[Any]) -> bool:
-    """Set up the movable fixtures behind `values` for real. Return False if there was none left."""
+def _may_tear_down(definition: Any, function: Any, request: Any) -> bool:
+    if inspect.isgeneratorfunction(function) or mentions(function, "addfinalizer"):
+        return True
+    # If it reads no attribute of its `request`, it passes that to a helper.
+    return "request" in definition.argnames and not mentions(function, *dir(request))
+
+
+def move_outside(item: pytest.Function, values: Iterable[Any], most: int | None = None) -> bool:
+    """Set up the movable fixtures behind `values` for real. Return False if there was none left.
+
+    `most` limits that to the first few, so that the teardowns of the others still see each run.
+    """
     movable = [each for each in _deferred_in(values) if each.is_movable and not each.outside]
-    for fixture in movable:
+    for fixture in movable[:most]:
         given = {
             name: value.outside[0] if _is_deferred(value) else value
             for name, value in fixture.given.items()
@@ -212,6 +228,10 @@ def calls_of(test: Callable[..., Any], given: dict[str, Any], others: Iterable[A
     `given` are the test's arguments, and `others` the values of its other fixtures.
     """
     found = _deferred_in([*given.values(), *others])
+    readers = [given, *(fixture.given for fixture in found)]
+    caplog = next((each["caplog"] for each in readers if "caplog" in each), None)
+    if type(caplog) is pytest.LogCaptureFixture and found:
+        found.append(SetUpInEachRun("phases of caplog", log_phases, {"caplog": caplog}))
 
     def call(
         name: str, function: Callable[..., Any], given: dict[str, Any], is_movable: bool = False

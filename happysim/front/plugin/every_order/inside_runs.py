@@ -24,6 +24,7 @@ from typing import Any, NoReturn
 from weakref import WeakKeyDictionary
 
 import pytest
+from _pytest.logging import caplog_records_key
 
 from happysim.front.reporting.errors_as_text import causes_of
 from happysim.model.note import Note, NoteKind
@@ -242,6 +243,23 @@ def isolate_counters(factory: Any) -> None:
     """Give this run its own folder counters in `factory`, pytest's `tmp_path_factory`."""
     if hasattr(factory, "_next_number") and _run().patches.follow(factory, "_next_number"):
         factory._next_number = dict(factory._next_number)
+
+
+def log_phases(caplog: Any) -> Generator[None, None, None]:
+    """As the last fixture of a run, keep the records of setup, call and teardown apart.
+
+    pytest does that between its phases, but a whole run takes place in the call.
+    """
+    handler = caplog.handler
+    by_phase = caplog._item.stash[caplog_records_key]
+    _run().patches.follow(handler, "records")
+    _run().patches.follow_items(by_phase)
+    by_phase["setup"] = [*by_phase["setup"], *handler.records]
+    handler.reset()
+    by_phase["call"] = handler.records
+    yield
+    handler.reset()
+    by_phase["teardown"] = handler.records
 
 
 def _close(fixture: Generator[Any, None, None]) -> None:

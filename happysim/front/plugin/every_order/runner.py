@@ -221,7 +221,7 @@ def _call(
             last = value["value"].number if type(value["value"]) is SetUpInEachRun else -1
             asked.append(SetUpInEachRun(needed.name, given_value, value, number=last + 0.5))
         except _UNSUPPORTED:
-            if not move_outside(item, fixtures):
+            if not move_outside(item, fixtures, most=1):
                 raise
         else:
             has_doubt = isinstance(found, Result) and found.extent is Extent.UNKNOWN

@@ -12,7 +12,7 @@ import pytest
 pytest_plugins = ["pytester"]
 
 HEADER = """
-import asyncio, os, socket, subprocess, sys, threading, unittest, warnings
+import asyncio, logging, os, socket, subprocess, sys, threading, unittest, warnings
 import pytest
 from hypothesis import assume, event, given, note, reject, settings, target, strategies as st
 
@@ -288,7 +288,16 @@ def by_finalizer(request):
     request.addfinalizer(lambda: log.remove("right"))
     return log
 
-@pytest.fixture(params=["by_raise", "by_call", "by_finalizer"])
+def checked_log(request):
+    log = []
+    request.addfinalizer(lambda: log.remove("right"))
+    return log
+
+@pytest.fixture
+def by_helper(request):
+    return checked_log(request)
+
+@pytest.fixture(params=["by_raise", "by_call", "by_finalizer", "by_helper"])
 def log(request):
     return request.getfixturevalue(request.param)
 
@@ -311,6 +320,12 @@ def test_passed_fixture_needs_the_real_system(number):
 
 def test_failed_after_a_fixture_that_needs_the_real_system(number):
     assert number == 2
+
+def test_failed_teardown_beside_the_real_system(output, by_raise):
+    by_raise.append("wrong")
+
+def test_passed_teardown_beside_the_real_system(output, by_call):
+    by_call.append("right")
 
 @pytest.fixture(scope="module")
 def port():
@@ -375,6 +390,75 @@ def test_failed_subtest(subtests):
         raise ValueError
 """
 
+ORDER_OF_FIXTURES = """
+users = {}
+
+@pytest.fixture(autouse=True)
+def clean():
+    users.clear()
+    yield
+    users.clear()
+
+@pytest.fixture
+async def clean_async():
+    users.clear()
+
+@pytest.fixture
+def ann():
+    users["ann"] = 1
+
+def test_passed_later_fixture_comes_later(ann):
+    assert users
+
+def test_failed_later_fixture_comes_later(ann):
+    assert not users
+
+async def test_passed_after_an_async_fixture(clean_async, ann):
+    assert users
+
+class TestMethods:
+    def setup_method(self):
+        self.log = []
+
+    def teardown_method(self):
+        pass
+
+    @pytest.fixture
+    def filled(self):
+        self.log.append(1)
+
+    def test_passed_after_setup_method(self, filled):
+        assert self.log == [1]
+
+class TestBackend:
+    @pytest.fixture
+    def anyio_backend(self):
+        return "asyncio"
+
+    async def test_passed_plugin_reads_a_fixture(self, clean_async):
+        pass
+
+@pytest.fixture
+def starts(caplog):
+    logging.getLogger("app").warning("start")
+    yield
+    assert not caplog.records
+    assert len(caplog.get_records("call")) <= 1
+
+def test_failed_log_of_the_setup(starts, caplog):
+    assert "start" in caplog.text
+
+def test_failed_log_in_the_teardown(starts):
+    logging.getLogger("app").warning("one")
+    logging.getLogger("app").warning("two")
+
+async def test_passed_log_of_each_phase(starts, caplog):
+    await asyncio.gather(asyncio.to_thread(int), asyncio.to_thread(int))
+    logging.getLogger("app").warning("call")
+    assert caplog.messages == ["call"]
+    assert [record.msg for record in caplog.get_records("setup")] == ["start"]
+"""
+
 MARKS = """
 @pytest.mark.skip
 def test_skipped_by_mark():
@@ -408,6 +492,7 @@ TABLES = {
     "exits": EXITS,
     "warnings": WARNINGS,
     "fixtures": FIXTURES,
+    "order of fixtures": ORDER_OF_FIXTURES,
     "marks": MARKS,
 }
 # In ascending order of what decides the outcome of a test with several reports.
