@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from happysim.errors import HappysimError
 from happysim.model.note import LIKELY_BUG, Note, NoteKind
-from happysim.model.program_form import ON_LINKS
+from happysim.model.program_form import ON_LINKS, Untried
 from happysim.search.explore import explore
 from happysim.search.programs.adversarial import adversarial
 from happysim.search.runs.work import SCENARIO_CALL, SCENARIO_CALL_WORK, SCENARIO_MONITOR_CALL
@@ -111,7 +111,11 @@ def search_worlds(
         limit = max(min(limit, _FIRST_STATES), int(limit * share) // _OF_RUNS)
     if not can.is_sampling:
         limit = min(limit, declared.max_worlds or limit)
-    report = search_states(properties, declared.by if can.is_depth_first else Bfs(), limit, share)
+    policy = declared.by if can.is_depth_first else Bfs()
+    report = search_states(properties, policy, limit, share)
+    if _lacks_finer_steps(report):
+        states = min(limit, int((report.worlds + 1) * max(1, repeats_within(share, report))))
+        report = explore_briefly(properties, policy, states, goes_on=True)
     results = _results(report, properties)
     is_decided = all(each.found is not None or each.is_complete for each in results)
     if is_decided or not (can.is_sampling or has_programs):
@@ -124,6 +128,14 @@ def search_worlds(
         one if one.found is not None else replace(one, found=other.found).with_runs_of(other)
         for one, other in pairs
     ]
+
+
+def _lacks_finer_steps(report: Report) -> bool:
+    """Return whether `report` has a proof that a check would follow with a second search."""
+    proofs = [verdict for verdict in report.verdicts.values() if without_doubts(verdict).holds]
+    notes = [*report.notes, *(note for proof in proofs for note in proof.notes)]
+    is_untried = any(isinstance(note.detail, Untried) for note in notes)
+    return report.complete and bool(proofs) and is_untried
 
 
 def search_states(
@@ -308,8 +320,12 @@ def explore_briefly(
     policy: Policy,
     worlds_max: int | None,
     max_depth: int | None = None,
+    goes_on: bool = False,
 ) -> Report:
-    """Check `properties` in at most `worlds_max` states, with the scenario's fault budgets."""
+    """Check `properties` in at most `worlds_max` states, with the scenario's fault budgets.
+
+    If it `goes_on`, the searches that follow a pass are made too, such as that with a preemption.
+    """
     given = with_idle(properties[0].scenario, ())
     form = ON_LINKS if given.form == ON_LINKS and capabilities(policy).is_simulated else ""
     scenario = Scenario(given.function, given.arguments, errors=given.errors, form=form)
@@ -326,7 +342,7 @@ def explore_briefly(
         max_depth=max_depth,
         max_worlds=worlds_max,
         seconds=_NO_TIME_LIMIT,
-        beyond_bound=False,
+        beyond_bound=goes_on,
         past_exceptions=False,
     )
     if report.stopped == "interrupt":
