@@ -77,7 +77,7 @@ def parts_read(world: World, keys: Iterable[tuple[Any, ...]]) -> frozenset[str]:
         if not isinstance(process, NodeProcess) or process.name not in crashable:
             continue
         if what == "field":
-            for version in (process, *process.upgrades):
+            for version in process.versions:
                 parts.update(version.kind.happysim_fields[place[1] : place[1] + 1])
         else:
             parts.add(_PARTS.get(what, ANYTHING))

@@ -32,7 +32,7 @@ def declared_exceptions(readers: Sequence[HistoryReader], tables: Tables) -> Ite
 def _declared(calls: ReadsCalls, tables: Tables) -> dict[str, list[type]]:
     """Return the exceptions of the methods that `calls` takes. An override may declare its own."""
     declared: dict[str, list[type]] = {}
-    for version in (version for node in tables.nodes for version in (node, *node.upgrades)):
+    for version in (version for node in tables.nodes for version in node.versions):
         for method, raises in version.kind.happysim_raises.items():
             if method in calls.operations:
                 declared.setdefault(method, []).extend(raises)

@@ -33,6 +33,11 @@ class NodeUpgrades(NodeSetup):
             self._process_for(kind) for name, kind in self.faults.upgrades if name == self.name
         )
 
+    @property
+    def versions(self) -> tuple[Self, ...]:
+        """This process, and that of each class that the node may be upgraded to."""
+        return self, *self.upgrades
+
     def _process_for(self, new_kind: type[Node]) -> Self:
         """Return the process of this node after an upgrade to the class `new_kind`."""
         return replace(
@@ -71,7 +76,7 @@ class NodeUpgrades(NodeSetup):
 
     def _has_lost_call_numbers(self, state: NodeState) -> bool:
         """Return whether an earlier class could make calls, and that of `state` has no record."""
-        versions: list[NodeSetup] = [self, *self.upgrades[: state.version]]
+        versions = self.versions[: state.version + 1]
         *earlier, waits = [version.kind.happysim_routines is not None for version in versions]
         return any(earlier) and not waits
 

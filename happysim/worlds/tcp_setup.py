@@ -45,7 +45,7 @@ def declare_needs(processes: Sequence[Process]) -> None:
 def _needs(process: Process) -> Needs:
     if not isinstance(process, NodeProcess):
         return Needs()
-    versions = [needs_of(version.kind) for version in (process, *process.upgrades)]
+    versions = [needs_of(version.kind) for version in process.versions]
     return Needs(
         numbers=any(needs.numbers for needs in versions),
         open=any(needs.open for needs in versions),

@@ -153,8 +153,7 @@ class Model:
             if isinstance(each, NodeProcess)
         }
         kinds = {
-            slot: [each.kind for each in (process, *process.upgrades)]
-            for slot, process in self._nodes.items()
+            slot: [each.kind for each in process.versions] for slot, process in self._nodes.items()
         }
         first = None
         if len(self._nodes) == 1:

@@ -358,7 +358,7 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
     process = tables.processes[slot]
     if not isinstance(process, NodeProcess):
         return {*SCRIPT_TIMERS}, {CHOOSE}, {"answer"}
-    versions = [each.kind.happysim_handlers for each in (process, *process.upgrades)]
+    versions = [each.kind.happysim_handlers for each in process.versions]
     actions = [action for each in versions for action in each.actions.values()]
     received = {kind for each in versions for kind in each.receives}
     messages = {kind.__name__ for kind in received if not is_answer(kind)}
@@ -374,7 +374,7 @@ def _declared(tables: Tables, slot: int) -> tuple[set[str], set[str], set[str]]:
 def _answers_in(tables: Tables) -> Iterator[str]:
     """Yield the names of the answers that the nodes of `tables` may give to a node's call."""
     for node in tables.nodes:
-        for version in (node, *node.upgrades):
+        for version in node.versions:
             for request in version.kind.happysim_handlers.message_names:
                 yield from answer_names(request)
 
@@ -388,7 +388,7 @@ def _check(rule: Fairness, tables: Tables, name: str) -> None:
         timers, actions, messages = _declared(tables, slot)
         process = tables.processes[slot]
         if isinstance(process, NodeProcess):
-            versions = (process, *process.upgrades)
+            versions = process.versions
             timers = {name for version in versions for name in timer_names_in(version.kind)}
         words = timers if rule.how == "patient" else timers | actions | messages | _KINDS
         steps |= words | {f"{node} {word}" for word in words}

@@ -122,7 +122,7 @@ class ProductSpace:
         self.oldest_wait: MemoizedProperty | None = None
         self._watch: Watch | None = None
         if (unanswered := prop.liveness.unanswered) is not None:
-            kinds = [later.kind for node in tables.nodes for later in (node, *node.upgrades)]
+            kinds = [later.kind for node in tables.nodes for later in node.versions]
             if any(map(may_call_unrecorded, kinds)):
                 self._watch = Watch(unanswered)
             else:

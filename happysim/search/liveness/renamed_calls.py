@@ -120,7 +120,7 @@ class RenamedCalls:
     @cached_property
     def may_read_numbers(self) -> bool:
         """Whether a handler may read `host.operation`, which need not leave a trace."""
-        kinds = [version.kind for node in self._tables.nodes for version in (node, *node.upgrades)]
+        kinds = [version.kind for node in self._tables.nodes for version in node.versions]
         return any("operation" in names_used_by(kind) for kind in kinds)
 
     def most_stale_copies(self, world: World) -> int:
@@ -146,7 +146,7 @@ class RenamedCalls:
         process = self._tables.processes[slot]
         if not isinstance(process, NodeProcess):
             return False
-        kinds = [version.kind for version in (process, *process.upgrades)]
+        kinds = [version.kind for version in process.versions]
         return any(kind.happysim_fields[index : index + 1] == (_FIELD,) for kind in kinds)
 
     def count_stale(self, slot: int, state: int) -> int:

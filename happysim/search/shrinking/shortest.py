@@ -70,7 +70,7 @@ def _may_confuse_answers(world: World, schedule: tuple[Choice, ...]) -> bool:
         step.kind is not Kind.DUPLICATE for step in schedule
     ):
         return False
-    kinds = (version.kind for node in world.tables.nodes for version in (node, *node.upgrades))
+    kinds = (version.kind for node in world.tables.nodes for version in node.versions)
     return any(kind.happysim_routines is not None for kind in kinds)
 
 

@@ -82,7 +82,7 @@ def _unread_keys_of_sample(report: Report, search: EndedSearch) -> list[Note]:
 
 
 def _may_have_doubts(readers: Sequence[HistoryReader], tables: Tables) -> bool:
-    versions = (version for node in tables.nodes for version in (node, *node.upgrades))
+    versions = (version for node in tables.nodes for version in node.versions)
     kinds = {version.kind for version in versions}
     return any(map(_acts_unasked, kinds)) or may_raise_key_errors(readers, tables)
 

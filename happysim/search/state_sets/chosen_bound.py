@@ -90,7 +90,7 @@ def _as_data(scenario: Scenario, growth: Growth, quantity: Quantity) -> Iterator
     forms = (form for depth in range(len(path)) for form in growth.sizes.forms[kind, path[:depth]])
     named_tuples = {(form.__name__, form._fields) for form in forms if hasattr(form, "_fields")}
     for node in scenario.tables.nodes:
-        if all(version.kind is kind for version in (node, *node.upgrades)):
+        if all(version.kind is kind for version in node.versions):
             yield Limit(
                 str(node.name),
                 path,
@@ -121,7 +121,7 @@ def _in_words(scenario: Scenario, growth: Growth, quantity: Quantity) -> str:
 
 def _kinds_in(scenario: Scenario) -> set[type[Node]]:
     """Return the classes of the nodes, and those that they may be upgraded to."""
-    return {later.kind for each in scenario.tables.nodes for later in (each, *each.upgrades)}
+    return {later.kind for each in scenario.tables.nodes for later in each.versions}
 
 
 def _has_subclass(scenario: Scenario, kind: type[Node]) -> bool:

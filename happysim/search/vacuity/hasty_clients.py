@@ -38,7 +38,7 @@ def hasty_clients(report: Report, properties: Iterable[Property], tables: Tables
     names: dict[type, dict[str, None]] = {}
     begun = set() if is_timed else _with_open_operations(starts_of(report))
     for node in tables.nodes:
-        for version in (node, *node.upgrades):
+        for version in node.versions:
             has_begun = version is node and node.name in begun
             if not is_program(version.kind) and (has_begun or _calls_at_once(version, is_timed)):
                 names.setdefault(version.kind, {})[node.name] = None

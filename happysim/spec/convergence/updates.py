@@ -115,7 +115,7 @@ def classes_at(tables: Tables, slot: int) -> list[Any]:
     process = tables.processes[slot]
     if not isinstance(process, NodeProcess):
         return []
-    return [version.kind for version in (process, *process.upgrades)]
+    return [version.kind for version in process.versions]
 
 
 class _Candidate(NamedTuple):

@@ -27,7 +27,7 @@ def node_classes(tables: Tables) -> Iterator[tuple[int, NodeProcess]]:
     """Yield each node's index with the `NodeProcess` of each of its classes, including upgrades."""
     for slot, process in enumerate(tables.processes):
         if isinstance(process, NodeProcess):
-            yield from ((slot, each) for each in (process, *process.upgrades))
+            yield from ((slot, each) for each in process.versions)
 
 
 def home_of_handler(kind: type, name: str) -> tuple[str, str, int]:

@@ -45,7 +45,7 @@ def ownership_of(scenario: Scenario, tables: Tables, properties: Iterable[Proper
 
 
 def _node_classes(tables: Tables) -> tuple[type, ...]:
-    return tuple(dict.fromkeys(e.kind for node in tables.nodes for e in (node, *node.upgrades)))
+    return tuple(dict.fromkeys(e.kind for node in tables.nodes for e in node.versions))
 
 
 def record_hidden_state(
@@ -83,7 +83,7 @@ def _versions_of_nodes(tables: Tables) -> Iterator[NodeProcess]:
     """Yield the process of each class that a node may have. Programs have their own globals."""
     for node in tables.nodes:
         if not is_program(node.kind):
-            yield from (node, *node.upgrades)
+            yield from node.versions
 
 
 def _constants_in(frozen: Frozen) -> Iterator[object]:

@@ -19,7 +19,7 @@ def returned_counters(tables: Tables, names: Collection[str]) -> dict[str, set[P
     """Return the places of the counters called `names`, by the name of an answer: `get.returns`."""
     found: dict[str, set[Path]] = {}
     for node in tables.nodes:
-        for version in (node, *node.upgrades):
+        for version in node.versions:
             for request, handler in version.kind.happysim_handlers.messages.items():
                 returns, raises = answer_names(request.__name__)
                 for part in _syntax_of(getattr(version.kind, handler, None)):

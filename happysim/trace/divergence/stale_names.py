@@ -94,7 +94,7 @@ def handlers_of(world: World, name: str) -> Iterator[Handlers]:
     slot = world.tables.slot_of.get(name)
     process = None if slot is None else world.tables.processes[slot]
     if isinstance(process, NodeProcess):
-        for each in (process, *process.upgrades):
+        for each in process.versions:
             yield each.kind.happysim_handlers
 
 

@@ -262,7 +262,7 @@ class StepLog:
 
 
 def _waits(process: Process) -> bool:
-    versions = (process, *process.upgrades) if isinstance(process, NodeProcess) else ()
+    versions = process.versions if isinstance(process, NodeProcess) else ()
     return any(version.kind.happysim_routines is not None for version in versions)
 
 

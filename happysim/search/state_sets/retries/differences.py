@@ -20,7 +20,7 @@ _READS_WAITS = "reads the timers, the open calls or the waiting runs of a node"
 def difference_in(tables: Tables) -> str:
     """Return why the nodes of `tables` may behave differently in the lowering, or ""."""
     for node in tables.nodes:
-        for version in (node, *node.upgrades):
+        for version in node.versions:
             kind = version.kind
             if kind.happysim_honest_picks:
                 return "a Byzantine node may forge the number of a call"
@@ -63,7 +63,7 @@ def difference_read_by_pasts(tables: Tables) -> str:
 def _waiting_kinds(process: Any) -> list[Any]:
     if not hasattr(process, "kind"):
         return []
-    kinds = [version.kind for version in (process, *process.upgrades)]
+    kinds = [version.kind for version in process.versions]
     return [kind for kind in kinds if kind.happysim_routines is not None]
 
 
