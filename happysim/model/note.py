@@ -169,6 +169,7 @@ SET_ASIDE = "exception set aside"
 # In its place, if the note is not a warning although the exception looks like an accident.
 LIKELY_BUG = "likely bug set aside"
 # The `detail` of the assumption that the steps which `converges` takes for repairs do not write.
+# Only -v and JSON have it.
 REPAIRS = "repairs"
 # The `detail` of a note on the handlers that run only beyond the user's bound.
 EXCLUDED_HANDLERS = "excluded handlers"

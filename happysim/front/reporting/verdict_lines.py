@@ -13,6 +13,7 @@ from happysim.front.reporting.totals import Outcome
 from happysim.model.note import (
     EXCLUDED_HANDLERS,
     LIKELY_BUG,
+    REPAIRS,
     SET_ASIDE,
     Note,
     NoteKind,
@@ -161,6 +162,7 @@ def note_lines(
             text = note.brief if note.detail == "assuming" else note
             yield from screen.wrapped(f"{_label(note)}{whose}: {text}", indent, style)
         return
+    notes = [note for note in notes if note.detail != REPAIRS]
     if assumed := _briefs(notes, NoteKind.ASSUMPTION):
         yield from _assumptions(f"assumes{whose}: ", assumed, screen, indent)
     for note in notes:

@@ -55,14 +55,12 @@ class Advice:
         if updates is not None and updates.given:
             actions = [source for source in listed if source.kind == "action"]
         sources = [source for source in listed if source not in actions]
-        names = [f"`{it}`" for it in self._names(sources)]
         steps = [*dict.fromkeys(f"the {it.kind} `{self._names([it])[0]}`" for it in sources)]
         text = (
             f"{name} takes {_joined([*steps, 'the deliveries of messages'])} for repairs; "
             "if one of them makes a new write, add its name, or that of its request, to updates="
         )
-        brief = f"{_joined([*names, 'deliveries'])} only repair (name each write in updates=)"
-        notes = [assumption(text, brief, name, REPAIRS)]
+        notes = [assumption(text, subject=name, detail=REPAIRS)]
         for action in self._names([it for it in actions if not self._is_switched_off(it)]):
             note = unexplored(f"{name} takes the action `{action}` for a repair", subject=name)
             answer = f'if it may write, add "{action}" to updates='

@@ -26,6 +26,8 @@ from happysim import (
     simulated,
     uniform,
 )
+from happysim.front.reporting.screen import Screen
+from happysim.front.reporting.verdict_lines import note_lines
 from happysim.invariants import converges
 from happysim.model.note import REPAIRS
 from happysim.networks import tcp
@@ -577,7 +579,9 @@ def repairs_of(verdict):
     [note] = [note for note in verdict.notes if note.detail == REPAIRS]
     assert not note.is_caveat
     assert "updates=" in note
-    assert re.findall("`.*?`", note) == re.findall("`.*?`", note.brief)
+    screen = Screen(print, None)
+    assert not list(note_lines([note], screen, is_verbose=False))
+    assert list(note_lines([note], screen, is_verbose=True))
     return re.findall(r"the (\w+ `.*?`)", note)
 
 
