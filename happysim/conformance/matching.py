@@ -134,6 +134,9 @@ class Matcher:
         if (slot := tables.slot_of.get(choice.node)) is None:
             yield find(world, choice)
             return
+        if choice.kind is Kind.DROP and (free := find(world, replace(choice, in_outage=True))):
+            yield free
+            return
         moves = [*moves_like(tables, slot, world.cells[slot], choice)]
         if choice.kind is Kind.INVOKE and choice.what:
             moves = [each for each in moves if each.choice == choice]
