@@ -16,7 +16,8 @@ its removal, or has an expired lease. Updates are safe without that assumption.
   are ignored.
 - A joining server becomes the tail immediately, and serves once it has the state. If the state
   transfer discards an update that no other server has, it redirects that client to the head.
-- A restarted server asks the master for the current chain before it serves reads.
+- A restarted server asks the master for the current chain before it serves reads. One that has not
+  synced its first start takes itself for new, and only `has_leases=True` then makes it wait.
 - A server keeps its latest state, the committed state and the updates between them, not the whole
   history. A CRAQ version is an update's number, and the state machine's `key` defines the objects.
 """
