@@ -6,7 +6,8 @@ The model:
    durable field (`term`). Each record has a checksum, and knows its own address.
 2. The writes of a handler up to its next sync, or to its end, are one write. It touches the records
    that it changes, in order: fields as declared, and a list from its front. `host.sync()` confirms
-   all writes so far, unless the node crashes there (`crash_point.py`).
+   all writes so far, unless the node crashes there (`crash_point.py`). `step/write_order.py` checks
+   that order.
 3. *Loss*: a crash loses any of the unsynced writes, but keeps none that changes a field of an
    earlier lost one. So each field is a log, and fields that no write connects are separate files.
    If the writes are `IN_ORDER`, it loses a suffix of them.

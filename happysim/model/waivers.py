@@ -41,6 +41,7 @@ DOUBTS = (
     "no-pause",
     # A node differs from Python.
     "identity:NAME",
+    "tear-order:CLASS",
     "one-pid",
     "sleep",
     # A program differs from the real system.

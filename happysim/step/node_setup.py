@@ -26,6 +26,7 @@ from happysim.step.node_fields import freeze_fields
 from happysim.step.stopped_clocks import stopped_clocks
 from happysim.step.usage.caught_calls import watch_wrong_calls
 from happysim.step.usage.declarations import check_class
+from happysim.step.write_order import WriteOrder
 
 _T = TypeVar("_T")
 # A handler's first runs are all checked for determinism, then one in `CHECKED_EVERY`.
@@ -92,6 +93,10 @@ class NodeSetup(SiteOwner):
             if hasattr(message, "happysim_is_request") and (name := handlers.handler_of(message)):
                 self._message_handlers[message] = name
         self.disk = NodeDisk(self.kind, self.made_with, self.site, self.faults)
+        self.write_order: WriteOrder | None = None
+        may_tear = self.faults.tears and self._may_crash and not is_program(self.kind)
+        if may_tear and len(self.disk.names) > 1:
+            self.write_order = WriteOrder(self.kind, self.disk.names)
         # A program crashes at its own awaits, not at the syncs of the node that runs it.
         self._has_crash_points = (
             self.faults.crashes > 0 and self._may_crash and not is_program(self.kind)

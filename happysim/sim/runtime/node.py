@@ -175,7 +175,7 @@ class LiveNode:
         self.set_fields(fields)
         handlers = kind.happysim_handlers
         self.handlers: dict[type, Callable[[Any, str, Any], Any]] = {
-            each: process.limited(getattr(node, name)) for each, name in handlers.receives.items()
+            each: self._wrapped(getattr(node, name)) for each, name in handlers.receives.items()
         }
         self.timer_handlers: dict[str, Callable[..., Any]] = {
             each: getattr(node, name) for each, name in handlers.timers.items()
@@ -186,6 +186,17 @@ class LiveNode:
             self._stable_fields = None  # Its fields hold no sets.
         else:
             self._stable_fields = self._fields_with_sets.of(kind, self.values)
+
+    def _wrapped(self, handler: Callable[..., Any]) -> Callable[..., Any]:
+        """Return `handler` under its time limit, and watched if its writes may be torn."""
+        process = self.process
+        handler = process.limited(handler)
+        if process.write_order is None:
+            return handler
+        return process.write_order.watching(handler, self.node, self._syncs, process.site.assumed)
+
+    def _syncs(self) -> int:
+        return self.host.sync_count
 
     def _now(self) -> int:
         now, clock = self.event_queue.now, self.timers.clock
@@ -305,8 +316,8 @@ class LiveNode:
             host.forget()
         if self.sockets is not None:
             self.sockets.begin_step()
-        if self.process.call_seconds is not None:
-            call = self.process.limited(call)
+        if self.process.call_seconds is not None or self.process.write_order is not None:
+            call = self._wrapped(call)
         try:
             try:
                 result = call(host) if self.code_observer is None else self._observed(call, host)
