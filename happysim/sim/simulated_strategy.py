@@ -11,10 +11,13 @@ from happysim.cluster.executors import check_executor
 from happysim.content.prng import Random
 from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
+from happysim.model.program_node import is_program
 from happysim.sim.faults.beginnings import may_inject
+from happysim.sim.faults.disk import LoseUnsynced
 from happysim.sim.liveness import check_core
 from happysim.sim.nemesis import At, Randomly, plans_of
 from happysim.sim.run_series import RunSeries
+from happysim.sim.runtime.disk import Disk
 from happysim.sim.single_run import Knobs, Plans
 from happysim.spec.policy import register_policy
 from happysim.spec.property import Property
@@ -88,9 +91,22 @@ class Simulated:
 
     def drawer(self, scenario: Scenario) -> Callable[[int], Knobs]:
         """Return a function from a run's number to its configuration."""
+        disks = self._disks(scenario)
         return lambda number: Knobs(
-            self.seed_of(number), self.until, self.faults, self.calm, self.core
+            self.seed_of(number), self.until, self.faults, self.calm, self.core, disks=disks
         )
+
+    def _disks(self, scenario: Scenario) -> Disk | None:
+        """Return disks that obey the `unsynced_loss` of `scenario`, unless a plan says when."""
+        planned = [plan.fault for plan in self.faults]
+        if any(isinstance(fault, LoseUnsynced) for fault in planned):
+            return None
+        if not any(may_inject(fault, ("crashes", "disk faults")) for fault in planned):
+            return None
+        tables = scenario.tables
+        # A program loses the writes to its own files.
+        has_nodes = not all(is_program(node.kind) for node in tables.nodes)
+        return Disk(loses_unsynced=True) if has_nodes and tables.faults.unsynced_loss else None
 
     def explore(
         self,
@@ -135,7 +151,9 @@ def simulated(  # noqa: PLR0913 - each is a keyword that a user sets alone
             seeds, 0 and 1, share runs: there, run `n` has the seed `seed + n`.
         runs: The number of runs.
         until: The simulated duration of each run in seconds.
-        faults: The faults to inject in each run, each made by `at` or `randomly`.
+        faults: The faults to inject in each run, each made by `at` or `randomly`. If the world
+            declares `unsynced_loss`, any crash may lose writes, or only those during a
+            `LoseUnsynced` if there is one.
         calm: The seconds of a fault-free period after `until`, in which `eventually` properties
             must become true. With None, nothing is healed, and they must be true at `until`.
         core: The nodes that are healed for the fault-free period: `"quorum"`, a majority of the

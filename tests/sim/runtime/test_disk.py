@@ -577,3 +577,33 @@ def test_a_crash_falls_back_to_each_unsynced_value_once_and_latest_first() -> No
     run = Simulation(world, disks=Disk(loses_unsynced=True)).run(7.5)
     images = run.nodes[0].host.disk.after_crashes(False).values()
     assert [image.values for image in images] == [(1,), (0,), (2,)]
+
+
+class Saver(Node):
+    saved: int = durable(0)
+    syncs: bool = False
+
+    def on_start(self, host: Host) -> None:
+        if not self.saved:
+            host.set_timer("save", seconds=1.0)
+
+    @on.timer("save")
+    def save(self, host: Host) -> None:
+        self.saved = 1
+        if self.syncs:
+            host.sync()
+
+
+def loses_its_write(*plans: Any, syncs: bool = False, unsynced_loss: bool = True) -> bool:
+    faults = Faults(crashes=1, unsynced_loss=unsynced_loss)
+    world = World.of(Saver("n", syncs=syncs), faults=faults)
+    prop = always(world)(lambda now: now["n"].is_up or now["n"].saved == 1)
+    by = simulated(runs=20, until=3, faults=[at(2, Crash("n")), *plans], workers=1)
+    return check(prop, by=by).broken
+
+
+def test_a_simulated_crash_loses_unsynced_writes_if_the_world_declares_that() -> None:
+    assert loses_its_write()
+    assert not loses_its_write(syncs=True)
+    assert not loses_its_write(unsynced_loss=False)
+    assert not loses_its_write(at(0, LoseUnsynced("n"), lasting=0.5))
