@@ -59,7 +59,7 @@ from happysim.spec.evidence import (
     recovery_from,
     sometimes_of,
 )
-from happysim.spec.evidence_rule import Facts, evidence_notes, vacuity_doubt
+from happysim.spec.evidence_rule import Facts, doubt_on, evidence_notes, vacuity_doubt
 from happysim.spec.exception_rule import is_ignored_exception
 from happysim.spec.history_readers import HistoryReader, history_readers
 from happysim.spec.missed_calls import logging_simulation, missed_calls
@@ -779,8 +779,9 @@ def _unevaluated(prop: Property) -> Note:
 
 
 def _may_be_stuck(prop: Property, text: str) -> Note:
-    """Return the doubt `text` that a run has missed the goal `prop`. A suite gets a warning."""
-    if is_of_suite(prop.scenario):
-        return Note(NoteKind.WARNING, text, detail=MAY_BE_STUCK)
+    """Return the doubt `text` that a run has missed the goal `prop`."""
     note = Note(NoteKind.WARNING, text, "it may be stuck", prop.name, MAY_BE_STUCK)
-    return doubt(note, "to set a deadline, give calm=", waiver=f"maybe-stuck:{prop.name}")
+    answer = advice(
+        prop.scenario, "to set a deadline, give calm=", "give the servers shorter timeouts"
+    )
+    return doubt_on(prop, note, answer, "maybe-stuck")

@@ -99,6 +99,17 @@ def doubt_in(scenario: Scenario, note: Note, answer: str, waiver: str) -> Note:
     return doubt(note, answer)
 
 
+def doubt_on(prop: Property, note: Note, answer: str, word: str) -> Note:
+    """Return `note` as a doubt whose waiver is `word`, a colon and the name of `prop`.
+
+    In a built-in suite, that is the name of its invariant.
+    """
+    name = prop.name
+    if is_of_suite(prop.scenario):
+        name = invariant_of(name).rpartition(".")[2]
+    return doubt_in(prop.scenario, note, answer, f"{word}:{name}")
+
+
 def never_injected(budget: str, size: float, scope: str = "") -> Note:
     """Return the note that no run has used the fault budget of that name and `size`."""
     lack = f"{budget_text(budget, size)} was never injected"

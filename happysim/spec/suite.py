@@ -28,6 +28,8 @@ SERVER_VALUES: FunctionMark[Callable[[Any], dict[str, str]] | None] = FunctionMa
 )
 # On the same function, if a built-in suite makes its worlds: whether that has the keyword `allows`.
 TAKES_ALLOWS: FunctionMark[bool | None] = FunctionMark("happysim_takes_allows", default=None)
+# On the same function: the budgets of the user's `faults=` that no scenario of its suite injects.
+UNINJECTED: FunctionMark[tuple[str, ...]] = FunctionMark("happysim_uninjected", default=())
 
 # The `detail` of the note on a proof that a suite has given up.
 PROOF_LEFT_OUT = "happysim_left_out"

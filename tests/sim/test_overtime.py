@@ -90,6 +90,15 @@ def test_a_run_that_may_be_stuck_is_a_doubt(monkeypatch):
     assert doubt.waiver == "maybe-stuck:is_done"
 
 
+def test_a_run_of_a_suite_that_may_be_stuck_is_a_doubt_too(monkeypatch):
+    monkeypatch.setattr(overtime, "_CALLS_MAX", 100)
+    world = World.of(LongLease("waiter"), Beating("pulse", seconds=1.0))
+    checks = {"is_done": lambda scenario: eventually(scenario)(m.is_done)}
+    (member,) = Case("calm", lambda: world, checks, swarm(runs=1, menu=(), workers=1))
+    (doubt,) = check(member).doubts
+    assert "may be stuck" in doubt
+
+
 def test_a_period_that_the_user_gave_is_a_deadline():
     assert verdict(Lease, calm=30.0).broken
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import Faults, Node, message, on, ordered, suites, unlimited
+from happysim import Faults, Node, check, message, on, ordered, suites, unlimited
 from happysim.faults import Crash, Degrade, Echo, LoseUnsynced, Partition
 from happysim.model.choice import BUDGETS, REPAIRS
 from happysim.networks import causal, duplicating, local_network
@@ -15,6 +15,7 @@ from happysim.sim.declared_faults import OneOfSplits
 from happysim.sim.faults.network import Cut
 from happysim.spec.policy import capabilities
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import UNINJECTED
 from happysim.suites.protocols.raft import leader_faults, nemesis
 from properties.support.sizes import sized
 
@@ -154,3 +155,35 @@ def test_a_simulated_member_partitions_only_along_the_given_splits() -> None:
     plans = suite["single_leader_per_term[random_faults]"].scenario.bounds.by.faults
     cuts = [each.fault for each in plans if kinds_of_fault(each.fault) - {""}]
     assert cuts == [OneOfSplits((("n2",),))]
+
+
+def waivers_in(suite: suites.Suite, scenario: str) -> set[str]:
+    verdict = check(suite[f"single_leader_per_term[{scenario}]"])
+    return {doubt.waiver for doubt in getattr(verdict, "doubts", ())}
+
+
+def test_a_given_fault_that_no_scenario_injects_is_a_doubt() -> None:
+    options = {"faults": Faults(crashes=1, wipes=1, drops=1), "nodes": 1}
+    timed = general("leader_election", timed=True, **options)
+    assert waivers_in(timed, "random_faults") == {"unused:wipes"}
+    accepted = general("leader_election", timed=True, allows=["unused:wipes"], **options)
+    assert not waivers_in(accepted, "random_faults")
+    assert not waivers_in(general("leader_election", **options), "random_faults")
+
+
+@pytest.mark.parametrize("faults", GIVEN)
+def test_a_timed_suite_injects_each_usual_fault(faults: str) -> None:
+    suite = general("leader_election", timed=True, faults=GIVEN[faults])
+    assert not any(UNINJECTED.of(member.scenario.function) for member in suite)
+
+
+@pytest.mark.parametrize(
+    ("faults", "waiver"),
+    [
+        (Faults(unsynced_loss=True), "unused:unsynced_loss"),
+        (Faults(crashes=1, wipes=2), "unused:wipes"),
+    ],
+)
+def test_a_given_option_without_its_budget_is_a_doubt(faults: Faults, waiver: str) -> None:
+    suite = general("leader_election", faults=faults, nodes=1)
+    assert waiver in waivers_in(suite, "1_nodes_given_faults")

@@ -8,24 +8,27 @@ that no run can have is a doubt.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import permutations
 from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
-from happysim.model.faults import DISK_BUDGETS
+from happysim.model.faults import DISK_BUDGETS, Faults
 from happysim.model.note import Note, assumption, doubt, unexplored
+from happysim.spec.evidence_rule import doubt_in
 from happysim.spec.liveness.recovery_search import recoveries_in
+from happysim.spec.policy import capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
-from happysim.spec.suite import is_of_suite
+from happysim.spec.scenario import Scenario
+from happysim.spec.suite import UNINJECTED, is_of_suite
 from happysim.step.script_process import ScriptProcess
 
 # The `detail` of these notes.
 FAULT_LIMIT = "fault limit"
 # The budgets that a simulation uses only if it is given a fault of one of these classes. The rates
 # of links also give drops and duplicates.
-_CUTS = {"Partition", "Bridge", "Ring"}
+_CUTS = {"Partition", "Bridge", "Ring", "OneOfSplits"}
 _SIMULATED_AS = {
     "crashes": {"Crash", "Wipe", "RollBack", "Restore", "Rot", "Misdirect", "Upgrade"},
     "partitions": _CUTS,
@@ -43,6 +46,8 @@ _SIMULATED_AS = {
     "resets": {"Reset"},
     "upgrades": {"Upgrade"},
 }
+# Programs get these only from the faults of a simulation. They have sockets and files of their own.
+_OF_PROGRAMS = ("crashes", "partitions", "cuts")
 # By the word in `Report.links`.
 _BUDGET_OF_RATE = {"loses": "drops", "duplicates": "duplicates"}
 
@@ -131,8 +136,8 @@ def _some_never_pause(run: _Pass) -> bool:
 
 
 def _unplanned(run: _Pass) -> list[str]:
-    """Return the declared budgets for which a simulation of nodes has no fault."""
-    if not (run.is_simulated and run.is_of_nodes):
+    """Return the declared budgets for which a simulation has no fault."""
+    if not (run.is_simulated and (run.is_of_nodes or capabilities(run.policy).is_simulated)):
         return []
     classes = [type(fault) for fault in (*run.plans, *run.menu)]
     if not all(cls.__module__.startswith("happysim.sim.faults") for cls in classes):
@@ -147,7 +152,33 @@ def _unplanned(run: _Pass) -> list[str]:
     declared = {budget for budget in _SIMULATED_AS if getattr(run.faults, budget)}
     if run.network == "duplicating":
         declared.add("duplicates")
+    if not run.is_of_nodes:
+        declared.intersection_update(_OF_PROGRAMS)
     return [budget for budget in _SIMULATED_AS if budget in declared - planned]
+
+
+def uninjected(declared: Faults, faults: Iterable[Any], is_ordered: bool) -> tuple[str, ...]:
+    """Return the budgets of `declared` that none of the simulated `faults` of a suite injects."""
+    names: set[str] = set()
+    injected = set()
+    for fault in faults:
+        names.update(base.__name__ for base in type(fault).__mro__)
+        if (link := getattr(fault, "link", None)) and link.loss:
+            injected.add("drops")
+    if is_ordered:
+        names.discard("Echo")
+    injected.update(budget for budget, classes in _SIMULATED_AS.items() if classes & names)
+    return tuple(name for name in _SIMULATED_AS if getattr(declared, name) and name not in injected)
+
+
+def _doubts_of_suite(run: _Pass, scenario: Scenario) -> Iterator[Note]:
+    """Yield a doubt for each given fault that the suite of `scenario` lacks in all scenarios."""
+    for budget in UNINJECTED.of(scenario.function):
+        if budget == "tears" and not run.is_of_nodes:
+            continue  # Programs tear their own files.
+        text = f"no simulation of the suite has {budget}, although its faults= declares them"
+        answer = "check that fault in a scenario of your own, and remove it from faults="
+        yield doubt_in(scenario, unexplored(text, f"no {budget}"), answer, f"unused:{budget}")
 
 
 def _doubts(run: _Pass, ignored_rates: Sequence[str]) -> Iterator[Note]:
@@ -161,23 +192,29 @@ def _doubts(run: _Pass, ignored_rates: Sequence[str]) -> Iterator[Note]:
         yield doubt(note, "remove it, or use unordered()", waiver="unused:Echo")
     if run.is_simulated:
         return
+    for rate in ignored_rates:
+        budget = _BUDGET_OF_RATE[rate]
+        text = f"a link {rate} messages, but a search has only the {budget} of Faults"
+        answer = f"add {budget}=1 for that link"
+        yield doubt(unexplored(text, f"no {budget}"), answer, waiver="unused:link-rates")
+
+
+def _doubts_on_budgets(run: _Pass, scenario: Scenario) -> Iterator[Note]:
+    """Yield a doubt for each budget that a search cannot use up, because it needs another."""
+    if run.is_simulated:
+        return
     for name, base in DISK_BUDGETS.items():
         wanted = getattr(run.faults, name)
         possible = getattr(run.faults, base)
         if possible < wanted < math.inf:
             text = f"only {possible} of {name}={wanted} can happen, because {base}={possible}"
             answer = f"write {base}={wanted}, or {name}={possible}"
-            yield doubt(unexplored(text, f"too few {base}"), answer, waiver=f"unused:{name}")
+            yield doubt_in(scenario, unexplored(text, f"too few {base}"), answer, f"unused:{name}")
     if run.faults.upgrades and not run.faults.restarts:
         note = unexplored(
             "no upgrade can happen, because it needs a crash and a restart", "no upgrades"
         )
-        yield doubt(note, "allow one of each", waiver="unused:upgrades")
-    for rate in ignored_rates:
-        budget = _BUDGET_OF_RATE[rate]
-        text = f"a link {rate} messages, but a search has only the {budget} of Faults"
-        answer = f"add {budget}=1 for that link"
-        yield doubt(unexplored(text, f"no {budget}"), answer, waiver="unused:link-rates")
+        yield doubt_in(scenario, note, "allow one of each", "unused:upgrades")
 
 
 def _upgrades_are_final(run: _Pass) -> bool:
@@ -254,5 +291,7 @@ def fault_limits_in(report: Report, policy: object) -> list[Note]:
         for limit in _LIMITS
         if (limit.is_of_network or is_users) and limit.matters(run)
     ]
+    notes += _doubts_on_budgets(run, report.scenario)
     # A suite spreads the faults over its scenarios, so one of those need not have them all.
-    return [*notes, *_doubts(run, report.links)] if is_users else notes
+    notes += _doubts(run, report.links) if is_users else _doubts_of_suite(run, report.scenario)
+    return notes

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from happysim.model.faults import Faults, arguments_given
-from happysim.model.note import Note, doubt, vacuous
+from happysim.model.note import Note, vacuous
+from happysim.spec.evidence_rule import doubt_in
 from happysim.spec.report import Report
 from happysim.worlds.world import World
 
@@ -49,4 +50,4 @@ def idle_option_doubts(report: Report, start: World) -> Iterator[Note]:
         if option in given and given.isdisjoint(budgets):
             text = f"Faults({option}=...) has no effect, because there are no {budgets[0]}"
             answer = f"add {budgets[0]}=1, or leave {option}= out"
-            yield doubt(vacuous(text, f"no {budgets[0]}"), answer, waiver=f"unused:{option}")
+            yield doubt_in(scenario, vacuous(text, f"no {budgets[0]}"), answer, f"unused:{option}")

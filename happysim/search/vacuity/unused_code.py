@@ -23,13 +23,14 @@ def unused_code_doubts(
 ) -> Iterator[Note]:
     """Yield the doubts about idle options and handlers, and about absent classes."""
     passing = passing_in(report, properties)
-    if not passing or is_of_suite(report.scenario):
+    if not passing:
         return
     starts = starts_of(report)
     if not starts:
         return
     yield from idle_option_doubts(report, starts[0])
-    if starts[0].tables.has_programs:
+    # Each scenario of a suite tests only a part of the code, and `required.py` looks at them all.
+    if starts[0].tables.has_programs or is_of_suite(report.scenario):
         return
     idle = []
     if _has_seen_all_runs(report, passing, bounds, starts[0]):

@@ -11,10 +11,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from happysim.content.plain_text import count_of
 from happysim.model.choice import Choice
 from happysim.model.message_class import unwrapped
-from happysim.model.note import Note, doubt, info, unexplored
+from happysim.model.note import Note, info, unexplored
 
 if TYPE_CHECKING:
-    from happysim.spec.property import Property
+    from happysim.spec.evidence_rule import doubt_on
+from happysim.spec.property import Property
 
 # The most steps and fields in each list of a report, and the most characters of a value.
 _STEPS_MAX, _FIELDS_MAX, _WIDTH_MAX = 14, 6, 110
@@ -184,8 +185,7 @@ class Suspicion(NamedTuple):
 
 def maybe_stuck(prop: Property, text: str, answer: str) -> Note:
     """Return the doubt `text` that some state may never reach the goal of `prop`."""
-    waiver = "" if prop.is_in_suite else f"maybe-stuck:{prop.name}"
-    return doubt(unexplored(text, "it may be stuck", prop.name), answer, waiver=waiver)
+    return doubt_on(prop, unexplored(text, "it may be stuck", prop.name), answer, "maybe-stuck")
 
 
 def _repeat_text(repeat: Repeat) -> str:

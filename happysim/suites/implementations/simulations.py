@@ -6,6 +6,7 @@ Each public function builds the `Case` of a row of `scenarios.py`.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import replace
 from itertools import product
 from math import inf
@@ -68,6 +69,17 @@ def _resets(subject: Subject, timeouts: float) -> list[Plan]:
     return [randomly(BusyReset(), every=timeouts * subject.timeout, at_work=True, in_turn=True)]
 
 
+def _losses(subject: Subject) -> list[Plan]:
+    """Return the plan of a lossy link, if neither a search nor a cut makes the user's `drops`."""
+    declared, timeout = subject.env.declared, subject.timeout
+    if declared is None or not declared.loses or declared.faults.blocks_links:
+        return []
+    if subject.style not in (Style.TIMED_NODES, Style.TIMED_PROGRAMS):
+        return []
+    lossy = Link(exponential(timeout / 100), loss=0.5)
+    return [randomly(Degrade(lossy), every=2 * timeout, lasting=2 * timeout)]
+
+
 def can_heal(subject: Subject) -> bool:
     """Return whether the user's faults let partitions and cuts end, as a simulation's do.
 
@@ -83,6 +95,7 @@ def random_faults(subject: Subject, name: str) -> Case:
     scale = TimeScale(2 * timeout, timeout / 100, _FAULTY * timeout, _CALM * timeout)
     one_way = randomly(Partition(one_way=True), every=10 * timeout, lasting=4 * timeout)
     plans = [*churn(scale), one_way, *subject.env.pauses(scale.until), *_resets(subject, 1)]
+    plans += _losses(subject)
     network, faults = lan(scale.latency, tested.network), subject.kinds_of_fault
 
     def make(size: int = sizes[0]) -> World:
@@ -153,6 +166,7 @@ def _churn(subject: Subject) -> list[Plan]:
         one_way,
         *subject.environment_of_faults.pauses(until),
         *_resets(subject, 1),
+        *_losses(subject),
     ]
 
 
@@ -301,7 +315,9 @@ def _staying(subject: Subject, case: Case) -> Case:
 def long_run(subject: Subject, name: str) -> Case:
     """Return one run with many requests, without faults."""
     assert subject.spec.load
-    return _long(subject, name, subject.spec.load(False), [], needs_of_leaders(subject))
+    healthy = copy(subject)
+    healthy.kinds_of_fault = subject.faults(Faults())
+    return _long(healthy, name, subject.spec.load(False), [], needs_of_leaders(subject))
 
 
 def long_outages(subject: Subject, name: str) -> Case:

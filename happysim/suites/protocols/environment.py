@@ -20,6 +20,7 @@ from happysim.model.node import Node
 from happysim.model.script import Script
 from happysim.model.timing import Timing
 from happysim.model.topology import Network
+from happysim.search.stages.fault_limits import uninjected
 from happysim.search.strategies.guided import guided
 from happysim.search.strategies.portfolio import portfolio
 from happysim.sim.adversary.healthy_run import probe_of
@@ -36,6 +37,7 @@ from happysim.sim.swarm import Menu, swarm
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property
 from happysim.spec.scenario import Scenario
+from happysim.spec.suite import UNINJECTED
 from happysim.suites.counters import faults_and_clocks
 from happysim.suites.evidence import requiring_evidence
 from happysim.suites.protocols.under_timing import timed_cases
@@ -188,7 +190,21 @@ class Environment:
         groups: list[tuple[int, Any]] = [(_cost(e.by), self._seeded(e)) for e in every]
         groups += [(_cost(each.scenario.bounds.by), each) for each in general]
         members = [group for _, group in sorted(groups, key=lambda each: each[0])]
-        return requiring_evidence(Suite(self.suite, members))
+        suite = Suite(self.suite, members)
+        lacking = self._uninjected([member.scenario.bounds.by for member in suite])
+        for member in suite:
+            UNINJECTED.put(member.scenario.function, lacking)
+        return requiring_evidence(suite)
+
+    def _uninjected(self, strategies: Sequence[Any]) -> tuple[str, ...]:
+        """Return the budgets of `faults` that none of `strategies` injects. A search has all."""
+        declared = self.declared
+        if declared is None or not all(capabilities(by).is_simulated for by in strategies):
+            return ()
+        faults = [plan.fault for by in strategies for plan in by.faults]
+        # A fault that is aimed at a leader wraps the one that it injects.
+        faults = [getattr(fault, "fault", fault) for fault in faults]
+        return uninjected(declared.faults, faults, declared.is_ordered)
 
     def _seeded(self, case: Case) -> Case:
         by: Any = case.by or portfolio()
