@@ -16,7 +16,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
-from happysim.model.note import Note, assumption, info
+from happysim.model.note import Note, doubt, info, unexplored
 from happysim.model.tcp.notices import is_notice
 from happysim.model.waiting.interruptions import Interruptions, interruptions_in
 from happysim.model.waiting.tasks import Locking
@@ -157,7 +157,7 @@ class _WaitForGraph:
 
 
 def note_on_cycles(name: str, tables: Tables) -> Note:
-    """Return what the `no_deadlock` called `name` has not checked, if it sought no livelock."""
+    """Return what the `no_deadlock` called `name` has not checked beside programs."""
     doubts = dict.fromkeys(_doubts(tables)) if may_have_cycles(tables) else {}
     text = f"while other steps go on, {name} finds only cycles of locks and calls"
     if has_conditions(tables):
@@ -167,7 +167,8 @@ def note_on_cycles(name: str, tables: Tables) -> Note:
     if doubts:
         text += f", and assumes that a cycle ends if this can end it: {', '.join(doubts)}"
     brief = "some waits are checked only where all steps have stopped"
-    return assumption(f"{text}; every_call_is_answered checks that", brief, name)
+    answer = "check every_call_is_answered instead"
+    return doubt(unexplored(text, brief, name), answer, waiver="endless-runs")
 
 
 def has_conditions(tables: Tables) -> bool:

@@ -36,7 +36,7 @@ def limits_of_convergence(
         if tables.has_programs or tables.externals:
             text = f"{name} compares programs and external nodes only in quiescent states"
             verdict = without_doubts(report[prop])
-            if isinstance(verdict, Holds) and verdict.endless:
+            if isinstance(verdict, Holds) and (verdict.endless or verdict.waiting):
                 yield _stays_busy(text, name, "state the goal with leads_to")
             else:
                 yield assumption(text, _ONLY_QUIESCENT, name)

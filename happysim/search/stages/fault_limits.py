@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from happysim.content.plain_text import count_of
 from happysim.model.faults import DISK_BUDGETS, Faults
-from happysim.model.note import Note, assumption, doubt, unexplored
+from happysim.model.note import Note, NoteKind, assumption, doubt, kind_of, unexplored
 from happysim.spec.evidence_rule import doubt_in
 from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.policy import capabilities
@@ -292,6 +292,9 @@ def fault_limits_in(report: Report, policy: object) -> list[Note]:
         if (limit.is_of_network or is_users) and limit.matters(run)
     ]
     notes += _doubts_on_budgets(run, report.scenario)
+    if not run.is_simulated and kind_of(run.tables.start_gap) is NoteKind.UNEXPLORED:
+        note = unexplored("beside programs, no run crashes a node inside its first on_start")
+        notes.append(doubt(note, "write Faults(start_crashes=False)"))
     # A suite spreads the faults over its scenarios, so one of those need not have them all.
     notes += _doubts(run, report.links) if is_users else _doubts_of_suite(run, report.scenario)
     return notes

@@ -209,7 +209,7 @@ def _limits_of_waits(passing: Sequence[Property], tables: Tables, is_simulated: 
 
     notes = []
     for prop in passing:
-        if prop.is_of_deadlock and (is_simulated or tables.has_programs):
+        if prop.is_of_deadlock and tables.has_programs:
             notes.append(wait_cycles.note_on_cycles(prop.name, tables))
         elif prop.is_of_liveness and not is_simulated and wait_cycles.has_conditions(tables):
             is_named = any(is_wake(step) for rule in prop.liveness.rules for step in rule.steps)
