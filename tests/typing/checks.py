@@ -50,6 +50,9 @@ def views(world: World) -> None:
         _ = store.wirtes  # type: ignore[attr-defined]
     for node in world.nodes():
         assert_type(node.name, str)
+    assert_type(world.node(Store, "a"), Store)
+    _ = world.node(Store, "a").wirtes  # type: ignore[attr-defined]
+    world.node(int, "a")  # type: ignore[type-var]
     typed: Store = world["a"]
     terms: set[int] = {node.term for node in world.nodes()}
     assert typed.term in terms

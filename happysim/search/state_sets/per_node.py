@@ -78,4 +78,6 @@ def _is_node(item: ast.expr, world: str) -> bool:
     match item:
         case ast.Subscript(ast.Name(name), ast.Constant()):
             return name == world
+        case ast.Call(ast.Attribute(ast.Name(name), "node"), [_, ast.Constant()]):
+            return name == world
     return False

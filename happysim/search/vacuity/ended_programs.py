@@ -107,5 +107,8 @@ class _LoggedWorld(_Logged):
     def __contains__(self, name: object) -> bool:
         return name in self._inner
 
+    def node(self, kind: type[Node], name: str) -> _Logged:
+        return _Logged(self._inner.node(kind, name), self._reads, self._are_ended_up)
+
     def nodes(self, kind: type[Node] = Node) -> tuple[_Logged, ...]:
         return tuple(self[each.name] for each in self._inner.nodes(kind))

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Any, NoReturn
+from typing import Any, NoReturn, TypeVar
 
 from happysim.content.freeze import Frozen
+from happysim.errors import ScenarioError
 from happysim.model.node import Node
 from happysim.model.program_node import members_of
+
+_N = TypeVar("_N", bound=Node)
 
 
 class NodesByName:
@@ -32,6 +35,25 @@ class NodesByName:
 
     def __getitem__(self, name: str) -> Any:
         raise NotImplementedError
+
+    def node(self, kind: type[_N], name: str) -> _N:
+        """Return `world[name]`, which type checkers then treat as an instance of `kind`.
+
+        Raises:
+            ScenarioError: If there is no such node, or it is not an instance of `kind`.
+        """
+        if not (isinstance(kind, type) and issubclass(kind, Node) and isinstance(name, str)):
+            raise ScenarioError(
+                'world.node takes a node class and then a name, as in world.node(Server, "a")'
+            )
+        view: Any = self[name]
+        # As in `nodes`, a program counts as a `Node`.
+        if kind is not Node and not isinstance(view, kind):
+            raise ScenarioError(
+                f"world.node({kind.__name__}, {name!r}): that node is a "
+                f"{view.__class__.__name__}; pass its class or a base class"
+            )
+        return view  # type: ignore[no-any-return]
 
     def __contains__(self, name: object) -> bool:
         if not isinstance(name, str):
