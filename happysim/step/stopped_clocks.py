@@ -25,7 +25,8 @@ def stopped_clocks(kind: type[Node], assumed: Collection[str]) -> set[Note]:
     if CLOCK_ASSUMED in assumed and not _may_advance(kind):
         doubts.add(STOPPED_CLOCK)
     connection = getattr(kind, "connection", None)
-    has_timers = bool(getattr(connection, "timers", None))
+    # The node of an object that takes `schedule` sees for itself if no timer is pending.
+    has_timers = getattr(connection, "timers", None) or getattr(connection, "has_schedule", False)
     if CONNECTED_CLOCK_ASSUMED in assumed and not has_timers and not _may_advance(kind):
         doubts.add(STOPPED_CONNECTED_CLOCK)
     return doubts

@@ -14,6 +14,8 @@ from happysim.content.value_diff import SHORT, UNSET, Edit, How
 
 # The most characters of an object that is written out again wherever it is referenced.
 _REPEATED_MAX = 400
+# The attribute in which `connect` keeps an object's pending callbacks. Its timers stand for them.
+SCHEDULED = "happysim_scheduled"
 
 
 class DisplayedTexts:
@@ -138,7 +140,7 @@ class DisplayedTexts:
         for key, part in keyed_parts(whole):
             text = write(part, path + key)
             is_empty = key.startswith(".__pydantic_") and text in ("None", "{}")
-            if is_empty or key == ".__pydantic_fields_set__":
+            if is_empty or key in (".__pydantic_fields_set__", f".{SCHEDULED}"):
                 self.by_path.pop(path + key, None)
             else:
                 keyed.append((key, text))

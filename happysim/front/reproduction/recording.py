@@ -19,6 +19,7 @@ from happysim.front.debugging.repetition import Part, Repetition
 from happysim.front.reproduction.syntax import cannot_express
 from happysim.model.adoption import connected_calls
 from happysim.model.adoption.adopted_state import OBSERVED
+from happysim.model.adoption.connected import Scheduling
 from happysim.model.adoption.connected_calls import RUNNING, Effects
 from happysim.model.adoption.connection import Connection, Member, attribute, invoke
 from happysim.sandbox.intercept import InterceptedCall, here
@@ -87,6 +88,12 @@ class Recorder:
 
     def record(self, run: Run, scenario: Scenario) -> None:
         """Repeat `run`, which began in an initial state of `scenario`."""
+        for name, kinds in run.worlds[0].node_classes.items():
+            if any(issubclass(kind, Scheduling) for kind in kinds):
+                raise cannot_express(
+                    f"the object of {name} takes `schedule`, which a script lacks; use `happysim "
+                    "replay`, or another format"
+                )
         with self._observing(self.setup):
             scenario.function(**dict(scenario.arguments))
         with closing(Repetition(run, None, self)) as repetition:

@@ -14,10 +14,17 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import ProtocolError, ScenarioError
 from happysim.model.adoption import connected_calls
 from happysim.model.adoption.adopted import Adopted, adopt, constructed
-from happysim.model.adoption.adopted_outside import MOMENT_NS, STOPPED, ClockWasRead, Outside
+from happysim.model.adoption.adopted_outside import (
+    MOMENT_NS,
+    STOPPED,
+    STOPPED_CONNECTED_CLOCK,
+    ClockWasRead,
+    Outside,
+)
 from happysim.model.adoption.adopted_sharing import note_copied_globals, on_stack
 from happysim.model.adoption.connected_calls import Closed, Effects, Sent
 from happysim.model.adoption.connected_clock import LATE_CLOCK, has_kept_reading, may_read_clock
+from happysim.model.adoption.connected_schedule import NO_DELAY
 from happysim.model.adoption.connection import (
     PEERS,
     Connection,
@@ -30,8 +37,10 @@ from happysim.model.adoption.connection import (
     timers_of,
 )
 from happysim.model.host import Host, listed
+from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node, durable, ghost, on
 from happysim.model.tcp.notices import Disconnected
+from happysim.model.timer import ANY_TIMER
 from happysim.sandbox.early_bindings import rebind_from
 
 
@@ -159,12 +168,16 @@ class Connected(Node):
             ):
                 runs, STOPPED.has_skipped = not STOPPED.is_wanted, STOPPED.is_wanted
             if runs:
-                adopt.advance(self.impl, self.connection.timers[timer][1])
+                adopt.advance(self.impl, self._seconds_until(host, timer))
         self._run(host, connected_calls.fired, timer)
         if is_driven and not held.calls[-1].readings:
             # A property may call a method that reads the clock, and a search may go on from here.
             self._clock_ns = host._object_reading("now", held.outside.now_ns)
             held.outside = held.outside._replace(now_ns=self._clock_ns)
+
+    def _seconds_until(self, host: Host, timer: str) -> float:
+        """Return how far the object's own clock advances when `timer` fires."""
+        return self.connection.timers[timer][1]
 
     def _run(self, host: Host, function: Callable[..., Effects], *arguments: Any) -> None:
         """Like `call`, for `arguments` that no field holds, so that nothing can be shared."""
@@ -177,7 +190,8 @@ class Connected(Node):
         if effects.has_read_clock:
             if STOPPED.has_skipped:
                 raise ClockWasRead
-            is_unforeseen = self._clock_ns is None and self.connection.timers and not is_first
+            has_timers = self.connection.timers or self.connection.has_schedule
+            is_unforeseen = self._clock_ns is None and has_timers and not is_first
             if is_unforeseen and not may_read_clock(type(self), held.snapshot):
                 host._site.assumed.add(LATE_CLOCK)
             if not (is_first or self._keeps_readings):
@@ -203,13 +217,16 @@ class Connected(Node):
                 self._save(event)
                 host.sync()
         self._save(effects.saved)
+        self._set_timers(host, effects)
+        self._timers = effects.timers
+
+    def _set_timers(self, host: Host, effects: Effects) -> None:
         for timer, (timeout, period) in self.connection.timers.items():
             if timer in effects.timers and timer not in self._timers:
                 is_exact = host._site.has_timing and isinstance(timeout, Tick)
                 host.set_timer(timer, period if is_exact else timeout.seconds)
             elif timer in self._timers and timer not in effects.timers:
                 host.cancel_timer(timer)
-        self._timers = effects.timers
 
     def _save(self, part: Snapshot | None) -> bool:
         """Write the durable `part` to the disk, and return whether that has changed."""
@@ -239,6 +256,69 @@ class Connected(Node):
     def _kind(self) -> type[Connected]:
         """Return the class that `connect` made, which a snapshot can refer to."""
         return next(each for each in type(self).__mro__ if "connection" in vars(each))
+
+
+class Scheduling(Connected):
+    """The base of a node class whose object takes `schedule`. Each callback has a timer."""
+
+    _: KW_ONLY
+    # The reading of the object's own clock at which each timer is due. It is empty unless that
+    # clock may be read, so that a random delay does not multiply the states.
+    _deadlines_ns: tuple[tuple[str, int], ...] = ()
+
+    happysim_hidden: ClassVar[frozenset[str]] = Connected.happysim_hidden | {"_deadlines_ns"}
+
+    @on.timer(ANY_TIMER)
+    def fire_scheduled(self, host: Host, timer: str) -> None:
+        """Run the callback that the object has scheduled as `timer`."""
+        self._fire(host, timer)
+
+    def _seconds_until(self, host: Host, timer: str) -> float:
+        if timer in self.connection.timers:
+            return super()._seconds_until(host, timer)
+        held = self.impl._happysim
+        deadline_ns = dict(self._deadlines_ns).get(timer)
+        if deadline_ns is not None:
+            return max(0, deadline_ns - int(held.outside.now_ns)) / NS_PER_S
+        if may_read_clock(type(self), held.snapshot):
+            host._site.assumed.add(LATE_CLOCK)
+        return 0.0
+
+    def _move_clock(self, host: Host, effects: Effects, is_first: bool) -> None:
+        super()._move_clock(host, effects, is_first)
+        assert effects.schedule is not None
+        is_waiting = effects.schedule.was_waiting or effects.schedule.is_waiting
+        if effects.has_read_clock and not (is_first or is_waiting or self.connection.timers):
+            host._site.assumed.add(STOPPED_CONNECTED_CLOCK)
+
+    def _set_timers(self, host: Host, effects: Effects) -> None:
+        super()._set_timers(host, effects)
+        assert effects.schedule is not None
+        pending = effects.schedule.pending
+        delays = effects.schedule.delays
+        for timer in self._timers:
+            if timer not in effects.timers and timer not in self.connection.timers:
+                host.cancel_timer(ANY_TIMER, timer)
+        running = [timer for timer in effects.timers if timer in pending]
+        deadlines_ns = dict(self._deadlines_ns)
+        for timer in running:
+            if timer in delays or timer not in self._timers:
+                # Only a callback without a delay gets its timer later than it was scheduled.
+                seconds = delays.get(timer, NO_DELAY)
+                host.set_timer(ANY_TIMER, timer, seconds=seconds)
+                if self._needs_deadlines(host):
+                    now_ns = self.impl._happysim.outside.now_ns
+                    deadlines_ns[timer] = now_ns + round(seconds[1] * NS_PER_S)
+        self._deadlines_ns = tuple(
+            (timer, deadlines_ns[timer]) for timer in running if timer in deadlines_ns
+        )
+
+    def _needs_deadlines(self, host: Host) -> bool:
+        if host._site.has_timing:
+            return False
+        return self._clock_ns is not None or may_read_clock(
+            type(self), self.impl._happysim.snapshot
+        )
 
 
 def _servers(node: Any) -> tuple[str, ...]:
@@ -292,6 +372,7 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
     A generator is run to its end, and so is a coroutine that never waits. asyncio gives the object
     a loop on which only `time()` works. `time.time()` starts on 2024-01-01, and `time.monotonic()`
     at one day. In an untimed search without a `tick`, a timeout adds its longest period to both.
+    A scheduled callback advances them to its deadline.
 
     Args:
         construct: A class or a function that makes the object, at the start and at each restart.
@@ -300,7 +381,11 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
             the callbacks `send(to, message)`, `broadcast(message)` and `sync()`. `send` returns
             True, also if the message is then lost. On `tcp()`, a parameter `disconnect` without a
             default gets `disconnect(peer, connection=None)`, which closes a connection. With
-            `outbox` or `returns`, that happens after all messages of the call.
+            `outbox` or `returns`, that happens after all messages of the call. Parameters
+            `schedule` and `cancel` without a default let the object set its own timers.
+            `schedule(delay, callback, *args, **kwargs)` takes seconds, a `timedelta` or a `(low,
+            high)` range, and returns a handle with `cancel()` and `active()`. `cancel(handle)`
+            returns whether the callback was pending, and ignores None. A crash cancels them all.
         receive: Delivers a message. It takes the message, or the sender's id and the message.
             A server without peers needs neither this nor a way to send.
         outbox: The outgoing items, which are removed after each call: a list, a deque, a queue, a
@@ -366,7 +451,7 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
         rebind_from(each)
     made: Any = type(
         name,
-        (Connected,),
+        (Scheduling if connection.has_schedule else Connected,),
         {
             **members,
             "connection": connection,

@@ -14,7 +14,7 @@ from collections.abc import Callable, ItemsView, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from types import CoroutineType, FunctionType
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple, NoReturn, cast
 
 from happysim.content.snapshots.global_objects import Way
 from happysim.content.snapshots.snapshot import Snapshot
@@ -22,6 +22,7 @@ from happysim.errors import FreezeError, HappysimError, ProtocolError
 from happysim.model.adoption.adopted_outside import AdoptedSandbox
 from happysim.model.adoption.connected_flushes import FlushWatch
 from happysim.model.adoption.connected_loop import ClockLoop, set_running_loop
+from happysim.model.adoption.connected_schedule import Schedule, checked_delay
 from happysim.model.adoption.connection import (
     PASS_RECEIVE,
     PEERS,
@@ -63,6 +64,7 @@ class Effects:
 
     `events` has each message and close, and a snapshot of the durable part at each sync, in order.
     `saved` is that part after the call, and `timers` names the timers that should be running.
+    `schedule` has the object's pending callbacks, or is None if it does not take `schedule`.
     """
 
     def __init__(self, connection: Connection, made: Any = None) -> None:
@@ -71,6 +73,7 @@ class Effects:
         self._closes: list[Closed] = []
         self.saved: Snapshot | None = None
         self.timers: tuple[str, ...] = ()
+        self.schedule = Schedule(made) if connection.has_schedule else None
         self.result: Any = None
         self.has_read_clock = False
         # As for the snapshot of the whole object, so that both keep the same globals.
@@ -150,6 +153,13 @@ class Effects:
             self.saved = self.durable()
         timers = connection.timers.items()
         self.timers = tuple([name for name, (it, _) in timers if not it.when or it.when(made)])
+        if self.schedule is not None:
+            self.timers += self.schedule.store(made)
+
+    def reject(self, error: ProtocolError) -> NoReturn:
+        """Raise `error` now, and again after the call in case the object catches it."""
+        self._sandbox.rejected = error
+        raise error
 
     def _read(self, option: str, member: Member) -> Any:
         if not isinstance(member, str):
@@ -261,6 +271,80 @@ def sync() -> None:
         effects.events.append(effects.durable())
 
 
+class _NoSuchMethod(ProtocolError, AttributeError):
+    """An error of the connection and not of the object, for which `hasattr` still works."""
+
+
+class Handle:
+    """The result of `schedule`. `timer` names its timer, or is None once that is not pending."""
+
+    def __init__(self, timer: str) -> None:
+        self.timer: str | None = timer
+
+    def cancel(self) -> bool:
+        """Cancel the callback, and return whether it was pending."""
+        return cancel(self)
+
+    def active(self) -> bool:
+        """Return whether the callback has neither begun nor been cancelled."""
+        return self.timer is not None
+
+    def __getattr__(self, name: str) -> NoReturn:
+        raise _NoSuchMethod(
+            f"a handle from `schedule` has cancel() and active(), but no `{name}`; pass the object "
+            "a function that wraps the handle in a class of your own"
+        )
+
+
+def schedule(delay: Any = None, callback: Any = None, *arguments: Any, **keywords: Any) -> Handle:
+    """Call `callback(*arguments, **keywords)` in `delay` seconds, unless that is cancelled."""
+    # The defaults make a missing argument an error of the connection, and not of the object.
+    effects = _effects("schedule")
+    try:
+        seconds = checked_delay(delay, callback)
+    except ProtocolError as error:
+        effects.reject(ProtocolError(str(error)))
+    if arguments or keywords:
+        callback = partial(callback, *arguments, **keywords)
+    scheduled = _schedule("schedule")
+    handle = Handle(scheduled.free_name(callback, taken=effects.connection.timers))
+    scheduled.add(handle, callback, seconds)
+    return handle
+
+
+def cancel(handle: Handle | None) -> bool:
+    """Cancel the callback of `handle`, and return whether it was pending. None is ignored."""
+    scheduled = _schedule("cancel")
+    if not isinstance(handle, Handle | None):
+        _effects("cancel").reject(
+            ProtocolError(
+                f"a connected object called `cancel` with {Snapshot.of(handle)!r:.40}, which is "
+                "not a result of `schedule`; to cancel by a key, keep the handles in a dict"
+            )
+        )
+    if handle is None or handle.timer is None or not scheduled.has(handle):
+        return False
+    scheduled.remove(handle.timer)
+    return True
+
+
+def _schedule(callback: str) -> Schedule:
+    """Return the schedule of the running object, which has used the function `callback`."""
+    effects = _effects(callback)
+    if effects.schedule is None:
+        effects.reject(
+            ProtocolError(
+                f"a connected object used the `{callback}` of another one; give its own "
+                "constructor a parameter `schedule`"
+            )
+        )
+    return effects.schedule
+
+
+def _run_scheduled(_: Any, timer: str) -> Any:
+    return _schedule("schedule").remove(timer)()
+
+
 def synced(method: Callable[..., Any], /, *arguments: Any, **keywords: Any) -> Any:
     """Call `method`, which is the object's own way to sync, and then `sync`."""
     result = method(*arguments, **keywords)
@@ -276,7 +360,7 @@ def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> An
     connection: Connection = kind.connection
     kept = None if saved is None else saved.copy()
     values = {**values, "saved": kept, "send": send, "broadcast": broadcast, "sync": sync}
-    values["disconnect"] = disconnect
+    values |= {"disconnect": disconnect, "schedule": schedule, "cancel": cancel}
     taken = connection.parameters
     arguments = [values[value] for it, value in taken if it.kind is it.POSITIONAL_ONLY]
     keywords = {it.name: values[value] for it, value in taken if it.kind is not it.POSITIONAL_ONLY}
@@ -328,7 +412,9 @@ def disconnected(made: Any, kind: Any, peer: Any, number: int | None) -> Effects
 
 
 def fired(made: Any, kind: Any, timer: str) -> Effects:
-    """Like `called`, for the timeout or tick that is named `timer`."""
+    """Like `called`, for the timeout, tick or scheduled callback that is named `timer`."""
+    if timer not in kind.connection.timers:
+        return called(made, kind, _run_scheduled, timer)
     return called(made, kind, kind.connection.timers[timer][0].call)
 
 

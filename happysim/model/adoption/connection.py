@@ -18,6 +18,8 @@ from happysim.sandbox.annotations import signature
 # The dotted name of a method or an attribute, or a function whose first parameter is the object.
 Member = str | Callable[..., Any]
 _PARAMETERS = ("name", "peers", "servers", "saved", "send", "broadcast", "sync")
+# With a default, one of these may be an unrelated option of the object, so it keeps that.
+_UNLESS_DEFAULT = ("disconnect", "schedule", "cancel")
 _NAMES_OF_MESSAGES = ("m", "msg", "message", "packet", "payload", "data", "request", "rpc")
 _POSITIONAL = (inspect.Parameter.POSITIONAL_ONLY, inspect.Parameter.POSITIONAL_OR_KEYWORD)
 PASS_RECEIVE = "pass receive=, the method that takes a message"
@@ -117,6 +119,12 @@ class Connection:
             if type(self.connections) is not bool:
                 raise _bad("connections", self.connections, "pass True or False")
         with problems:
+            if self.takes("cancel") and not self.has_schedule:
+                raise ProtocolError(
+                    "connect: `cancel` takes a handle from `schedule`; give the constructor a "
+                    "parameter `schedule` too, without a default"
+                )
+        with problems:
             self._check_storage()
         problems.raise_any()
 
@@ -148,6 +156,11 @@ class Connection:
     def has_sync(self) -> bool:
         """Whether the object syncs by itself, so that a crash can lose its other writes."""
         return self.sync is not None or self.takes("sync")
+
+    @property
+    def has_schedule(self) -> bool:
+        """Whether the object sets its own timers, with the callback `schedule`."""
+        return self.takes("schedule")
 
     def functions(self) -> tuple[Any, ...]:
         """Return the user's functions among the arguments."""
@@ -253,8 +266,7 @@ def parameters_of(construct: Any, problems: Problems) -> tuple[tuple[inspect.Par
             continue
         if each.name in _PARAMETERS or at == 0:
             found.append((each, each.name if each.name in _PARAMETERS else "name"))
-        elif each.default is each.empty and each.name == "disconnect":
-            # With a default it may be an option of an object that knows nothing of `tcp()`.
+        elif each.default is each.empty and each.name in _UNLESS_DEFAULT:
             found.append((each, each.name))
         elif each.default is each.empty:
             unknown.append(f"`{each.name}`")
@@ -264,7 +276,7 @@ def parameters_of(construct: Any, problems: Problems) -> tuple[tuple[inspect.Par
             raise ProtocolError(
                 f"connect: no value for the constructor's {noun} "
                 f"{', '.join(unknown)}; {remedy}, with any of the parameters "
-                f"{', '.join(_PARAMETERS)}, disconnect"
+                f"{', '.join(_PARAMETERS + _UNLESS_DEFAULT)}"
             )
     return tuple(found)
 
