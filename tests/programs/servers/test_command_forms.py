@@ -119,6 +119,13 @@ def test_a_draw_by_a_computed_name_makes_a_sample(name):
     assert f"some outcomes of {name.upper()}" in approximations
 
 
+@needs_redis
+def test_a_draw_through_another_name_of_math_makes_a_sample():
+    script = "EVAL", "local m = math return m.random(10)", 0
+    _, approximations = searched(server("db"), program("ann", sends, script))
+    assert approximations == {"some outcomes of m.random"}
+
+
 def selects(index):
     try:
         return redis.Redis(host="db", db=index).ping()

@@ -58,7 +58,7 @@ def _mentions(names: Any) -> re.Pattern[bytes]:
 _SCRIPT_IS_TIMED = _mentions(_TIMED | _EXPIRY_OPTIONS)
 _SCRIPT_ASKS_TIME = _mentions({b"TIME"})
 _SCRIPT_IS_UNORDERED = _mentions({*UNORDERED, *SCANS})
-_SCRIPT_IS_RANDOM = re.compile(rb"%b|math\.random\b" % _mentions(RANDOM).pattern, re.IGNORECASE)
+_SCRIPT_IS_RANDOM = re.compile(rb"%b|\b\w+\.random\b" % _mentions(RANDOM).pattern, re.IGNORECASE)
 # A command whose name is not a literal may be any.
 _SCRIPT_IS_OPEN = re.compile(rb"""\.p?call\b(?!\s*\(\s*['"]\w+['"]\s*[,)])""")
 # Replaces `redis.call` in a script. It is put on the script's first line, to keep line numbers.
