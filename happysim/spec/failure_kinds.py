@@ -36,7 +36,7 @@ GOAL: FunctionMark[object] = FunctionMark("happysim_goal", default=None)
 # What the engines, of any release, write in place of a goal's message or after it.
 _AROUND_GOAL = re.compile(
     r"^(?:liveness violated|not true|it does not stay true|hot|the monitor stays hot)(?=$|[,:]).*"
-    r"|^no calm run .*|, from step \d+ on$|: false after step .*"
+    r"|^no (?:calm|fault-free) run .*|, from step \d+ on$|: false after step .*"
 )
 _WAITING_FUNCTION = re.compile(r"([\w.<>]+)(?: awaits |(?<!\.py), line \d)")
 

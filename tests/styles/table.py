@@ -81,7 +81,7 @@ PROPERTIES = [
     Row("eventually", store.catches_up, NEVER, SKIPS),
     Row("eventually_always", store.stays_caught_up, "does not stay true", REORDERS),
     Row("leads_to", store.follows, NEVER, SKIPS),
-    Row("recovers", store.can_always_catch_up, "no calm run from here", SKIPS),
+    Row("recovers", store.can_always_catch_up, "no fault-free run from here", SKIPS),
     Row("monitor", store.owes_no_copy, "hot, from step", SKIPS),
     Row("no_deadlock", bank.never_hangs, "deadlock", HOLDS_LOCK),
     Row(

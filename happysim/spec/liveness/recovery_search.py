@@ -217,7 +217,7 @@ class RecoverySearch:
             results.undecided.add(first.numbers)
             results.raised = results.raised or futures.exceptions[0]
             return True
-        why = "no calm run from here gets there"
+        why = "no fault-free run from here reaches the goal"
         if has_more:
             dead.suspicion = None
             # A timed run ends no fault, although the assumption may allow that later.

@@ -34,7 +34,7 @@ from happysim.spec.liveness.recovery_search import recoveries_in
 from happysim.spec.liveness.stall import TOO_LONG
 from tests.support.liveness import Machine, Sender, Sink, Ticker, texts
 
-NO_RUN = "no calm run from here gets there"
+NO_RUN = "no fault-free run from here reaches the goal"
 
 
 @pytest.fixture(autouse=True)
@@ -177,8 +177,8 @@ def readers():
 def test_histories_that_the_goal_does_not_read_do_not_count_as_states():
     # Each client has four states. A replay also keeps the order of their calls and replies.
     hopeless = recovers(readers, calm_worlds=4**3)(lambda world: False)
-    assert "no calm run" in check(hopeless).reason
-    assert "no calm run" in check(hopeless, by=replay([])).reason
+    assert "no fault-free run" in check(hopeless).reason
+    assert "no fault-free run" in check(hopeless, by=replay([])).reason
 
 
 @pytest.mark.parametrize("calls", [3, 4])
