@@ -100,6 +100,7 @@ def check_log(
     except LimitReached:
         return LogVerdict("unknown", f"the log was not read: {limits.over()}", scenario)
     _require_events(files, mapping)
+    worlds += _crashed_starts(scenario, files, mapping)
 
     def decide(chains: list[Chain]) -> LogVerdict:
         found = free = Search(chains, mapping, checked).run(worlds, max_states, limits)
@@ -124,6 +125,25 @@ def check_log(
         skipped.append("the Timing")
     _note_unchecked(verdict, skipped, others)
     return verdict
+
+
+def _crashed_starts(scenario: Scenario, files: list[Log], mapping: LogMapping) -> list[World]:
+    """Return the initial states after a crash in a first `on_start`, if `files` may begin so."""
+    given = scenario.given_worlds
+    crashed = [world for name, world in scenario.worlds.items() if name not in given]
+    if "crash" in mapping.unlogged:
+        return crashed
+    crash_first = {
+        entry.node
+        for log in files
+        for entry in log.entries
+        if entry.names & {"crash", "restart"} and entry.previous <= {"start"}
+    }
+    return [
+        world
+        for world in crashed
+        if all(node.is_up or node.name in crash_first for node in world.nodes())
+    ]
 
 
 def assert_log(model: Model, *logs: Source, **limits: Any) -> LogVerdict:

@@ -235,6 +235,23 @@ def test_a_handler_may_have_crashed_after_it_wrote_its_line() -> None:
     assert check_log(twice, [wrote, crash, crash]).line == 3
 
 
+def test_a_node_may_have_crashed_inside_its_first_start() -> None:
+    class Formats(Twice):
+        def on_start(self, host):
+            if not self.written:
+                self.write(host)
+
+    def formats(**options):
+        return World.of(Formats("n"), faults=Faults(crashes=unlimited, **options))
+
+    crash, restart = {"name": "crash"}, {"name": "restart", "state": {"written": 1}}
+    assert_log(formats, [crash, restart])
+    assert_log(formats, [{"name": "start"}, crash, restart])
+    assert_log(log_mapping(formats, "crash"), [restart])
+    assert check_log(formats, [{"state": {"written": 1}}]).broken
+    assert check_log(formats(start_crashes=False), [crash, restart]).broken
+
+
 def test_a_limit_gives_unknown_and_is_named() -> None:
     crashes = [{"node": node, "name": "crash"} for node in "ab"]
     for budget in 0, 1:
