@@ -9,7 +9,7 @@ from __future__ import annotations
 from tests.generated.aim import aim, forbid_shortcut
 from tests.generated.draw_checks import draw_bounds, draw_claims, draw_strategy
 from tests.generated.draw_code import draw_handlers, draw_scripts
-from tests.generated.draw_faults import draw_faults, draw_timing
+from tests.generated.draw_faults import draw_faults, draw_timing, narrow_faults
 from tests.generated.draw_stages import draw_stages
 from tests.generated.draw_waits import draw_waits
 from tests.generated.model import Dice, Model
@@ -104,9 +104,8 @@ def draw(seed: int) -> Model:
         aim(dice, model)
     draw_stages(dice, model)
     forbid_shortcut(dice, model)
-    model.is_narrow = dice.chance(0.15)
-    if model.is_narrow and "crashes" in model.faults:
-        model.faults["start_crashes"] = "False"
+    if dice.chance(0.15):
+        narrow_faults(model)
     return model
 
 

@@ -107,6 +107,9 @@ def _add_disk(dice: Dice, model: Model) -> None:
     for name in dice.some(list(model.handlers) * 2, 1, 4):
         is_careful = "fills" in model.faults and dice.chance(0.4)
         _insert(dice, model, name, _CAREFUL_SYNC if is_careful else "host.sync()")
+    if "crashes" in model.faults and dice.chance(0.25):  # A crash point inside each start.
+        model.durable = sorted({*model.durable, "flag"})
+        model.handlers["on_start"][:0] = ["self.flag = True", "host.sync()"]
 
 
 def draw_scripts(dice: Dice, model: Model) -> None:

@@ -56,8 +56,7 @@ def _draw_crashes(dice: Dice, model: Model) -> None:
         faults["partial_sends"] = "1"
     if model.has("disk"):
         if dice.chance(0.5):
-            # No further draw decides this, so that each seed keeps its other parts.
-            faults["unsynced_loss"] = '"in order"' if "partial_sends" in faults else "True"
+            faults["unsynced_loss"] = "True"
         faults.update(dict.fromkeys(dice.some(_DISK_FAULTS, 0, 2), "1"))
     if model.has("upgrade"):
         faults["upgrades"] = '(("a", NewPeer),)'
@@ -80,6 +79,19 @@ def _draw_link_faults(dice: Dice, model: Model) -> None:
         faults["splits"] = '(("a",),)'
     if faults.keys() & {"drops", "resets"} and dice.chance(0.2):
         faults["droppable"] = '("a", "b")'
+
+
+def narrow_faults(model: Model) -> None:
+    """Give `model` each option that leaves out some steps of its crashes and partitions."""
+    words = [word for stage in model.stages.values() for word in stage]
+    is_timed_later = any(word.startswith(("timed", "simulated")) for word in words)
+    is_timed = bool(model.timing) or model.is_simulated or is_timed_later
+    # Virtual time rejects `unordered(loses=False)`.
+    model.is_narrow = not (is_timed and model.network == "unordered")
+    if "crashes" in model.faults:
+        model.faults["start_crashes"] = "False"
+    if "unsynced_loss" in model.faults:
+        model.faults["unsynced_loss"] = '"in order"'
 
 
 def draw_timing(dice: Dice, model: Model) -> None:

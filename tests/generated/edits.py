@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 
 from tests.generated.draw_checks import constraint
-from tests.generated.draw_faults import link_faults
+from tests.generated.draw_faults import link_faults, narrow_faults
 from tests.generated.model import FAIR_KINDS, PREFIX_KINDS, Dice, Model
 
 Edit = Sequence[str]
@@ -43,6 +43,9 @@ def edited(original: Model, edit: Edit) -> Model:  # noqa: C901, PLR0912 - one c
             model.faults.pop(name, None)
         case ["network", network]:
             model.network = network
+            model.is_narrow = False
+        case ["narrow faults"]:
+            narrow_faults(model)
         case ["untimed"]:
             model.timing = {}
         case ["timed"]:
@@ -50,6 +53,7 @@ def edited(original: Model, edit: Edit) -> Model:  # noqa: C901, PLR0912 - one c
             model.strategy = ""
         case ["latency", latency]:
             model.timing["latency"] = latency
+            model.is_narrow = False
         case ["unbounded"]:
             model.bounds = {}
         case ["assume", condition]:
@@ -100,6 +104,8 @@ def narrowing_edits(model: Model) -> list[Edit]:
     """Return edits that add no run to `model`, and no way for a run to end."""
     names = [name for name in _unread_faults(model) if name in _OPTIONAL_FAULTS]
     edits: list[Edit] = [["remove fault", name] for name in names]
+    if model.faults.keys() & {"crashes", "partitions", "cuts"}:
+        edits.append(["narrow faults"])
     can_be_timed = not model.timing and not model.bounds and model.network != "causal"
     if can_be_timed and model.kinds & (FAIR_KINDS | PREFIX_KINDS):
         edits.append(["timed"])

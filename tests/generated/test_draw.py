@@ -41,6 +41,13 @@ def test_each_network_fault_option_and_kind_of_property_is_drawn_or_has_a_reason
     assert missing == NOT_DRAWN.keys()
 
 
+def test_each_option_that_narrows_a_fault_is_drawn():
+    missing = {"unordered(loses=False)", "outlives_sender=False", "start_crashes=False", "in order"}
+    for text in map(source, map(draw, range(200))):
+        missing = {option for option in missing if option not in text}
+    assert not missing
+
+
 def test_each_way_to_wait_is_drawn_and_compiles():
     ways = ["call", "call_all", "gather", "lock", "sleep", "until", "start", "cancel"]
     missing = {*(f"host.{name}(" for name in ways), "timeout=", "resend=", "quorum=", "@remote"}

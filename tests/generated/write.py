@@ -83,9 +83,7 @@ _NARROW = {"ordered": "outlives_sender=False", "unordered": "loses=False"}
 
 def _scenario(model: Model) -> str:
     parts = _processes(model)
-    is_timed = bool(model.timing) or model.is_simulated or bool(model.stages)
-    is_narrow = model.is_narrow and not (is_timed and model.network == "unordered")
-    option = _NARROW.get(model.network, "") if is_narrow else ""
+    option = _NARROW.get(model.network, "") if model.is_narrow else ""
     network = f"{model.network}({option})"
     if model.has("links"):
         parts.append(f"network=Network(default=datacenter_network(), delivery={network})")
