@@ -88,6 +88,25 @@ def start(network: Any, faults: Faults) -> World:
     return World.of(Peer("a"), Peer("b"), Script("c", client), network=network(), faults=faults)
 
 
+def count_of_steps(world: World) -> int:
+    """Return the number of steps that a kernel takes from `world`, except ignored deliveries.
+
+    On `ordered()`, each crash has a variant for each set of outgoing links, even of empty ones. The
+    links on which an interrupted handler has sent are spared by all its variants.
+    """
+    if world.tables.network.kind != "ordered":
+        return len(world.choices())
+    count = 0
+    for choice in world.choices():
+        if not choice.is_crash:
+            count += 1
+        elif not choice.spared:
+            in_flight = world.step(choice).in_flight
+            kept = {each.target for each in in_flight if each.source == choice.node}
+            count += 2 ** (len(world.tables.names) - 1 - len(kept))
+    return count
+
+
 def naive(
     start: World, histories: bool, depth_max: int | None, uses_up: bool = False
 ) -> tuple[int, int, int, int]:
@@ -106,7 +125,7 @@ def naive(
             quiet += world.is_quiescent
             if depth == depth_max:
                 continue
-            steps += len(world.choices())
+            steps += count_of_steps(world)
             following_it = [after for _, after in world.steps()]
             if uses_up:
                 ignored = [each for each in world.enabled() if is_ignored(each[2])]
@@ -177,10 +196,8 @@ def test_the_kernel_has_the_counts_of_a_naive_search(
 
     for policy in (bfs(), dfs()) if depth is None else (bfs(),):
         report = explore(world, at_rest, by=policy, max_depth=depth, history=histories)
-        assert (report.worlds, report.quiescent_worlds) == (expected[0], expected[3]), policy
-        # A world does not list the crashes that spare an empty link, but a kernel takes them.
-        has_more_steps = world.tables.spares_links and declared.crashes
-        assert report.steps >= expected[1] if has_more_steps else report.steps == expected[1]
+        found = (report.worlds, report.steps, report.quiescent_worlds)
+        assert found == (expected[0], expected[1], expected[3]), policy
         assert policy != bfs() or report.depth == expected[2]
 
 

@@ -58,6 +58,7 @@ def scenario_from(random: Random) -> Callable[[], World]:
         restarts=protocol.restarts,
         partial_sends=protocol.partial_sends,
         drops=protocol.drops,
+        unsynced_loss=protocol.unsynced_loss,
         partitions=partitions,
         heals=random.choice([0, partitions, partitions]),
         cuts=cuts,
@@ -66,7 +67,7 @@ def scenario_from(random: Random) -> Callable[[], World]:
 
     def scenario() -> World:
         nodes = [Ruled(f"n{at}", *each) for at, each in enumerate(protocol.nodes)]
-        network = NETWORKS[protocol.network]()
+        network = NETWORKS[protocol.network]
         return World.of(*nodes, faults=faults, network=network, symmetric=symmetric)
 
     return scenario
@@ -137,7 +138,7 @@ def compare(seed: int) -> str:
             continue  # Only the steps that the default leaves out were cut off.
         assert type(verdict) is type(expected), (seed, verdict, expected)
         if (schedule := getattr(verdict, "schedule", None)) is not None:
-            again = explore(scenario, expected.of, by=replay(schedule))
+            again = explore(scenario, expected.of, by=replay(schedule, start=verdict.start))
             assert type(again[expected.of]) is type(expected), seed
             if getattr(verdict, "shortest", False):
                 assert len(schedule) == len(expected.schedule), seed

@@ -297,6 +297,17 @@ def outages(network: Any, **faults: Any) -> Case:
     return Case((one, other), Faults(**faults), network, (1, 1, 0, 2), False, "messages")
 
 
+# A crash may spare the link to one receiver, and empty the other.
+SENDS_TO_BOTH = Tabled("n1", (Rule("start", 0, (("tell all", Red(0)),)),))
+TWO_LINKS = Case(
+    (SENDS_TO_BOTH, Tabled("n2", ()), Tabled("n3", ())),
+    Faults(crashes=1, restarts=0, crashable=("n1",)),
+    ordered(),
+    (1, 1, 1, 1),
+    False,
+)
+
+
 def torn_handlers(network: Any, **faults: Any) -> Case:
     """Return a case with crash points in a restart, an action and a delivery."""
     twice = ("keep", 1), ("sync",), ("tell all", Red(0)), ("keep", 2), ("sync",), ("go", 1)
@@ -320,6 +331,7 @@ def torn_handlers(network: Any, **faults: Any) -> Case:
 @example(RELEASED)
 @example(FULL)
 @example(ONE_DOWN)
+@example(TWO_LINKS)
 @example(outages(unordered(), crashes=1))
 @example(outages(unordered(), partitions=1, drops=1))
 @example(outages(unordered(loses=False), crashes=1, partitions=1))

@@ -27,7 +27,7 @@ def test_verdicts_match_an_exhaustive_search_and_schedules_replay() -> None:
                 assert type(report[prop]) is type(wanted[prop])
                 schedule = getattr(report[prop], "schedule", None)
                 if schedule is not None:
-                    again = explore(case.scenario, prop, by=replay(schedule))
+                    again = explore(case.scenario, prop, by=replay(schedule, report[prop].start))
                     assert type(again[prop]) is type(wanted[prop])
             if some is judged and wanted.complete and not report.reduction:
                 assert (report.worlds, report.steps) == (wanted.worlds, wanted.steps)

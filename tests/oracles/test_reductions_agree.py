@@ -47,16 +47,19 @@ STATES_MAX = sized(60, 300)
 PROTOCOLS = sized(3, 12)
 
 # Protocols that a small sample would lack: ignored heartbeats that fill a bound, a request that a
-# crash takes with it, and a message that is ignored before its duplicate has an effect.
+# crash takes with it, a message that is ignored before its duplicate has an effect, and a crash
+# between two messages of a first start.
 _BEATS = tuple((("timer", at), (("tell", 0), ("set",), ("go", min(at + 1, 2)))) for at in range(3))
 _ASKS = (("timer", 0), (("tell", 0), ("go", 1))), ((1, 1), (("go", 2),))
 _ANSWERS = (((0, 0), (("reply", 1),)),)
 _WAKES = (("timer", 0), (("tell", 0), ("set",), ("go", 1))), (("timer", 1), (("tell", 1),))
 _IS_WOKEN = ((1, 0), (("go", 1),)), ((0, 1), (("go", 2),))
+_GREETS = ((("start", 0), (("tell", 0), ("keep", 1), ("sync",), ("tell", 1))),)
 RARE = (
     Protocol(((_BEATS, True), ((), False)), "unordered", 0, 0, 0, 0, in_flight_max=1),
     Protocol(((_ASKS, True), (_ANSWERS, False)), "unordered", 1, 1, 1, 0, None),
     Protocol(((_WAKES, True), (_IS_WOKEN, False)), "duplicating", 0, 0, 0, 0, None),
+    Protocol(((_GREETS, False), (_IS_WOKEN, False)), "unordered", 1, 1, 0, 0, None),
 )
 
 
@@ -79,7 +82,7 @@ def scenario_of(protocol: Protocol) -> Callable[[], World]:
 
 def fields(nodes: Any) -> Hashable:
     """Return the fields of the first node, and those of the others without their order."""
-    first, *others = [(each.state, each.kept, each.is_up) for each in nodes]
+    first, *others = [(each.state, each.kept, each.marked, each.is_up) for each in nodes]
     return first, *sorted(others)
 
 

@@ -7,8 +7,7 @@ equal. The enumeration reads only the tables, and follows `docs/faults.md` and `
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator
-from functools import partial
-from itertools import product
+from itertools import pairwise, product
 from random import Random
 from typing import Any, NamedTuple
 
@@ -25,15 +24,16 @@ from happysim import (
     unordered,
 )
 
-# The plain search knows no losses in an outage.
-NETWORKS = {
-    "unordered": partial(unordered, loses=False),
-    "ordered": ordered,
-    "duplicating": duplicating,
+NETWORKS = {"unordered": unordered(), "ordered": ordered(), "duplicating": duplicating()}
+_NARROW_NETWORKS = {
+    "unordered": unordered(loses=False),
+    "ordered": ordered(outlives_sender=False),
+    "duplicating": duplicating(),
 }
 STATES = range(3)
-# An effect is a list of ("go", state), ("keep", value), ("sync",), ("set",), ("tell", kind) to all
-# peers, and ("reply", kind). Its cause is "timer", "restart" or the kind of a message.
+# An effect is a list of ("go", state), ("keep", value), ("mark", value), ("sync",), ("set",),
+# ("tell", kind) to all peers, and ("reply", kind). Its cause is "timer", the kind of a message, or
+# "start" or "restart" for an `on_start` that finds `kept` empty or not.
 Effect = tuple[tuple[Any, ...], ...]
 Rules = tuple[tuple[tuple[str | int, int], Effect], ...]
 
@@ -50,12 +50,12 @@ class Ruled(Node):
     has_timer: bool
     state: int = 0
     kept: int = durable(0)
+    marked: int = durable(0)
 
     def on_start(self, host: Host) -> None:
         if self.has_timer:
             host.set_timer("timer")
-        if self.kept:
-            self._react(host, "restart")
+        self._react(host, "restart" if self.kept else "start")
 
     @on.timer("timer")
     def fire(self, host: Host) -> None:
@@ -72,6 +72,8 @@ class Ruled(Node):
                     self.state = state
                 case "keep", value:
                     self.kept = value
+                case "mark", value:
+                    self.marked = value
                 case ("sync",):
                     host.sync()
                 case ("set",):
@@ -83,7 +85,10 @@ class Ruled(Node):
 
 
 class Protocol(NamedTuple):
-    """The rules of each node, and whether it starts with a timer. A third is like the second."""
+    """The rules of each node, and whether it starts with a timer. A third is like the second.
+
+    With `is_narrow`, it has each option that leaves a kind of fault out.
+    """
 
     nodes: tuple[tuple[Rules, bool], ...]
     network: str
@@ -92,14 +97,20 @@ class Protocol(NamedTuple):
     partial_sends: int
     drops: int
     in_flight_max: int | None
+    unsynced_loss: bool = False
+    is_narrow: bool = False
 
     def world(self) -> World:
         nodes = [Ruled(f"n{at}", *each) for at, each in enumerate(self.nodes)]
-        budgets = {name: getattr(self, name) for name in self._fields[2:6]}
+        faults = {name: getattr(self, name) for name in self._fields[2:6]}
+        if self.unsynced_loss:
+            faults["unsynced_loss"] = "in order" if self.is_narrow else True
+        if self.is_narrow and self.crashes:
+            faults["start_crashes"] = False
         return World.of(
             *nodes,
-            faults=Faults(**budgets),
-            network=NETWORKS[self.network](),
+            faults=Faults(**faults),
+            network=(_NARROW_NETWORKS if self.is_narrow else NETWORKS)[self.network],
             symmetric=("n1", "n2") if len(nodes) == 3 else (),
         )
 
@@ -111,6 +122,9 @@ def random_protocol(random: Random) -> Protocol:
     network = random.choice(["unordered", "unordered", "duplicating", "ordered"])
     in_flight_max = random.choice([None, None, 1, 2, 3])
     crashes = random.choice([0, 1, 1, 2])
+    partial_sends = random.randrange(2) if crashes else 0
+    # With partial sends, a first start may be a step of its own, which `Plain` does not have.
+    starts = 0 if partial_sends else 0.3
 
     def effect(cause: str | int, state: int) -> Effect:
         def send() -> tuple[str, int]:
@@ -124,18 +138,18 @@ def random_protocol(random: Random) -> Protocol:
         # Without a bound, most endless senders would be too large to enumerate.
         sends = 0.7 if in_flight_max or network == "duplicating" or after > state else 0.1
         return (
-            # Whether a message outlives its sender's crash is not specified for ordered links.
-            *some(0.1 * (network != "ordered"), send()),
+            *some(0.1, send()),
             *some(0.3, ("keep", random.choice(STATES))),
-            *some(0.3, ("sync",)),
+            *some(0.7 if cause == "start" else 0.3, ("sync",)),
             *some(sends, send()),
             *some(0.1, ("keep", random.choice(STATES))),
+            *some(0.3, ("mark", random.randrange(2))),
             *some(0.6 if cause == "timer" else 0.15, ("set",)),
             ("go", after),
         )
 
     def rules(timers: float, messages: float) -> Rules:
-        chances = {"timer": timers, "restart": 0.5, 0: messages, 1: messages}
+        chances = {"timer": timers, "start": starts, "restart": 0.5, 0: messages, 1: messages}
         causes = [each for each in product(chances, STATES) if random.random() < chances[each[0]]]
         return tuple((each, effect(*each)) for each in causes)
 
@@ -145,17 +159,31 @@ def random_protocol(random: Random) -> Protocol:
         network,
         crashes,
         restarts=random.choice([0, crashes, crashes]),
-        partial_sends=random.randrange(2) if crashes else 0,
+        partial_sends=partial_sends,
         drops=int(random.random() < 0.1),
         in_flight_max=in_flight_max,
+        unsynced_loss=bool(crashes) and random.random() < 0.3,
+        is_narrow=random.random() < 0.15,
     )
 
 
+# The values of `kept` and `marked`.
+Disk = tuple[int, int]
+
+
 class Local(NamedTuple):
+    """A node. `unsynced` has the synced disk and then the disk after each write, or nothing."""
+
     state: int
     kept: int
+    marked: int
     has_timer: bool
     is_up: bool = True
+    unsynced: tuple[Disk, ...] = ()
+
+    @property
+    def disk(self) -> Disk:
+        return self.kept, self.marked
 
 
 # The sender, the receiver and the kind.
@@ -194,13 +222,14 @@ class Plain:
 
     def __init__(self, protocol: Protocol, forgets: bool = False, patient: bool = False) -> None:
         self.protocol, self.forgets, self.patient = protocol, forgets, patient
-        nodes = tuple(Local(0, 0, has_timer) for _, has_timer in protocol.nodes)
-        self.first = State(nodes, (), frozenset(), *protocol[2:6])
+        self.starts = self._initial_states()
         self.steps: dict[State, list[Step]] = {}
 
     def enumerate(self, states_max: int) -> bool:
-        """Fill `steps`. Return False if there are more than `states_max` states."""
-        todo = [self.first]
+        """Fill `steps`. Return False for over `states_max` states, or a start outside the bound."""
+        if not all(map(self._is_inside, self.starts)):
+            return False
+        todo = [*self.starts]
         while todo and len(self.steps) <= states_max:
             if (state := todo.pop()) not in self.steps:
                 self.steps[state] = [*self._steps_of(state)]
@@ -209,9 +238,8 @@ class Plain:
 
     def possible(self, state: State) -> list[Step]:
         """Return the steps from `state` that are inside the bound and need not wait."""
-        most = self.protocol.in_flight_max
         steps = [each for each in self.steps[state] if not self._is_held(state, each)]
-        return [each for each in steps if most is None or len(each.after.flight) <= most]
+        return [each for each in steps if self._is_inside(each.after)]
 
     def is_quiescent(self, state: State) -> bool:
         return all(each.is_fault or each.is_idle for each in self.steps[state])
@@ -219,7 +247,7 @@ class Plain:
     def waits_forever(self, goal: Callable[[State], bool]) -> bool:
         """Return whether a weakly fair run misses `goal` after its start or after a fault."""
         steps = (each for state in self.steps for each in self.possible(state))
-        starts = {self.first, *(each.after for each in steps if each.is_fault)}
+        starts = {*self.starts, *(each.after for each in steps if each.is_fault)}
         hot = {state for state in self.steps if not goal(state)}
         return any(self.fair_cycles(self._reached(starts & hot, hot)))
 
@@ -239,6 +267,25 @@ class Plain:
                 if all(self._is_held(state, e) for e in self.steps[state] if e.label in starved)
             }
             yield from [rest] if rest == part else self.fair_cycles(rest)
+
+    def _is_inside(self, state: State) -> bool:
+        most = self.protocol.in_flight_max
+        return most is None or len(state.flight) <= most
+
+    def _initial_states(self) -> list[State]:
+        """Return the states in which each node has started, or crashed in `on_start`."""
+        nodes = tuple(Local(0, 0, 0, has_timer) for _, has_timer in self.protocol.nodes)
+        states = [State(nodes, (), frozenset(), *self.protocol[2:6])]
+        for state in () if self.protocol.is_narrow else states:
+            for at, node in enumerate(state.nodes):
+                if node.is_up:
+                    states += [step.after for step in self._handled(state, at, "start")[1:]]
+        for at in range(len(nodes)):
+            states = [
+                self._handled(state, at, "start")[0].after if state.nodes[at].is_up else state
+                for state in states
+            ]
+        return list(dict.fromkeys(states))
 
     def _reached(self, starts: set[State], among: set[State]) -> set[State]:
         found, todo = set(starts), [*starts]
@@ -266,17 +313,19 @@ class Plain:
                 yield Step(lost._replace(drops=state.drops - 1), is_fault=True)
             if state.nodes[packet[1]].is_up:
                 yield from self._deliveries(state, packet, lost)
+            elif network == "unordered" and self.protocol.restarts and not self.protocol.is_narrow:
+                yield Step(lost, is_fault=True)
         for at, node in enumerate(state.nodes):
             if node.has_timer:
                 fired = _with(state, at, node._replace(has_timer=False))
                 whole, *crashes = self._handled(fired, at, "timer")
                 yield from (e._replace(is_timer=True) for e in (whole._replace(label=at), *crashes))
             if node.is_up and state.crashes:
-                yield Step(self._crashed(state, at, node.kept), is_fault=True)
+                yield from (Step(each, is_fault=True) for each in self._crashed(state, at, node))
             if not node.is_up and state.restarts:
-                up = _with(state, at, Local(0, node.kept, self.protocol.nodes[at][1]))
+                up = _with(state, at, Local(0, *node.disk, self.protocol.nodes[at][1]))
                 up = up._replace(restarts=state.restarts - 1)
-                for step in self._handled(up, at, "restart" if node.kept else ""):
+                for step in self._handled(up, at, "restart" if node.kept else "start"):
                     yield Step(step.after, is_fault=True)
 
     def _deliveries(self, state: State, packet: Packet, lost: State) -> Iterator[Step]:
@@ -295,40 +344,84 @@ class Plain:
     def _handled(self, state: State, at: int, cause: str | int, sender: int = -1) -> list[Step]:
         """Return the whole step of node `at` for `cause`, and then each crash inside it."""
         node = before = state.nodes[at]
+        # The disk at the beginning of the current write.
+        old = node.disk
         sent: list[Packet] = []
         crashes: list[State] = []
         effect = dict(self.protocol.nodes[at][0]).get((cause, node.state), ())
         for what, *of in effect:
             if what == "sync":
-                crashes += self._interrupted(state, at, node.kept, sent)
+                crashes += self._interrupted(state, at, self._written(node, old), sent)
+                node = node._replace(unsynced=())
+                old = node.disk
             elif what in ("tell", "reply"):
                 peers = [to for to in range(len(state.nodes)) if to != at]
                 sent += [(at, to, of[0]) for to in (peers if what == "tell" else [sender])]
             else:
-                field = {"go": "state", "keep": "kept", "set": "has_timer"}[what]
+                field = {"go": "state", "keep": "kept", "mark": "marked", "set": "has_timer"}[what]
                 node = node._replace(**{field: of[0] if of else True})
-        if self.protocol.network != "ordered":
-            crashes += self._interrupted(state, at, node.kept, sent)
+        node = self._written(node, old)
+        # Otherwise a crash after the handler has the same results.
+        if self.protocol.network != "ordered" and state.partial_sends and sent:
+            crashes += self._interrupted(state, at, node, sent)
         after = self._sending(_with(state, at, node), sent)
         resets = at if before.has_timer and ("set",) in effect else None
         whole = Step(after, is_idle=node == before and not sent and sender >= 0, resets=resets)
         return [whole, *(Step(each, is_fault=True) for each in crashes)]
 
-    def _interrupted(self, state: State, at: int, kept: int, sent: list[Packet]) -> Iterator[State]:
-        """Yield each crash of node `at` after it has stored `kept` and has `sent` messages."""
+    def _written(self, node: Local, old: Disk) -> Local:
+        """Return `node` after the end of a write that began with the disk `old`."""
+        if node.disk == old or not self.protocol.unsynced_loss:
+            return node
+        return node._replace(unsynced=(*(node.unsynced or [old]), node.disk))
+
+    def _interrupted(
+        self, state: State, at: int, node: Local, sent: list[Packet]
+    ) -> Iterator[State]:
+        """Yield each crash of node `at` after it has become `node` and has `sent` messages."""
         links = [[each for each in sent if each[1] == to] for to in range(len(state.nodes))]
         for counts in product(*(range(len(link) + 1) for link in links)):
             left = [each for link, n in zip(links, counts, strict=True) for each in link[:n]]
-            budget = state.partial_sends - (len(left) < len(sent))
+            # An ordered link loses the messages of a crashed node without that budget.
+            is_partial = len(left) < len(sent) and self.protocol.network != "ordered"
+            budget = state.partial_sends - is_partial
             if state.crashes and budget >= 0:
-                crashed = self._crashed(self._sending(state, left), at, kept)
-                yield crashed._replace(partial_sends=budget)
+                paid = self._sending(state, left)._replace(partial_sends=budget)
+                yield from self._crashed(paid, at, node, frozenset(to for _, to, _ in left))
 
-    def _crashed(self, state: State, at: int, kept: int) -> State:
-        is_ordered = self.protocol.network == "ordered"
-        flight = tuple(each for each in state.flight if not (is_ordered and at in each[:2]))
-        down = _with(state, at, Local(0, kept, has_timer=False, is_up=False))
-        return down._replace(flight=flight, crashes=state.crashes - 1)
+    def _crashed(
+        self, state: State, at: int, node: Local, receivers: frozenset[int] = frozenset()
+    ) -> Iterator[State]:
+        """Yield each crash of `node`, number `at`, whose unfinished handler has `receivers`."""
+        for disk, flight in product(self._disks(node), self._flights(state, at, receivers)):
+            down = _with(state, at, Local(0, *disk, has_timer=False, is_up=False))
+            yield down._replace(flight=flight, crashes=state.crashes - 1)
+
+    def _disks(self, node: Local) -> set[Disk]:
+        """Return the disks that a crash of `node` can leave."""
+        if self.protocol.is_narrow or not node.unsynced:
+            return {node.disk, *node.unsynced}
+        # Each outcome so far: its disk, and the fields that a lost write has changed.
+        outcomes = {(node.unsynced[0], frozenset[int]())}
+        for old, new in pairwise(node.unsynced):
+            changed = frozenset(field for field in (0, 1) if old[field] != new[field])
+            keeping = {
+                (tuple(new[i] if i in changed else disk[i] for i in (0, 1)), lost)
+                for disk, lost in outcomes
+                if not lost & changed
+            }
+            outcomes = keeping | {(disk, lost | changed) for disk, lost in outcomes}
+        return {disk for disk, _ in outcomes}
+
+    def _flights(self, state: State, at: int, receivers: frozenset[int]) -> set[tuple[Packet, ...]]:
+        """Return the messages that a crash of node `at` can leave. Those to `receivers` stay."""
+        if self.protocol.network != "ordered":
+            return {state.flight}
+        flights = {tuple(packet for packet in state.flight if packet[1] != at)}
+        for to in set(range(len(state.nodes))) - receivers:
+            emptied = {tuple(p for p in flight if p[:2] != (at, to)) for flight in flights}
+            flights = emptied if self.protocol.is_narrow else flights | emptied
+        return flights
 
     def _sending(self, state: State, sent: list[Packet]) -> State:
         flight, network = [*state.flight, *sent], self.protocol.network

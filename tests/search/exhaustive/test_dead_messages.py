@@ -159,7 +159,8 @@ def agrees(case: Case) -> None:
         assert by == dfs(reduce=True) or choices == broken
         for prop, verdict in found.verdicts.items():
             if prop.name in choices and prop.name != "no_handler_raises":
-                assert verdict.holds or check(prop, by=replay(verdict.schedule)).broken  # type: ignore[attr-defined]
+                again = replay(verdict.schedule, verdict.start)  # type: ignore[attr-defined]
+                assert verdict.holds or check(prop, by=again).broken
     event(f"{case.network.kind} {'all' if depth is None else 'cut'} {report.worlds < full.worlds}")
 
 
