@@ -12,10 +12,10 @@ from happysim.content.plain_text import count_of
 from happysim.model.choice import Choice
 from happysim.model.message_class import unwrapped
 from happysim.model.note import Note, info, unexplored
+from happysim.spec.evidence_rule import doubt_on
 
 if TYPE_CHECKING:
-    from happysim.spec.evidence_rule import doubt_on
-from happysim.spec.property import Property
+    from happysim.spec.property import Property
 
 # The most steps and fields in each list of a report, and the most characters of a value.
 _STEPS_MAX, _FIELDS_MAX, _WIDTH_MAX = 14, 6, 110
