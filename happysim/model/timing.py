@@ -11,7 +11,7 @@ Times do not decrease, and steps at the same time come in any order. The fault b
 4. A message arrives within its latency or never. A duplicate has the same limits.
 5. On an unordered link, a message *must arrive* if `loses` is false or the property is a liveness
    property. It is then lost only by a `drop`, or if its latency ends while its link is cut or its
-   receiver is down.
+   receiver is down. If `loses` is true, a step may lose it at any time of such an outage.
 6. On an ordered link, every message must arrive unless a `drop` or a crash loses it. It waits while
    its link is cut or its receiver is down, and its maximum latency counts from the end of that.
 7. `Faults(pauses=)` lets a `crashable` node pause for up to `pause_max`. It takes no step

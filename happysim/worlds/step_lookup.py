@@ -268,9 +268,8 @@ def moves_like(
         yield from tables.faults_of(slot, state, inbox, crashes, ())
     elif wanted.kind in (Kind.DROP, Kind.DUPLICATE):
         message = _message(tables, slot, inbox, wanted)
-        with tables.using_up(wanted.in_outage):
-            moves = list(tables.faults_of(slot, state, inbox, [], message))
-        yield from moves
+        moves = tables.faults_of(slot, state, inbox, [], message, in_outage=wanted.in_outage)
+        yield from (move for move in moves if move.choice.in_outage == wanted.in_outage)
     else:
         choosing = wanted.choosing if only_its_picks else ""
         for effects, rest, source in _effects(tables, slot, state, inbox, wanted, False, choosing):

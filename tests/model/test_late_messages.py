@@ -15,6 +15,7 @@ from happysim import (
     check,
     durable,
     guided,
+    program,
     remote,
     replay,
     simulated,
@@ -139,3 +140,15 @@ def test_a_crash_inside_a_handler_spares_links_too():
     assert Choice.parse(text) in world.choices()
     assert world.after(text).in_flight == world.in_flight
     assert not world.after("act m move crashing at sync 1").in_flight
+
+
+def test_a_message_of_a_node_outlives_it_beside_a_program_too():
+    async def idle(): ...
+
+    def beside(outlives_sender):
+        nodes = Writer("writer"), Store("store"), Janitor("janitor"), program("other", idle)
+        network = ordered(outlives_sender=outlives_sender)
+        return World.of(*nodes, network=network, faults=Faults(crashes=1, crashable=["writer"]))
+
+    assert check(stays_clean.over(beside, outlives_sender=True)).broken
+    assert check(stays_clean.over(beside, outlives_sender=False)).holds

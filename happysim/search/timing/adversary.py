@@ -64,7 +64,9 @@ class AdversaryState(NamedTuple):
 class Adversary:
     """Makes runs of `steps`, with the random floats of `draw`."""
 
-    def __init__(self, steps: Steps, draw: Callable[[], float]) -> None:
+    def __init__(
+        self, steps: Steps, draw: Callable[[], float], loses_in_outages: bool = False
+    ) -> None:
         self.steps, self._draw, self.state = steps, draw, AdversaryState({}, {})
         # The time between two quick steps, and how often a timer fires as early as it may.
         self._gap, self._early = 1000, 0.5
@@ -90,6 +92,7 @@ class Adversary:
             self._pause: 0.7 if faults.pauses else 0,
             self._change_network: 2 * rare if faults.blocks_links else 0,
             self._hit_message: (1 if faults.duplicates else 0) + (rare if faults.drops else 0),
+            self._lose_in_outage: 2 if loses_in_outages else 0,
         }
         self._moves = [move for move, weight in weights.items() for _ in range(round(20 * weight))]
 
@@ -437,6 +440,10 @@ class Adversary:
     def _change_network(self, moment: Moment, at: int) -> Moment | None:
         changes = self.steps.tables.fault_budgets.network_faults(moment.fault_state)
         return self.steps.change_network(moment, self._pick(changes), at) if changes else None
+
+    def _lose_in_outage(self, moment: Moment, at: int) -> Moment | None:
+        held = [flight for flight in moment.flights if not self.steps.is_open(moment, flight)]
+        return self.steps.lose_in_outage(moment, self._pick(held), at) if held else None
 
     def _hit_message(self, moment: Moment, at: int) -> Moment | None:
         if not moment.flights:

@@ -32,7 +32,7 @@ from happysim.search.runs.work import CHECK, TIMED_STEP, call_work
 from happysim.search.stages.coverage import handlers_run
 from happysim.search.timing.adversary import Adversary, AdversaryState
 from happysim.search.timing.plans import Follower, Manner, plan_of
-from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps
+from happysim.search.timing.steps import RESUME, Clocks, Moment, Steps, has_unbounded_link
 from happysim.search.vacuity.observed_runs import ObservedRuns, faults_of, is_observed
 from happysim.spec.coverage.goals import node_classes
 from happysim.spec.evidence import STRIDE, Seen
@@ -155,8 +155,11 @@ class _Episode:
         self._checks_ends = any(each.sort is Sort.QUIESCENT for each in asked)
         fair = [Labels(self.tables, each) for each in given.properties if each.is_of_liveness]
         self.last: tuple[str, Steps | None, list[Moment]] = "", None, []
+        # Nor does an outage outlast a message whose latency has no bound.
+        needs_losses = self._checks_ends or (bool(fair) and has_unbounded_link(self.tables))
+        loses = needs_losses and self.tables.may_lose_in_outages
         self._adversaries = [
-            Adversary(Steps(world, self._checks_ends or bool(fair), search.history), draw)
+            Adversary(Steps(world, self._checks_ends or bool(fair), search.history), draw, loses)
             for world in search.starts.values()
         ]
         if fair:

@@ -229,6 +229,8 @@ class Follower:
             head = next(each for each in moment.flights if queue_of(each.number) == queue)
             if head is not cause:
                 return self.take(moment, slot, head, max(head.first, moment.now)), False
+        if choice.in_outage:
+            return steps.lose_in_outage(moment, cause, at), True
         if choice.kind in (Kind.DROP, Kind.DUPLICATE):
             cost = DROP if choice.kind is Kind.DROP else DUPLICATE
             return steps.drop_or_duplicate(moment, cause.number, cost, at), True

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from fractions import Fraction
 from functools import cache, partial
+from itertools import product
 from math import inf
 from typing import Any, NamedTuple
 
@@ -28,6 +29,7 @@ from happysim.step.script_process import ScriptProcess
 from happysim.worlds.schedule_steps import schedule_start, script_delays
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import DROP, FREE, IGNORED, Effect, is_ignored
+from happysim.worlds.tables.tables import Tables
 from happysim.worlds.world import World
 
 # Other steps that have a deadline are kept among the timers, under names that no timer has.
@@ -132,6 +134,12 @@ class Moment:
             found.append(path)
             path = path.before
         return found[::-1]
+
+
+def has_unbounded_link(tables: Tables) -> bool:
+    """Return whether the timing of `tables` lets some message take any time."""
+    links = product(tables.names, repeat=2)
+    return any(tables.declared.latency_ns(*link)[1] == inf for link in links)
 
 
 class Steps:
@@ -463,6 +471,23 @@ class Steps:
         if cost == DROP:
             for each in like[: None if self.is_duplicating else 1]:
                 new.flights.remove(each)
+        return new
+
+    def lose_in_outage(self, moment: Moment, flight: Flight, at: int) -> Moment | None:
+        """Drop the oldest copy of `flight` at no cost. Return None if no outage holds it back."""
+        tables = self.tables
+        costs = tables.possible_outage_costs(flight.target, moment.states[flight.target])
+        cost = costs[flight.source] if costs else FREE
+        if cost == FREE or tables.pay(moment.fault_state, cost) < 0:
+            return None
+        ends = tables.names[flight.target], tables.names[flight.source]
+        text = tables.envelopes.values[flight.number].text
+        new = self._after(moment, Choice(Kind.DROP, *ends, text, in_outage=True), at)
+        copies = [copy for copy in new.flights if copy.number == flight.number]
+        if not copies:
+            return None
+        new.flights.remove(copies[0])
+        new.faults += 1
         return new
 
     def without(self, moment: Moment, flights: Sequence[Flight]) -> Moment:

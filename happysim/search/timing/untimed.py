@@ -126,7 +126,8 @@ class Untimed(Search):
         if not (prop.is_of_liveness or prop.sort is Sort.QUIESCENT) or declared.is_ordered:
             return ""
         has_outages = faults.crashes or faults.restarts or faults.fills or faults.blocks_links
-        if is_bounded and has_outages and not (faults.drops == unlimited and declared.loses):
+        may_lose = (is_bounded and has_outages) or tables.may_lose_in_outages
+        if may_lose and not (faults.drops == unlimited and declared.loses):
             return "a crash or a partition can outlast a message, and lose it"
         return ""
 

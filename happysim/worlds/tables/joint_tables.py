@@ -24,7 +24,16 @@ from happysim.step.local_step import DOWN, UP, Event, NodeState, Outcome, raised
 from happysim.step.process import NodeProcess, Process
 from happysim.step.program_steps import run_programs
 from happysim.worlds.tables.fault_budgets import FaultBudgets
-from happysim.worlds.tables.rows import FREE, IGNORED, PAID, Cell, Effect, FaultState, Numbering
+from happysim.worlds.tables.rows import (
+    FREE,
+    IGNORED,
+    LOST,
+    PAID,
+    Cell,
+    Effect,
+    FaultState,
+    Numbering,
+)
 from happysim.worlds.tables.tables import Tables
 
 _Side = frozenset[int]
@@ -133,7 +142,7 @@ class _JointBudgets(FaultBudgets):
         self.between = [each for each in self.splits if programs & each and programs - each]
 
     def _pay(self, fault_state: FaultState, cost: int) -> int:
-        if cost <= IGNORED or cost in PAID:
+        if cost <= IGNORED or cost in PAID or cost >= LOST:
             return super()._pay(fault_state, cost)
         paid, cut = self.costs.values[cost]
         left = [n - paid.count(name) for name, n in zip(BUDGETS, fault_state.budgets, strict=True)]
@@ -147,8 +156,8 @@ class _JointBudgets(FaultBudgets):
         return self.number(FaultState(tuple(left), down, fault_state.cut if cut is None else cut))
 
     def was_paid(self, budget: int) -> bool:
-        costs = {cost for (_, cost), after in self.paid.items() if cost > IGNORED and after >= 0}
-        costs -= PAID.keys()
+        paid = {cost for (_, cost), after in self.paid.items() if after >= 0}
+        costs = {cost for cost in paid if IGNORED < cost < LOST} - PAID.keys()
         name = list(BUDGETS)[budget]
         return super().was_paid(budget) or any(name in self.costs.values[n][0] for n in costs)
 
@@ -169,6 +178,7 @@ class JointTables(Tables):
         super().__init__(*shape)
         slots = enumerate(self.processes)
         self.joint = {slot: each for slot, each in slots if isinstance(each, JointProcess)}
+        self.spares_links = self.network.outlives_sender  # Only the crash of a node does.
         budgets = _JointBudgets(self.processes, self.faults, frozenset(self.joint))
         self.fault_budgets, self.pay = budgets, budgets.pay
         self.blocked, self.ledger_moves = budgets.blocked, budgets.moves

@@ -256,6 +256,7 @@ class Tables(LocalSteps):
         if kind is not Kind.CRASH:
             return [event.text for event in process.restarts(value)]
         others = [other for other in range(len(self.names)) if other != slot]
+        others = [] if slot in self.joint else others
         sets = [[self.names[to] for to in spared] for spared in self.spared_sets(others)]
         return [
             with_spared(event.text, names) for event in process.crashes(value) for names in sets
@@ -304,22 +305,35 @@ class Tables(LocalSteps):
 
     @property
     def loses_in_outages(self) -> bool:
-        """Whether an outage may lose a message, in a search that has `uses_up`.
+        """Whether a search that has `uses_up` lists the losses of messages in an outage.
 
-        A timing has its own rules for that, and programs have their sockets.
+        Under a timing, only timed runs take such steps.
         """
+        return self.may_lose_in_outages and self.declared.timing is None
+
+    @property
+    def may_lose_in_outages(self) -> bool:
+        """Whether the loss of a message in an outage is a step. Programs have their sockets."""
+        timing = self.declared.timing
         has_outages = bool(self.faults.restarts) or self.faults.blocks_links
-        is_plain = self.declared.timing is None and not self.has_programs
-        return self.network.loses and has_outages and is_plain
+        has_inboxes = bool(self.joint) or not self.has_programs
+        is_lossy = self.network.loses and (timing is None or timing.loses)
+        return is_lossy and has_outages and has_inboxes
 
     def outage_costs(self, slot: int, state: int) -> tuple[int, ...]:
         """Return, by sender, the cost of losing a message to `slot` in `state` in an outage.
 
         It is `FREE` if that is not a step. The result is empty if none is.
         """
-        if not (self.uses_up and self.loses_in_outages):
+        is_listed = self.uses_up and self.loses_in_outages
+        return self.possible_outage_costs(slot, state) if is_listed else ()
+
+    def possible_outage_costs(self, slot: int, state: int) -> tuple[int, ...]:
+        """Like `outage_costs`, also if the search does not list those steps."""
+        if not self.may_lose_in_outages:
             return ()
-        if self.faults.restarts and getattr(self.states[slot].values[state], "status", UP) == DOWN:
+        is_down = getattr(self.states[slot].values[state], "status", UP) == DOWN
+        if is_down and self.faults.restarts and slot not in self.joint:
             return (LOST,) * len(self.names)
         return self._link_outage_costs[slot]
 
@@ -338,16 +352,18 @@ class Tables(LocalSteps):
         inbox: Inbox,
         own: list[Effect],
         messages: Iterable[int] | None = None,
+        in_outage: bool = False,
     ) -> Iterator[Move]:
         """Yield the drops and duplications of the messages in `inbox`, then the steps for `own`.
 
         `own` has the faults of process `slot` itself, such as crashes. If `messages` is given, only
-        those messages are considered.
+        those messages are considered. With `in_outage`, their free losses come in every search.
         """
         network, cells = self.network, self.cells[slot]
         drops, duplicates = self.budgets[DROP - 1], self.budgets[DUPLICATE - 1]
         messages = network.heads(inbox) if messages is None else messages
-        outage_costs = self.outage_costs(slot, state)
+        costs_of = self.possible_outage_costs if in_outage else self.outage_costs
+        outage_costs = costs_of(slot, state)
         if drops or duplicates or outage_costs:
             for number in messages:
                 envelope: Envelope = self.envelopes.values[number]
