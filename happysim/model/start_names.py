@@ -12,9 +12,9 @@ from happysim.model.choice import Choice, Kind
 _BETWEEN = "; "
 
 
-def start_name(given: str, crashes: Sequence[Choice]) -> str:
-    """Return the name of the initial state that is like the `given` one, but for `crashes`."""
-    return _BETWEEN.join(filter(None, [given, *map(str, crashes)]))
+def start_name(given: str, steps: Sequence[Choice]) -> str:
+    """Return the name of the initial state that is like the `given` one, but for `steps`."""
+    return _BETWEEN.join(filter(None, [given, *map(str, steps)]))
 
 
 def crashes_of_start(name: str) -> tuple[Choice, ...]:

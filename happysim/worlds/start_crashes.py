@@ -1,7 +1,8 @@
 """The further initial states in which nodes have crashed inside their first `on_start`.
 
 `World.of` runs each first `on_start` to its end, so no step of a search can crash inside one. In
-these states the crashes come first and are paid for, and then the other nodes have started.
+these states the crashes are paid for, and the other nodes have started. On ordered links a crash
+loses the messages to its node, so each of their senders may have started before it or after it.
 """
 
 from __future__ import annotations
@@ -18,6 +19,7 @@ from happysim.model.start_names import start_name
 from happysim.step.local_step import NEW
 from happysim.worlds.start import unstarted_world
 from happysim.worlds.step_lookup import find
+from happysim.worlds.tables.rows import Move
 from happysim.worlds.world import World
 
 # The most such states for one of a scenario's own. Their number is exponential in the crashes.
@@ -59,9 +61,9 @@ def with_crashed_starts(given: Mapping[str, World]) -> tuple[dict[str, World], s
             )
             if len(found) > STARTS_MAX:
                 gap = _TOO_MANY
-            for steps, crashed in found[:STARTS_MAX]:
-                started = _started(crashed)
-                tables.start_crashes[started.cells, started.ledger] = steps
+            for steps, started in found[:STARTS_MAX]:
+                happened = tuple(step for step in steps if step.crashing)
+                tables.start_crashes[started.cells, started.ledger] = happened
                 worlds[start_name(str(name), steps)] = started
     return worlds, gap
 
@@ -80,25 +82,47 @@ def weighted_starts(starts: Iterable[World]) -> list[int]:
 
 
 def _crashed(first: World, crashes: list[Choice]) -> Iterator[tuple[tuple[Choice, ...], World]]:
-    """Yield each distinct state after some of `crashes`, with those, the fewest first."""
+    """Yield each distinct initial state with some of `crashes`, and the steps up to the last."""
     queue: deque[tuple[tuple[Choice, ...], World]] = deque([((), first)])
     seen = {first.numbers}
+    yielded = set()
     while queue:
         steps, world = queue.popleft()
-        if not world.faults_left["crashes"]:
-            continue
-        for found in filter(None, (find(world, crash) for crash in crashes)):
-            after = world.take(*found)
-            if after.numbers not in seen:
-                seen.add(after.numbers)
-                queue.append(((*steps, found[0]), after))
-                yield queue[-1]
+        for choice, after in _next_steps(world, crashes):
+            if after.numbers in seen:
+                continue
+            seen.add(after.numbers)
+            queue.append(((*steps, choice), after))
+            if choice.crashing and (started := _started(after)).numbers not in yielded:
+                yielded.add(started.numbers)
+                yield (*steps, choice), started
+
+
+def _next_steps(world: World, crashes: list[Choice]) -> Iterator[tuple[Choice, World]]:
+    """Yield the possible `crashes` of `world`, then the starts whose messages those could lose."""
+    tables = world.tables
+    if not world.faults_left["crashes"]:
+        return
+    may_crash = set()
+    for choice, slot, move in filter(None, (find(world, crash) for crash in crashes)):
+        may_crash.add(slot)
+        yield choice, world.take(choice, slot, move)
+    if tables.network.kind != "ordered":
+        return
+    for slot, start in tables.early_starts.items():
+        found = find(world, start) if _is_new(world, slot) else None
+        move = found[2] if found else None
+        if isinstance(move, Move) and any(target in may_crash for target, _ in move.sends):
+            yield start, world.take(start, slot, move)
+
+
+def _is_new(world: World, slot: int) -> bool:
+    return getattr(world._local_state(slot), "status", "") == NEW
 
 
 def _started(world: World) -> World:
     """Return `world` after the early starts of the nodes that have not crashed."""
     for slot, start in world.tables.early_starts.items():
-        is_new = getattr(world._local_state(slot), "status", "") == NEW
-        if is_new and (found := find(world, start)):
+        if _is_new(world, slot) and (found := find(world, start)):
             world = world.take(*found)
     return world

@@ -14,11 +14,14 @@ from happysim import (
     check,
     durable,
     guided,
+    on,
+    remote,
     replay,
     simulated,
     state_sets,
     uniform,
 )
+from happysim.networks import ordered, tcp
 from happysim.search.verdict_run import run_of
 from happysim.spec.injected_faults import InjectedFaults
 from happysim.trace.explanation.explain import explain
@@ -99,3 +102,44 @@ def test_the_crash_is_among_the_faults_of_the_run():
     run = run_of(verdict)
     assert f"  {CRASHED} (0)" in explanation_lines(explain(verdict, run), run)
     assert InjectedFaults.of(verdict).counts == (("crashes", 1),)
+
+
+class Greeter(Node):
+    def on_start(self, host):
+        host.send("a", Greeted.hello(self.name))
+        host.send("a", Greeted.goodbye(self.name))
+        host.set_timer("again", seconds=1)
+
+    @on.timer("again")
+    def again(self, host):
+        host.send("a", Greeted.goodbye(self.name))
+
+
+class Greeted(Store):
+    greeters: frozenset[str] = durable(frozenset())
+    strangers: frozenset[str] = durable(frozenset())
+
+    @remote
+    def hello(self, host, name):
+        self.greeters |= {name}
+
+    @remote
+    def goodbye(self, host, name):
+        if name not in self.greeters:
+            self.strangers |= {name}
+
+
+@pytest.mark.parametrize("network", [ordered(), tcp()], ids=["ordered", "tcp"])
+def test_it_may_lose_what_some_other_starts_have_sent(network):
+    def greetings():
+        faults = Faults(crashes=1, crashable=["a"])
+        return World.of(Greeted("a"), Greeter("g"), Greeter("h"), network=network, faults=faults)
+
+    @always(greetings)
+    def is_not_half_done(world):
+        store = world["a"]
+        return store.has_root or (store.strangers, store.greeters) != ({"g"}, {"h"})
+
+    verdict = check(is_not_half_done, by=bfs())
+    assert verdict.start == f"start g; {CRASHED}"
+    assert check(is_not_half_done, by=replay(verdict.schedule, verdict.start)).broken

@@ -112,8 +112,10 @@ def crashed_starts(first: State) -> list[State]:
     setup = replace(first.setup, all_crashes=True)
     states = [State(setup, setup.unstarted, (), setup.faults.budgets)]
     for state in states if setup.faults.start_crashes else ():
-        states += [after for name in setup.early for after in starts(state, name, is_own=False)]
-    found = states[1:]
+        # On an ordered network, a crash loses what earlier starts have sent.
+        for is_own in (False, True) if setup.network == "ordered" else (False,):
+            states += [after for name in setup.early for after in starts(state, name, is_own)]
+    found = [state for state in states if any(state.local(n).status == DOWN for n in setup.early)]
     for name in setup.early:
         found = [next(iter(starts(state, name, is_own=True)), state) for state in found]
     return list({state.key(True): state for state in found}.values())
