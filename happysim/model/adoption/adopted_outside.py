@@ -5,7 +5,7 @@ from __future__ import annotations
 import random  # noqa: TID251 - seeded, so it repeats
 import sys
 import threading
-from collections.abc import Callable, Hashable, Iterable, Sized
+from collections.abc import Callable, Hashable, Iterable, Sequence, Sized
 from contextlib import suppress
 from functools import cached_property
 from types import FrameType
@@ -20,7 +20,7 @@ from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import MAY_ACCUSE, assumption, doubt, unexplored
 from happysim.model.program_form import DRAWS, SET_ORDERS, Untried
-from happysim.model.site import OLD_CLOCKS
+from happysim.model.site import OLD_CLOCKS, Site
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
 from happysim.sandbox.output import Output, mute_streams
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox, how_to_allow, is_free
@@ -76,7 +76,7 @@ SET_ORDER_ASSUMED = assumption(
     "only one iteration order was tried for the sets of adopted objects", "one order of sets"
 )
 _UNTRIED_ORDERS = assumption(
-    "only one iteration order was tried for the sets of strings of adopted objects",
+    "only one iteration order was tried for the sets of adopted objects that Python does not sort",
     "one order of sets",
     detail=Untried(SET_ORDERS),
 )
@@ -97,12 +97,14 @@ PROXY_MODULES = frozenset(
 )
 _MUTED = Output()
 # The values of a large draw in a second search, and how many draws of one call get them.
-_NAMED = "least", "middle", "greatest"
+NAMED_DRAWS = "least", "middle", "greatest"
 _NAMED_DRAWS_MAX = 4
 # Such a value is moved by less than this part of the outcomes, and less than this many. Code may
 # use a draw as an id, so two of them must rarely be equal.
 _SHIFT_PART = 1 << 12
 _SHIFT_MAX = 1 << 24
+# The least number of slots in the table of a set.
+_SET_SLOTS_MIN = 8
 # Among the recorded draws of a call: its sets had the reverse order.
 _REVERSED = -1
 # The least that both `datetime` and the float of `time.time()` can show.
@@ -152,6 +154,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     effects: Sized = ()
     # See `Snapshot.of`. It applies to what a connected object sends and saves.
     interns = True
+    # Returns the site of the node, if a guard or a property makes the call.
+    site_of_reader: Callable[[], Site | None] = staticmethod(lambda: None)
     _readings = _named_draws = 0
     # By kind of rejected call. The object has no host, so the advice for handlers would not help.
     _ADVICE: ClassVar[dict[str, str]] = {
@@ -238,6 +242,11 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             frame = frame.f_back
         return None
 
+    @cached_property
+    def _site(self) -> Site | None:
+        """The site of the object's node, in a handler, a guard or a property."""
+        return self.site_of_reader() if self._host is None else self._host._site
+
     @property
     def _is_of_node(self) -> bool:
         """True if a node of a world makes the call, and not a replica of the suite for CRDTs."""
@@ -270,16 +279,17 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         # A repeated call has been noted before, and a value has no host to search the stack for.
         if not self._asks_host:
             return self._was_reversed and not ignores_order(caller) and follows_hash_seed(elements)
-        if self._host is None or ignores_order(caller):
+        site = self._site
+        if site is None or ignores_order(caller):
             return False
-        if not (self._is_of_node and follows_hash_seed(elements)):
-            self._assume(SET_ORDER_ASSUMED)
+        elements = list(elements)
+        if not site.receivers or _iterates_sorted(elements):
+            site.assumed.add(SET_ORDER_ASSUMED)
             return False
-        site = self._host._site
         if SET_ORDERS not in site.finer_options:
-            self._assume(_UNTRIED_ORDERS)
+            site.assumed.add(_UNTRIED_ORDERS)
             return False
-        is_reversed = is_reversed_at(site)
+        is_reversed = follows_hash_seed(elements) and is_reversed_at(site)
         if is_reversed and _REVERSED not in self.drawn:
             self.drawn.append(_REVERSED)
         return is_reversed
@@ -408,11 +418,17 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self._named_draws += 1
         shift = usual % max(1, min(outcomes // _SHIFT_PART, _SHIFT_MAX))
         values = shift, outcomes // 2 + shift, outcomes - 1 - shift
-        return values[_NAMED.index(host.choose(_NAMED))]
+        return values[NAMED_DRAWS.index(host.choose(NAMED_DRAWS))]
 
     def _assume(self, text: str) -> None:
         if self._host is not None:
             self._host._site.assumed.add(text)
+
+
+def _iterates_sorted(elements: Sequence[object]) -> bool:
+    """Return whether a real set of `elements` is sorted, because each is the index of its slot."""
+    slots = max(_SET_SLOTS_MIN, len(elements) + 1)
+    return all(type(element) in (int, bool) and element in range(slots) for element in elements)
 
 
 def _new_event_loop() -> Any:

@@ -27,6 +27,7 @@ from happysim.model.adoption.adopted_outside import AdoptedSandbox, Outside
 from happysim.model.adoption.adopted_sharing import Sharing, note_copied_globals, on_stack, parts_of
 from happysim.model.adoption.connected_calls import fired
 from happysim.model.host import Host
+from happysim.model.site import Site, SiteOwner
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import sandboxed
@@ -133,6 +134,8 @@ class AdoptedState:
     arguments: list[Any] | None = None
     # Whether it has read its own clock, and not that of a host.
     has_read_clock = False
+    # The site of its node, once a property has read it from there.
+    site: Site | None = None
     _object = ABSENT
     _sharing: Sharing | None = None
 
@@ -219,6 +222,8 @@ class AdoptedState:
         around.interns = self.snapshot.interns
         if host is not None:
             around._host = host
+        else:
+            around.site_of_reader = self._site_of_reader
         note_copied_globals(self.snapshot)
         try:
             call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
@@ -238,6 +243,13 @@ class AdoptedState:
             if around.rejected is not None:
                 raise around.rejected
         return result
+
+    def _site_of_reader(self) -> Site | None:
+        """Return the site of the node whose guard, or a property, is using the object."""
+        if self.site is not None:
+            return self.site
+        owner: SiteOwner | None = on_stack(SiteOwner)
+        return None if owner is None else owner.site
 
     def current(self) -> Any:
         """Return the live copy, with the current values of the fields that it shares."""

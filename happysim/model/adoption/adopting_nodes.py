@@ -56,9 +56,11 @@ def with_current_fields(kind: type[Node], fields: Mapping[str, Any]) -> Mapping[
 
 def _read(descriptor: Any, view: Any) -> Any:
     value = descriptor.__get__(view, type(view))
-    if not (issubclass(type(value), Adopted) and value._happysim.may_share):
+    if not issubclass(type(value), Adopted):
         return value
-    # A copy, because a simulation gives a property the live object.
-    copy = Adopted.__thaw__(value.__freeze__())
-    copy._happysim.sharing.belongs_to(view)
-    return copy
+    if value._happysim.may_share:
+        # A copy, because a simulation gives a property the live object.
+        value = Adopted.__thaw__(value.__freeze__())
+        value._happysim.sharing.belongs_to(view)
+    value._happysim.site = view._happysim_site
+    return value

@@ -16,6 +16,7 @@ from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node, own_fields
 from happysim.model.program_node import ProgramNode
 from happysim.model.script import Operation, Request
+from happysim.model.site import Site
 from happysim.model.topology import Network
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.sim.runtime.changed_fields import ACCESSED, STATUS, TIMERS
@@ -67,6 +68,10 @@ class LiveView(NodeView):
     @property
     def timers(self) -> tuple[str, ...]:
         return _timers_of(self)
+
+    @property
+    def _happysim_site(self) -> Site:
+        return self._happysim_live.host._site
 
     def __eq__(self, other: object) -> bool:
         """Return whether both views have the same name and state, as in a search."""

@@ -11,6 +11,7 @@ from happysim.content.codec import native_part
 from happysim.content.freeze import Frozen, thaw, thaw_shared
 from happysim.model.answers import Reply, reply_in
 from happysim.model.node import Node
+from happysim.model.site import Site
 from happysim.model.waiting.text import value_text
 from happysim.sandbox.class_cache import cache_by_node_class
 from happysim.step.local_step import UP, NodeState
@@ -79,6 +80,11 @@ class _StateView(NodeView):
         world, slot, _ = self._happysim_at
         timers: tuple[str, ...] = world._read(("timers", slot))
         return timers
+
+    @property
+    def _happysim_site(self) -> Site:
+        world, slot, _ = self._happysim_at
+        return world.tables.processes[slot].site
 
     def __eq__(self, other: object) -> bool:
         if not isinstance(other, _StateView):

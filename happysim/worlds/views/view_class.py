@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopting_nodes import with_current_fields
 from happysim.model.node import Node, own_fields
+from happysim.model.site import Site
 from happysim.sandbox.type_calls import View, redirect_type_calls
 
 if TYPE_CHECKING:
@@ -74,6 +75,10 @@ class NodeView(_View):
     def timers(self) -> tuple[str, ...]:
         """The pending timers, sorted. One with data reads like `lease Job(number=1)`."""
         raise NotImplementedError
+
+    @property
+    def _happysim_site(self) -> Site | None:
+        return None
 
     def __getattr__(self, name: str) -> FieldValue:
         kind: Any = self.__class__

@@ -5,7 +5,7 @@ import uuid
 
 import pytest
 
-from happysim import World, always, bfs, check, explore, uniform
+from happysim import Node, World, action, adopt, always, bfs, check, explore, simulated, uniform
 from happysim.sans_io import Timeout, connect
 from happysim.spec import gate
 from happysim.trace.file.format import dumps
@@ -100,3 +100,80 @@ def test_an_order_that_cannot_differ_leaves_the_proof(how):
 
 def test_a_uuid_is_not_varied():
     assert check(always(pair, how="uuid")(differ), by=bfs()).holds
+
+
+class Ring:
+    def __init__(self, members):
+        self.members = set(members)
+
+    def leader(self):
+        return next(iter(self.members))
+
+
+class Peer(Node):
+    ring: Ring
+    followed: object = None
+
+    @action(when=lambda self: self.followed is None and self.ring.leader() == self.name)
+    def lead(self, host):
+        assert self.ring.leader() == self.name
+        self.followed = self.name
+
+
+class Follower(Node):
+    ring: Ring
+    followed: object = None
+
+    @action(when=lambda self: self.followed is None)
+    def follow(self, host):
+        self.followed = self.ring.leader()
+
+
+class Claimant(Node):
+    ring: Ring
+    followed: object = None
+
+    @action(when=lambda self: self.followed is None and self.ring.leader() != self.name)
+    def step_back(self, host):
+        self.followed = "another"
+
+
+class Holder(Node):
+    ring: Ring
+
+    @action
+    def rest(self, host): ...
+
+
+def rings(kind, members="ab"):
+    return World.of(*(kind(name, adopt(Ring(members))) for name in "ab"))
+
+
+def follows_its_leader(world):
+    return all(node.followed in (None, node.ring.leader()) for node in world.nodes())
+
+
+@pytest.mark.parametrize("kind", [Peer, Follower])
+@pytest.mark.parametrize("by", [bfs(), simulated(until=1, runs=4)], ids=["bfs", "simulated"])
+def test_guards_and_properties_see_the_order_of_the_handlers(kind, by):
+    prop = always(rings, kind=kind)(follows_its_leader)
+    assert not explore(prop.scenario, prop, by=by).has_failure
+
+
+def test_an_order_that_only_a_guard_or_a_property_sees_is_varied():
+    @always(rings, kind=Claimant)
+    def a_never_steps_back(world):
+        return world["a"].followed is None
+
+    @always(rings, kind=Holder)
+    def same_leader(world):
+        return world["a"].ring.leader() == world["b"].ring.leader()
+
+    assert check(a_never_steps_back, by=bfs()).broken
+    assert check(same_leader, by=bfs()).broken
+
+
+@pytest.mark.parametrize("members", [(1, 8), ((1, 2), (2, 1)), (0.5, 1.5)], ids=str)
+def test_numbers_that_python_need_not_sort_give_no_proof(members):
+    prop = always(rings, kind=Follower, members=members)(follows_its_leader)
+    assert check(prop, by=bfs()).is_sampled
