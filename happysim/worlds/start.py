@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cache
 from typing import TYPE_CHECKING
 
@@ -13,6 +13,7 @@ from happysim.step.local_step import NEW, NodeState
 from happysim.worlds.step_lookup import find
 from happysim.worlds.tables.rows import Cell, Move
 from happysim.worlds.tables.tables import Tables
+from happysim.worlds.varied_draws import middle_of, varies_draws
 
 if TYPE_CHECKING:
     from happysim.worlds.world import World
@@ -67,6 +68,8 @@ def _started(world: World) -> World:
             world = _started_at_zero(world, slot)
             continue
         may_crash = tables.faults.partial_sends and any(move.choice.crashing for move in faults)
+        if len(starts) > 1 and varies_draws(tables) and not may_crash:
+            world = _started_with_middle_draws(world, slot, starts)
         if len(starts) != 1:
             continue
         if may_crash:
@@ -75,6 +78,17 @@ def _started(world: World) -> World:
             tables.note_early_start(slot, starts[0].choice)
             world = world.take(starts[0].choice, slot, starts[0])
     return world
+
+
+def _started_with_middle_draws(world: World, slot: int, starts: Sequence[Move]) -> World:
+    """Run the `on_start` with the outcomes `starts`, if the first search has only one."""
+    choices = [start.choice for start in starts]
+    middle = middle_of(choices)
+    if middle is None or any(start.raised for start in starts):
+        return world
+    world.tables.other_starts[slot] = choices[0], choices[-1]
+    world.tables.note_early_start(slot, middle)
+    return world.take(middle, slot, starts[choices.index(middle)])
 
 
 def _started_at_zero(world: World, slot: int) -> World:

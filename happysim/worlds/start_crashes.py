@@ -3,6 +3,8 @@
 `World.of` runs each first `on_start` to its end, so no step of a search can crash inside one. In
 these states the crashes are paid for, and the other nodes have started. On ordered links a crash
 loses the messages to its node, so each of their senders may have started before it or after it.
+
+A second search also adds the states in which one start has had other draws; see `varied_draws.py`.
 """
 
 from __future__ import annotations
@@ -10,7 +12,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
-from itertools import islice
+from itertools import chain, islice
 from math import ceil
 
 from happysim.model.choice import Choice
@@ -46,7 +48,10 @@ def with_crashed_starts(given: Mapping[str, World]) -> tuple[dict[str, World], s
     gap = ""
     for name, world in given.items():
         tables = world.tables
-        if world.numbers != tables.first or not tables.faults.start_crashes:
+        if world.numbers != tables.first:
+            continue
+        worlds.update(_with_other_draws(str(name), world))
+        if not tables.faults.start_crashes:
             continue
         crashes = [
             replace(start, crashing=text)
@@ -114,6 +119,17 @@ def _next_steps(world: World, crashes: list[Choice]) -> Iterator[tuple[Choice, W
         move = found[2] if found else None
         if isinstance(move, Move) and any(target in may_crash for target, _ in move.sends):
             yield start, world.take(start, slot, move)
+
+
+def _with_other_draws(name: str, world: World) -> Iterator[tuple[str, World]]:
+    """Yield, by name, each state like the initial `world` after one of its `other_starts`."""
+    tables = world.tables
+    for start in chain(*tables.other_starts.values()):
+        unstarted = unstarted_world(type(world), tables)
+        if found := find(unstarted, start):
+            started = _started(unstarted.take(*found))
+            tables.start_crashes[started.cells, started.ledger] = ()
+            yield start_name(name, [start]), started
 
 
 def _is_new(world: World, slot: int) -> bool:

@@ -27,6 +27,7 @@ from happysim.step.local_step import Event, NodeState, ScriptState
 from happysim.step.process import NodeProcess, Process
 from happysim.worlds.tables.rows import FREE, NOWHERE, Effect, Envelope, Move, is_ignored
 from happysim.worlds.tables.tables import Tables
+from happysim.worlds.varied_draws import middle_of, varies_draws, without_draws
 
 if TYPE_CHECKING:
     from happysim.worlds.world import World
@@ -52,6 +53,17 @@ def find(world: World, choice: Choice | str) -> tuple[Choice, int, Move | int] |
         # It may hold a sampled value, or the first picks of several programs.
         return find_uncached(world, wanted)
     return found
+
+
+def find_with_middle_draws(
+    world: World, choice: Choice | str
+) -> tuple[Choice, int, Move | int] | None:
+    """Like `find`, for a step of a scenario that is several in a second search."""
+    if not varies_draws(world.tables):
+        return None
+    alike = [step for step in world.choices() if str(without_draws(step)) == str(choice)]
+    middle = middle_of(alike)
+    return None if middle is None else find(world, middle)
 
 
 def is_skipped(choice: Choice, world: World) -> bool:
@@ -188,6 +200,8 @@ def find_by_prefix(world: World, prefix: str) -> Choice:
     matches = [each for each in matches if not each.in_outage] or matches
     if len(matches) == 1:
         return matches[0]
+    if varies_draws(world.tables) and (middle := middle_of(matches)):
+        return middle
     listed = "".join(f"\n    {each}" for each in matches or choices) or "\n    (nothing)"
     if matches:
         raise ScheduleError(f"{len(matches)} steps start with {prefix!r}; give more of:{listed}")

@@ -59,6 +59,7 @@ from happysim.worlds.step_lookup import (
     IS_SEARCHING,
     find,
     find_by_prefix,
+    find_with_middle_draws,
     is_ignored_delivery,
     is_listed_by_default,
     not_enabled,
@@ -235,7 +236,7 @@ class World(WorldQueries, WorldValue):
             HandlerRaised: If the handler raises an exception.
         """
         self._log_read_of_all()
-        found = find(self, choice)
+        found = find(self, choice) or find_with_middle_draws(self, choice)
         if found is None and isinstance(choice, str) and (wakes := wakes_before(self, choice)):
             return self.after(*wakes).step(choice)
         if found is None:

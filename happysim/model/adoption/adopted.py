@@ -266,7 +266,7 @@ class _Adopt:
 
     A crash restores the object as it was adopted, unless the field is `durable`. A draw from the
     `random` module with at most 64 outcomes is a nondeterministic choice. A larger draw has one
-    fixed outcome, and the verdict says so.
+    fixed outcome, and in a second search three others, which makes the result a sample.
 
     An object that holds a generator or an opaque C object, such as a hash or a `re.Match`, is
     rebuilt by repeating its calls. Change it only through its methods, its attributes or

@@ -66,7 +66,8 @@ class Cluster:
         self.random_of_crashes = Random(seed, "links at crashes")
         self.network, self.delivery = tables.topology, tables.network.kind
         self.declared = tables.declared
-        self._is_fresh = tables.first == world.numbers
+        # A start whose draws are varied is not run again, because it could draw other values.
+        self._is_fresh = tables.first == world.numbers and not tables.other_starts
         # A fresh world's nodes are started again here, which records their history again.
         self.history = ClientHistory(History() if self._is_fresh else world.history)
         # The cuts in force, as text.

@@ -141,6 +141,8 @@ class LocalSteps:
         # node may crash inside it.
         self.early_starts: dict[int, Choice] = {}
         self.interruptible_starts: dict[int, Outcome] = {}
+        # By slot: the same start with its least and its greatest draws; see `varied_draws.py`.
+        self.other_starts: dict[int, tuple[Choice, ...]] = {}
         # The crashes behind each further initial state, by its cells and its fault state, and why
         # some such states are missing; see `start_crashes.py`.
         self.start_crashes: dict[tuple[tuple[int, ...], int], tuple[Choice, ...]] = {}

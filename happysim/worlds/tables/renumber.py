@@ -74,7 +74,7 @@ def _carry_start(world: World, made: World) -> None:
     own, tables = world.tables, made.tables
     if own.declared.timing is not None:
         tables.starts[made.numbers] = schedule_start(world)
-    if crashes := own.start_crashes.get((world.cells, world.ledger)):
+    if (crashes := own.start_crashes.get((world.cells, world.ledger))) is not None:
         tables.start_crashes[made.cells, made.ledger] = crashes
     if own.first == world.numbers and not tables.first:
         # It is the initial state of its own tables, so it is the initial state of these too.
@@ -140,6 +140,7 @@ def _like(
         made.early_starts = tables.early_starts
         made.interruptible_starts = tables.interruptible_starts
     made.start_gap = tables.start_gap
+    made.other_starts = tables.other_starts
     if faults.partial_sends:
         made.has_deferred_start = tables.has_deferred_start
         made.fault_budgets.has_start_crashes = tables.fault_budgets.has_start_crashes

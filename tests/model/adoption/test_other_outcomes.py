@@ -177,3 +177,44 @@ def test_an_order_that_only_a_guard_or_a_property_sees_is_varied():
 def test_numbers_that_python_need_not_sort_give_no_proof(members):
     prop = always(rings, kind=Follower, members=members)(follows_its_leader)
     assert check(prop, by=bfs()).is_sampled
+
+
+class Candidate:
+    def __init__(self, name):
+        self.timeout = random.uniform(150, 300)
+        self.rounds = 0
+
+    def retry(self):
+        self.rounds += 1
+        self.timeout = random.uniform(150, 300)
+
+
+def candidates(setup=lambda world: world):
+    server = connect(Candidate, timeouts=[Timeout("retry", when=lambda it: it.rounds < 1)])
+    return setup(World.of(server("a", []), server("b", [])))
+
+
+SETUPS = {
+    "none": lambda world: world,
+    "follow": lambda world: world.follow("fire a"),
+    "after": lambda world: world.after("fire a retry"),
+}
+
+
+@pytest.mark.parametrize("setup", SETUPS)
+def test_a_draw_in_a_first_start_or_in_a_step_of_the_scenario_accuses_nobody(setup):
+    @always(candidates, setup=SETUPS[setup])
+    def in_range(world):
+        return all(150 <= node.impl.timeout <= 300 for node in world.nodes())
+
+    report = explore(in_range.scenario, in_range, by=bfs())
+    assert gate.passes(report, in_range)
+
+
+def test_a_draw_in_a_first_start_gives_further_initial_states():
+    @always(candidates)
+    def begins_short(world):
+        return world["b"].impl.rounds > 0 or world["b"].impl.timeout < 299
+
+    assert check(begins_short, by=bfs()).start == "start b choosing 'greatest'"
+    assert check(begins_short, by=simulated(until=1, runs=40)).broken
