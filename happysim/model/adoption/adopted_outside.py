@@ -15,7 +15,8 @@ from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import DeterminismError, FreezeError, ProtocolError, SearchRestart
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
-from happysim.model.adoption.set_orders import follows_hash_seed, ignores_order, is_reversed_at
+from happysim.model.adoption.seeded_hashes import has_seeded_hash
+from happysim.model.adoption.set_orders import ignores_order, is_reversed_at
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import MAY_ACCUSE, assumption, doubt, unexplored
@@ -278,7 +279,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     def reverses(self, elements: Iterable[object], caller: FrameType) -> bool:
         # A repeated call has been noted before, and a value has no host to search the stack for.
         if not self._asks_host:
-            return self._was_reversed and not ignores_order(caller) and follows_hash_seed(elements)
+            return self._was_reversed and not ignores_order(caller) and has_seeded_hash(elements)
         site = self._site
         if site is None or ignores_order(caller):
             return False
@@ -289,7 +290,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         if SET_ORDERS not in site.finer_options:
             site.assumed.add(_UNTRIED_ORDERS)
             return False
-        is_reversed = follows_hash_seed(elements) and is_reversed_at(site)
+        is_reversed = has_seeded_hash(elements) and is_reversed_at(site)
         if is_reversed and _REVERSED not in self.drawn:
             self.drawn.append(_REVERSED)
         return is_reversed

@@ -2,6 +2,9 @@
 
 import random
 import uuid
+from dataclasses import dataclass
+from datetime import date
+from pathlib import PurePosixPath
 
 import pytest
 
@@ -218,3 +221,26 @@ def test_a_draw_in_a_first_start_gives_further_initial_states():
 
     assert check(begins_short, by=bfs()).start == "start b choosing 'greatest'"
     assert check(begins_short, by=simulated(until=1, runs=40)).broken
+
+
+@dataclass(frozen=True)
+class Address:
+    host: object
+
+
+@pytest.mark.parametrize(
+    ("members", "can_differ"),
+    [
+        ((Address("a"), Address("b")), True),
+        ((frozenset("a"), frozenset("b")), True),
+        ((PurePosixPath("a"), PurePosixPath("b")), True),
+        ((date(2020, 1, 1), date(2020, 1, 2)), True),
+        ((Address(1), Address(2)), False),
+    ],
+)
+def test_values_whose_hash_is_that_of_a_string_get_the_other_order(members, can_differ):
+    @always(rings, kind=Follower, members=members)
+    def same_leader(world):
+        return len({node.followed for node in world.nodes()} - {None}) <= 1
+
+    assert check(same_leader, by=bfs()).broken is can_differ
