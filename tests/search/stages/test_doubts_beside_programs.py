@@ -7,17 +7,21 @@ import asyncio
 from happysim import (
     Faults,
     Node,
+    Script,
     World,
     always,
+    call,
     check,
     durable,
     no_deadlock,
     on,
     program,
+    remote,
     simulated,
     uniform,
 )
 from happysim.faults import Crash, at
+from happysim.invariants import converges
 
 
 async def naps():
@@ -68,3 +72,31 @@ class WaitsBesideAHeartbeat(Node):
 def test_a_wait_for_a_condition_while_other_steps_go_on():
     world = World.of(WaitsBesideAHeartbeat("n"), program("p", naps))
     assert "endless-runs" in [doubt.waiver for doubt in check(no_deadlock(world)).doubts]
+
+
+class Replica(Node):
+    value: int = 0
+
+    @remote
+    def write(self, host):
+        self.value = 1
+        host.broadcast(Replica.copy())
+
+    @remote
+    def copy(self, host):
+        self.value = 1
+
+
+def writes():
+    yield call("a", Replica.write())
+
+
+def test_converges_where_a_client_waits_forever():
+    def waivers(drops):
+        faults = Faults(drops=drops, droppable=("a", "writer") if drops else ())
+        nodes = Replica("a"), Replica("b"), Script("writer", writes), program("p", naps)
+        verdict = check(converges(World.of(*nodes, faults=faults), value="value", of=Replica))
+        return [doubt.waiver for doubt in getattr(verdict, "doubts", ())]
+
+    assert waivers(drops=1) == ["only-quiescent"]
+    assert not waivers(drops=0)
