@@ -103,7 +103,7 @@ def classify(truth, outcome):
     if (status == "broken") == (truth == BUG):
         return "right"
     said = " ".join([outcome["text"], *outcome["notes"]])
-    caveats = ["within a horizon", "only one iteration order", "only one outcome"]
+    caveats = ["within a horizon", "only one outcome"]
     return "honest" if status == "holds" and any(each in said for each in caveats) else "wrong"
 
 

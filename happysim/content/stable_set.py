@@ -99,6 +99,10 @@ class StableSet(set[Any]):
         if sandbox is not None and sandbox.copies_iterators:
             is_reversed = len(self) > 1 and sandbox.reverses(set.__iter__(self), sys._getframe(1))
             return _SizeCheckingIterator(self, is_reversed)
+        if sandbox is not None and sandbox.reverses_sets and len(self) > 1:
+            order = listed_in_order(self)
+            is_reversed = sandbox.reverses(order, sys._getframe(1))
+            return _while_same_size(self, order[::-1] if is_reversed else order)
         for sort in _Ordering.faster:
             return _while_same_size(self, sort(set.__iter__(self)))
         return _while_same_size(self, in_order(set.__iter__(self), _Ordering.text))
@@ -202,7 +206,7 @@ class StableFrozenSet(frozenset[Any]):
         order = getattr(self, "_order", None)
         if order is None:
             order = self._order = in_order(frozenset.__iter__(self), _Ordering.text)
-        if sandbox is not None and sandbox.copies_iterators:
+        if sandbox is not None and (sandbox.copies_iterators or sandbox.reverses_sets):
             return iter(order[::-1] if sandbox.reverses(order, sys._getframe(1)) else order)
         return iter(order)
 

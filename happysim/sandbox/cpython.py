@@ -50,6 +50,8 @@ _GET_DICT = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.py_object, ctypes.c_void_
 _SET_HANDLED = ctypes.PYFUNCTYPE(None, ctypes.py_object)(
     ("PyErr_SetHandledException", ctypes.pythonapi)
 )
+# Whether `list(a_set)` and `[*a_set]` copy the table of the set, without an iterator.
+LISTS_READ_SETS_DIRECTLY = sys.version_info >= (3, 13)
 _OF_CALL = (dis.opmap["CACHE"], dis.opmap["EXTENDED_ARG"])
 
 
@@ -217,6 +219,12 @@ def makes_set(code: types.CodeType) -> bool:
     return any(each.opname == "LOAD_GLOBAL" and each.argval in names for each in steps)
 
 
+def may_read_set_directly(code: types.CodeType) -> bool:
+    """Return whether `code` may copy a set in its order, with neither an iterator nor `list`."""
+    extends_list = "extend" in code.co_names or dis.opmap["LIST_EXTEND"] in code.co_code[::2]
+    return "fromkeys" in code.co_names or (LISTS_READ_SETS_DIRECTLY and extends_list)
+
+
 def awaits_next(frame: types.FrameType) -> bool:
     """Return whether `frame` awaits the result of the call that it is making."""
     later = (each for each in frame.f_code.co_code[frame.f_lasti + 2 :: 2] if each not in _OF_CALL)
@@ -374,6 +382,44 @@ class ClassPatches:
             _forget_lookups(kind)
 
 
+class PythonSlots:
+    """A context manager in which classes written in C look up special methods, as others do.
+
+    `methods` are pairs of a class and a name. A slot is skipped if its memory layout is not the
+    expected one.
+    """
+
+    def __init__(self, methods: Iterable[tuple[type, str]]) -> None:
+        self._depth = 0
+        # Each slot, with its real function and the one that looks the method up.
+        self._slots: list[tuple[ctypes.c_void_p, int | None, int | None]] = []
+        for kind, name in methods:
+            model = type("Model", (), {name: lambda self: None})
+            word, number = _SLOTS[name]
+            slot = _word_of(kind, word)
+            if slot.value != _slot_of(kind, number):
+                continue
+            self._slots.append((slot, slot.value, _slot_of(model, number)))
+            if name == "__init__":  # The fast path for calls of the class skips it.
+                fast_path = _word_of(kind, _SLOTS["vectorcall"][0])
+                self._slots.append((fast_path, fast_path.value, None))
+
+    def __enter__(self) -> None:
+        self._depth += 1
+        for slot, _, in_python in self._slots:
+            slot.value = in_python
+
+    def __exit__(self, *error: object) -> None:
+        self._depth -= 1
+        if not self._depth:
+            for slot, real, _ in self._slots:
+                slot.value = real
+
+
+def _word_of(kind: type, word: int) -> ctypes.c_void_p:
+    return ctypes.c_void_p.from_address(_id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
+
+
 def deallocator_of(kind: type) -> int:
     """Return the address of the C function that frees the objects of `kind`."""
     return int(_slot_of(kind, 52) or 0)  # Py_tp_dealloc
@@ -388,8 +434,7 @@ def set_special_method(kind: type, name: str, function: Any) -> None:
         type.__setattr__(kind, name, function)
         return
     model, (word, number) = type("Model", (), {name: function}), _SLOTS[name]
-    offset = word * ctypes.sizeof(ctypes.c_void_p)
-    slots = [ctypes.c_void_p.from_address(_id(each) + offset) for each in (kind, model)]
+    slots = [_word_of(each, word) for each in (kind, model)]
     if [each.value for each in slots] == [_slot_of(each, number) for each in (kind, model)]:
         gc.get_referents(kind.__dict__)[0][name] = function
         _forget_lookups(ctypes.py_object(kind))
@@ -401,13 +446,13 @@ def set_special_method(kind: type, name: str, function: Any) -> None:
 def _clear_vectorcall(kind: type) -> None:
     """Remove the fast path for calls of the class `kind`, because it skips `__init__`."""
     word, number = _SLOTS["vectorcall"]
-    slot = ctypes.c_void_p.from_address(_id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
+    slot = _word_of(kind, word)
     if slot.value == _slot_of(kind, number):
         slot.value = None
 
 
 # The offsets of some slots in a type, in words, and their numbers in `PyType_GetSlot`.
-_SLOTS = {"__hash__": (15, 59), "__init__": (37, 60), "vectorcall": (50, 82)}
+_SLOTS = {"__hash__": (15, 59), "__iter__": (27, 62), "__init__": (37, 60), "vectorcall": (50, 82)}
 _slot_of = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(
     ("PyType_GetSlot", ctypes.pythonapi)
 )

@@ -60,6 +60,8 @@ class Sandbox:
     logs_clocks = False
     # Whether the code may keep an iterator in an object, which is then copied.
     copies_iterators = False
+    # Whether `reverses` must be asked about each set, and not only with `copies_iterators`.
+    reverses_sets = False
     # Whether the code gets the real time, although nobody has declared that to be harmless.
     has_real_clocks = False
     # If the code is a scenario's function: that function and its arguments.

@@ -25,11 +25,13 @@ from tests.support.postgres import URL, WALLETS, needs_postgres
 from tests.support.redis import connect, needs_redis
 from tests.support.tables import slow_case
 
+asyncpg = pytest.importorskip("asyncpg")
 psycopg = pytest.importorskip("psycopg")
 
 ROOT = Path(__file__).resolve().parents[2]
 HERE = "127.0.0.1"
-TABLES = redis.TABLE, postgres.TABLE, system.SOCKETS, system.FILES
+LISTINGS = "two orders of folder listings"
+TABLES = redis.TABLE, postgres.TABLE, system.SOCKETS, system.FILES, system.PYTHON
 
 
 def test_each_exact_row_names_a_differential_test_that_exists():
@@ -75,6 +77,9 @@ LARGE = f"HSET h a {'x' * 65} b 1"
             ["HSET h a 1 b 2 c 3", "HGETALL h", ("EVAL", "redis.call('hkeys', 'h')", 0)], None
         ),
         slow_case(["SADD s a b c", "SMEMBERS s"], "two orders of SMEMBERS"),
+        (["HSET h a 1 b 2", "HKEYS h"], "one order of HKEYS"),
+        slow_case(["HSET h a 1 b 2", "HSCAN h 0"], "one order of HSCAN"),
+        slow_case(["HSET h a 1", "HVALS h", "HSCAN h 0"], None),
         slow_case(["RPUSH l 1", "SORT l"], "Redis's SORT"),
         (["SET a 1", "OBJECT ENCODING a"], "Redis's OBJECT ENCODING"),
         slow_case(["DBSIZE"], "no lazy expiry"),
@@ -156,6 +161,16 @@ def runs(*statements):
         ("select id from wallet", "rows without ORDER BY"),
         ("select id from wallet order by id", None),
         slow_case("update wallet set coins = 1 returning id", "rows without ORDER BY"),
+        ("select id from wallet limit 1", "rows without ORDER BY"),
+        ("select coins from wallet where id = 1 limit 1", None),
+        slow_case("select array_agg(id) from wallet", "rows without ORDER BY"),
+        slow_case("select array_agg(id order by id) from wallet", None),
+        slow_case("select id from wallet where id = 1 or id = 2 limit 1", "rows without ORDER BY"),
+        slow_case("select id from wallet where coins < -1 limit 1", None),
+        slow_case("select 1 from wallet limit 1", None),
+        slow_case(
+            "delete from wallet where id = (select id from wallet limit 1)", "rows without ORDER BY"
+        ),
         slow_case("select coins from wallet", None),
         slow_case("insert into log (who) values ('a'), ('b') returning id", None),
         slow_case("select * from generate_series(1, 2)", None),
@@ -164,6 +179,27 @@ def runs(*statements):
 def test_rows_in_an_open_order_make_a_sample(sql, expected):
     server = postgres_server("db", setup=WALLETS)
     assert noted(runs, sql, server=server) == {expected} - {None}
+
+
+async def fetches_one(sql):
+    db = await asyncpg.connect(URL)
+    await db.fetchrow(sql)
+    await db.close()
+
+
+@pytest.mark.slow
+@needs_postgres
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("select id from wallet", "rows without ORDER BY"),
+        ("select coins from wallet where id = 1 for update", None),
+        ("select count(*) from wallet", None),
+    ],
+)
+def test_a_driver_that_asks_for_one_row_is_like_a_limit(sql, expected):
+    server = postgres_server("db", setup=WALLETS)
+    assert noted(fetches_one, sql, server=server) == {expected} - {None}
 
 
 @pytest.mark.slow
@@ -275,6 +311,16 @@ def writes(names, looks=None):
     return looks and looks("folder") and None
 
 
+def lists_two_folders():
+    """Pair two listings, which agree only if all folders have one order."""
+    for folder, names in ("texts", ["1.txt", "2.txt"]), ("images", ["1.png", "2.png"]):
+        Path(folder).mkdir()
+        for name in names:
+            Path(folder, name).write_text("x")
+    for text, image in zip(Path("texts").iterdir(), Path("images").iterdir(), strict=True):
+        assert text.stem == image.stem
+
+
 @pytest.mark.parametrize(
     ("call", "expected"),
     [
@@ -294,9 +340,12 @@ def writes(names, looks=None):
         slow_case((sets, "SO_RCVBUF"), "SO_RCVBUF ignored"),
         slow_case((sets, "SO_REUSEADDR", socket.SOCK_DGRAM), "SO_REUSEADDR ignored"),
         slow_case((writes, "ab", lambda path: os.listdir(path)), None),  # noqa: PLW0108, PTH208
-        slow_case(
-            (writes, "abc", lambda path: [*Path(path).iterdir()]), "two orders of folder listings"
-        ),
+        slow_case((writes, "abc", lambda path: [*Path(path).iterdir()]), LISTINGS),
+        ((writes, "abc", lambda path: sorted(Path(path).iterdir())), None),
+        slow_case((writes, "abc", lambda path: sorted(os.listdir(path))), None),  # noqa: PTH208
+        slow_case((writes, "abc", lambda path: sorted(os.walk(path))), LISTINGS),
+        slow_case((writes, "ab", lambda path: [[*Path(path).iterdir()] for _ in "12"]), None),
+        ((lists_two_folders,), LISTINGS),
         slow_case((writes, "a", lambda path: Path(path).stat().st_mtime), "exact file times"),
         ((writes, "a", lambda path: Path(path).stat().st_ino), "made-up inode numbers"),
         slow_case((writes, "a", lambda path: Path(path, "a").stat().st_nlink), None),

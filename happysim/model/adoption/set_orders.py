@@ -1,23 +1,64 @@
-"""The second order in which an adopted object meets the elements of its sets.
+"""The second order in which an adopted object or a program meets the elements of its sets.
 
 A real process orders strings by its own hash seed, and keeps that order. So in a second search,
 every other node, among those that take the same messages, iterates over such sets in reverse.
+For programs, see `programs/shims/set_order.py`.
 """
 
 from __future__ import annotations
 
+import ast
 import enum
-import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
 from types import CodeType, FrameType
+from weakref import ref
 
 from happysim.model.site import Site
-from happysim.sandbox.source_files import source_line
+from happysim.sandbox.intercept import sandboxed
+from happysim.sandbox.source_files import nodes_in, source_of
 
-# The source of a call whose result does not depend on the order of its only argument.
-_IGNORES_ORDER = re.compile(r"(sorted|min|max|set|frozenset)\([^,]*(, *reverse=\w+)?\)")
+# The result of these does not depend on the order of their only argument, unless a key has ties.
+_ORDERLESS = frozenset({"sorted", "min", "max", "set", "frozenset", "len", "any", "all"})
+# These return the elements of a set or a folder, and do nothing else with their order.
+_LISTERS = frozenset({"list", "tuple", "listdir", "scandir", "glob"})
+# The items of these show the order of what they read, also if they are sorted afterwards.
+_ORDERED_ITEMS = frozenset({"enumerate", "zip", "islice", "walk"})
+_COMPREHENSIONS = (ast.GeneratorExp, ast.ListComp, ast.SetComp)
+_EFFECTS = (ast.Call, ast.Await, ast.NamedExpr)
+
+
+class Order(enum.Enum):
+    """How the order of a set varies between real processes."""
+
+    FIXED = enum.auto()
+    ARBITRARY = enum.auto()
+    # An element has a `__hash__` of its own, or only some elements are numbers.
+    UNKNOWN = enum.auto()
+
+
+def order_of(elements: Iterable[object]) -> Order:
+    """Return how the order of a set of `elements` varies. None of the user's code is called."""
+    orders = [*map(_order_by, elements)]
+    return orders[0] if orders.count(orders[0]) == len(orders) else Order.UNKNOWN
+
+
+def _order_by(element: object) -> Order:
+    if type(element) is ref:
+        element = element()
+    method = type(element).__hash__
+    if element is None or method in (int.__hash__, float.__hash__):
+        return Order.FIXED
+    if isinstance(element, tuple) and method is tuple.__hash__:
+        orders = [*map(_order_by, tuple.__iter__(element))]
+        by_rank = (Order.ARBITRARY, Order.UNKNOWN)
+        return next((order for order in by_rank if order in orders), Order.FIXED)
+    # The hashes that programs get from us stand for addresses.
+    is_ours = str(getattr(method, "__module__", "")).startswith("happysim.programs.")
+    if is_ours or method in (str.__hash__, bytes.__hash__, enum.Enum.__hash__, object.__hash__):
+        return Order.ARBITRARY
+    return Order.UNKNOWN
 
 
 def follows_hash_seed(elements: Iterable[object]) -> bool:
@@ -40,14 +81,58 @@ def is_reversed_at(site: Site) -> bool:
 
 
 def ignores_order(frame: FrameType) -> bool:
-    """Return whether `frame` is passing a set to a function such as `sorted`."""
-    return _is_such_call(frame.f_code, frame.f_lasti)
+    """Return whether `frame` reads a set or a folder only for a function such as `sorted`."""
+    return _ignores_order_at(frame.f_code, frame.f_code.co_filename, frame.f_lasti)
 
 
 @lru_cache(maxsize=1024)
-def _is_such_call(code: CodeType, offset: int) -> bool:
-    first, last, start, end = next(islice(code.co_positions(), offset // 2, None))
-    if first is None or first != last:
-        return False
-    call = source_line(code.co_filename, first).encode()[start:end].decode(errors="replace")
-    return _IGNORES_ORDER.fullmatch(call) is not None
+def _ignores_order_at(code: CodeType, file: str, offset: int) -> bool:
+    position = next(islice(code.co_positions(), offset // 2, None))
+    return position in sandboxed(None, _orderless_positions, source_of(file))
+
+
+@lru_cache(maxsize=32)
+def _orderless_positions(source: str) -> frozenset[tuple[int | None, ...]]:
+    parts = (part for node in nodes_in(source) for part in _orderless_parts(node))
+    return frozenset(
+        (part.lineno, part.end_lineno, part.col_offset, part.end_col_offset) for part in parts
+    )
+
+
+def _orderless_parts(node: ast.AST) -> Iterator[ast.expr]:
+    """Yield the expressions in `node` that may iterate, although its value ignores their order."""
+    match node:
+        case ast.Call(func=ast.Name(id=name), args=[argument]) if name in _ORDERLESS:
+            has_key = any(keyword.arg != "reverse" for keyword in node.keywords)
+            if not (has_key or _called(argument) in _ORDERED_ITEMS):
+                yield node
+                yield from _plain_copies(argument)
+        case ast.SetComp():
+            yield from _plain_copies(node)
+        case ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=[container]):
+            yield node
+            yield from _plain_copies(container)
+        case ast.Compare() | ast.BinOp():  # A view of a dict iterates over the other set.
+            yield node
+
+
+def _plain_copies(node: ast.expr) -> Iterator[ast.expr]:
+    """Yield `node`, and the parts of it, that only collect elements, without a side effect."""
+    if isinstance(node, ast.Call) and _called(node) in _LISTERS:
+        if not any(_called(argument) in _ORDERED_ITEMS for argument in node.args):
+            yield node
+    elif isinstance(node, _COMPREHENSIONS):
+        first, *inner = node.generators
+        if _called(first.iter) in _ORDERED_ITEMS:
+            return
+        repeated = (part for tree in (node.elt, *first.ifs, *inner) for part in ast.walk(tree))
+        if not any(isinstance(part, _EFFECTS) for part in repeated):
+            yield node
+            if not isinstance(first.iter, ast.Call) or _called(first.iter) in _LISTERS:
+                yield first.iter
+
+
+def _called(node: ast.expr) -> str:
+    """Return the name of the function or method that `node` calls, or "" if it is not a call."""
+    function = node.func if isinstance(node, ast.Call) else None
+    return getattr(function, "id", "") or getattr(function, "attr", "")

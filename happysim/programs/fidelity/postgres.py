@@ -108,9 +108,9 @@ ROW_LOCKS = TABLE.sampled(
     "two statements that each lock several rows did not interleave, so they could not deadlock",
 )
 ROW_ORDER = TABLE.sampled(
-    "Several rows of a table, without `ORDER BY`",
+    "Several rows of a table, a `LIMIT` or an aggregate such as `array_agg`, without `ORDER BY`",
     "rows without ORDER BY",
-    "a query without ORDER BY returned several rows, and only one order of them was tried",
+    "a query without ORDER BY may read several rows, and only one order of them was tried",
 )
 CACHED_SEQUENCE = TABLE.approximated(
     "Sequences with a `CACHE`",

@@ -89,6 +89,11 @@ PAGES = TABLE.sampled(
     "{} in two pages",
     "Redis's {} took at most two pages, and returned no member twice",
 )
+SMALL_LISTING = TABLE.sampled(
+    "`HKEYS` and `HVALS` of a small hash, and a small scan",
+    "one order of {}",
+    "a small reply to Redis's {} came in one order and one page, which Redis does not promise",
+)
 ORDER_IN_SCRIPT = TABLE.sampled(
     "Unordered replies in a script",
     "sorted {} in Lua",

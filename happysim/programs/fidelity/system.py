@@ -1,8 +1,10 @@
-"""Which behaviors of sockets and files are exact (as on Linux), approximated or rejected."""
+"""Which behaviors of sockets, files and sets are exact (as on Linux), approximated or rejected."""
 
 from happysim.programs.fidelity.behavior import Table
 
-SOCKETS, FILES = Table(), Table()
+SOCKETS = Table()
+FILES = Table()
+PYTHON = Table()
 _FOLDER = "tests/programs/differential"
 _PROBES = f"{_FOLDER}/test_network_probes.py::test_a_probe_has_the_outcomes_of_stock_python"
 
@@ -118,9 +120,14 @@ FILES.exact(
     f"{_FOLDER}/test_sqlite.py::test_statements_succeed_wait_and_fail_as_real_ones_do",
 )
 LISTING = FILES.sampled(
-    "The listing of a folder with over two entries",
+    "An unsorted listing with over two entries, or two different ones in a run",
     "two orders of folder listings",
-    "folders were only listed in ascending and descending order",
+    "folders were only listed in ascending and descending order, all alike",
+)
+UNSYNCED_NAMES = FILES.sampled(
+    "Many changes of names without a sync of their folder, under `unsynced_loss`",
+    "few undone names",
+    "a crash undid only the last {} unsynced changes of names; for a proof, sync their folder",
 )
 SHARED = FILES.approximated(
     "A path that one program changes and another uses",
@@ -157,3 +164,9 @@ CALL = FILES.approximated(
 FILES.rejected("`mmap`, FIFOs, devices, extended attributes and `ioctl`", "mock that call")
 FILES.rejected("dbm in C, and a virtual file in `io.FileIO` or an extension", "use `open`")
 FILES.rejected("Over 16 KiB unread in a pipe", "use a queue or a socket pair")
+
+SET_ORDER = PYTHON.sampled(
+    "The order of a set of strings or objects",
+    "few orders of sets",
+    "not all orders of a set were tried ({})",
+)

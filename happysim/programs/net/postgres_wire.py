@@ -25,6 +25,8 @@ LATE = b"+"
 # From the server.
 READY, ERROR, NOTICE, COMPLETE, ROW, COLUMNS, NOTIFY = (bytes([each]) for each in b"ZENCDTA")
 KEY, PARAMETER, PARAMETER_TYPES, COPY_IN = (bytes([each]) for each in b"KStG")
+# The reply to an `EXECUTE` that has got as many rows as it asked for.
+SUSPENDED = b"s"
 # The transaction status in `READY`.
 IDLE, IN_TRANSACTION, FAILED = b"I", b"T", b"E"
 # The codes that replace the protocol version in a first message.

@@ -20,6 +20,7 @@ from happysim.programs.shims import (
     multiprocess,
     process_settings,
     processes,
+    set_order,
     sockets,
     threads,
     unemulated,
@@ -99,6 +100,7 @@ def _add_shims(packages: list[str]) -> None:
     for package in packages:
         if package == "asyncio":
             threads.install()
+            set_order.install()
         for module in library_of(package).optional_modules:
             with suppress(ImportError):
                 importlib.import_module(module)

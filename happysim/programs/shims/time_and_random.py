@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Container
+from collections.abc import Callable, Container, Iterable
 from hashlib import shake_128
 from types import FrameType
 from typing import Any, NoReturn
@@ -16,6 +16,7 @@ from happysim.programs.frames import callers, is_aside, own_caller, package_of, 
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
+from happysim.programs.shims import set_order
 from happysim.programs.shims.draw_sites import StepDraws
 from happysim.programs.shims.files.overlay import HAS_OVERLAY, WITHOUT_OVERLAY
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
@@ -70,6 +71,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
     calls that would reach outside the program.
     """
 
+    reverses_sets = True
+
     def __init__(self, loop: ProgramLoop) -> None:
         watch_accidents()
         self.loop = loop
@@ -106,6 +109,9 @@ class ProgramSandbox(VirtualSystem, Sandbox):
     def begin_step(self) -> None:
         """Forget the records and the draws of the last step."""
         self.records, self.wide_draws, self._step_draws = [], 0, None
+
+    def reverses(self, elements: Iterable[object], caller: FrameType) -> bool:
+        return set_order.reverses(self.loop.config, elements, caller)
 
     def _draws_by_site(self) -> StepDraws:
         self._step_draws = self._step_draws or StepDraws(self.loop.config.ownership)

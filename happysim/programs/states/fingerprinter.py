@@ -10,7 +10,6 @@ from operator import itemgetter
 from typing import Any
 from weakref import ref
 
-from happysim.model.note import assumption
 from happysim.programs.frames import logged_kinds
 from happysim.programs.heap.fingerprint import HeapEncoder, hashed, with_walk
 from happysim.programs.heap.fingerprint_rules import cancel_messages, values_keyed_by
@@ -258,10 +257,6 @@ class Fingerprinter:
         instance, loop = self.instance, self.instance.loop
         local.is_done, local.disk = instance.is_done, self.disk
         local.details = details_of(loop)
-        if loop.hashed > 1 or (self.incidentals and self.incidentals[0]):
-            loop.note(
-                assumption("only one iteration order was tried for sets", "one order of sets")
-            )
         local.calls = tuple(sorted(instance.sandbox.calls))
         local.tasks = tuple(globals_text(self.changes)) if self.changes else ()
         if local.is_done:

@@ -14,6 +14,7 @@ from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import follow_streams
+from happysim.programs.shims.set_order import SET_SLOTS
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.lingering import LINGERING
@@ -107,6 +108,7 @@ class SwappedRun:
         events._set_running_loop(self.loop)
         self._outer_origins = mark_coroutines()
         SCHEDULED.__enter__()
+        SET_SLOTS.__enter__()
         GUARD.arm()
         signals.enter(self.loop)
 
@@ -115,6 +117,7 @@ class SwappedRun:
         """Give the process back its own globals, hooks and patches."""
         LINGERING.run = None
         GUARD.disarm()
+        SET_SLOTS.__exit__()
         SCHEDULED.__exit__()
         sys.set_coroutine_origin_tracking_depth(self._outer_origins)
         events._set_running_loop(self._outer_loop)

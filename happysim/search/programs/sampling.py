@@ -14,12 +14,12 @@ from dataclasses import replace
 
 from happysim.content.plain_text import count_of
 from happysim.kernel.contract import Exploration
-from happysim.model.note import NoteKind, kind_of, origin, sampled
+from happysim.model.note import NoteKind, info, kind_of, origin, sampled
 from happysim.search.checked_search import Progress
 from happysim.search.runs.work import BUDGET_PROGRAM_CALL, budget_of_programs
 from happysim.search.strategies.bfs import Bfs
 from happysim.search.strategies.uniform import uniform
-from happysim.spec.budget import Decision, Outlook
+from happysim.spec.budget import BudgetSample, Decision, Outlook
 from happysim.spec.policy import Policy, capabilities
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
@@ -89,6 +89,8 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
     Return the report with the results for those other values. Sampling ends with the limits in
     `bounds`.
     """
+    if _has_only_fewer_orders(report):
+        return report if bounds.budget else _passing(report)  # Its owner decides what passes.
     if any(prop.sort.is_of_runs for prop in report.verdicts):
         return report  # A liveness search tries only some values, and samples no others.
     if capabilities(bounds.by).samples_draws:
@@ -100,9 +102,6 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
         if isinstance(verdict, Unknown) and (verdict.is_sampled or is_random)
     ]
     if not undecided or kind_of(_gap_of(report)) is not NoteKind.SAMPLED:
-        return report
-    programs = report.scenario.tables.programs
-    if programs is not None and not programs.has_large_draws:
         return report
     began = time.perf_counter() - report.seconds
     samples = Samples(report.scenario, undecided, bounds)
@@ -133,6 +132,26 @@ def with_samples(report: Report, bounds: Bounds, progress: Progress | None) -> R
         complete=False,
         stopped=stopped or report.stopped,
     )
+
+
+def _has_only_fewer_orders(report: Report) -> bool:
+    """Return whether programs have met only some orders, as of a set, and no large draw."""
+    if kind_of(_gap_of(report)) is not NoteKind.SAMPLED:
+        return False
+    programs = report.scenario.tables.programs
+    return programs is not None and not programs.has_large_draws
+
+
+def _passing(report: Report) -> Report:
+    """Return `report`, in which a property passes as a sample if all its states were visited."""
+    sample = BudgetSample(0, (), may_be_finite=False, is_capped=False)
+    note = info("this is a sample, because not all orders were tried", detail=sample)
+    verdicts = dict(report.verdicts)
+    for prop, verdict in report.verdicts.items():
+        is_sought = prop.must_break or prop.sort is Sort.REACHABLE
+        if isinstance(verdict, Unknown) and verdict.is_sampled and not is_sought:
+            verdicts[prop] = replace(verdict, notes=(*verdict.notes, note))
+    return replace(report, verdicts=verdicts)
 
 
 def _gap_of(report: Report) -> str:

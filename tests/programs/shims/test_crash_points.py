@@ -17,11 +17,13 @@ from happysim import (
     at,
     bfs,
     check,
+    explore,
     no_deadlock,
     pct,
     program,
     simulated,
 )
+from happysim.spec import gate
 from happysim.trace.file.format import dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
@@ -120,6 +122,30 @@ def test_a_simulation_undoes_a_rename(syncs_folder):
     by = simulated(runs=40, until=5, faults=[at(1, Crash("bank"), lasting=1)], workers=1)
     verdict = verdict_on(keeps_saving, syncs_folder, by=by, unsynced_loss=True)
     assert verdict.broken is not syncs_folder
+
+
+async def renames_often(syncs_folder):
+    """Needs the first of its changes, which a crash can undo only with all the later ones."""
+    assert Path("vault/first").exists() or not load("journal")
+    if load("journal"):
+        return
+    with Path("vault/journal").open("w") as journal:
+        save("other", "1", syncs_folder=True)
+        Path("vault/first").touch()
+        for _ in range(2):
+            save("other", "1", syncs_folder)
+        journal.write("done")
+        journal.flush()
+        os.fsync(journal.fileno())
+    await asyncio.sleep(1)
+
+
+@pytest.mark.parametrize("syncs_folder", [False, True])
+def test_more_unsynced_names_than_a_crash_undoes_make_a_sample(syncs_folder):
+    prop = no_deadlock(lambda: alone(renames_often, syncs_folder, unsynced_loss=True))
+    report = explore(prop.scenario, prop, by=bfs())
+    assert gate.passes(report, prop)
+    assert report[prop].holds is syncs_folder
 
 
 def test_it_falls_there_beside_a_node_but_not_in_a_program_that_is_spared():

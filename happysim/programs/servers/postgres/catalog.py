@@ -17,6 +17,7 @@ from happysim.programs.fidelity.postgres import CACHED_SEQUENCE, CONNECTIONS
 from happysim.programs.server_engine import ServerError
 from happysim.programs.servers.postgres.backend import Backend, QueryError
 from happysim.programs.servers.postgres.fidelity import Features, features_of
+from happysim.programs.servers.postgres.row_order import has_one_result
 from happysim.programs.servers.postgres.sql_text import CLOCK, WORD, WRITES, literal
 from happysim.programs.servers.postgres.values import decoded
 
@@ -64,6 +65,12 @@ from pg_proc where provolatile = 'v' and prorettype <> 'tsm_handler'::regtype gr
 _INEXACT = b"""select relname from pg_sequence, pg_class c where c.oid = seqrelid and seqcache > 1
 union select null from pg_roles where rolconnlimit >= 0
 union select null from pg_database where datconnlimit >= 0 order by 1"""
+# Each unique key: its table, and its columns.
+_KEYS = b"""select lower(relname), string_agg(lower(attname), ' ')
+from pg_index, pg_class c, pg_attribute
+where c.oid = indrelid and attrelid = indrelid and attnum = any(indkey) and indrelid > 16383
+    and indisunique and indpred is null and indexprs is null
+group by indexrelid, relname"""
 _HAS_TIMES = b"""select from pg_attribute where attrelid > 16383
     and atttypid in (1082, 1083, 1114, 1184, 1266, 3908, 3910, 3912) limit 1"""
 _TIMESTAMP = re.compile(rb"\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:\.\d+)?")
@@ -109,6 +116,10 @@ class Catalog:
         texts = (text for each in self._definitions.values() for _, text in each)
         # Whether a statement is likely to ask when its transaction began.
         self.has_times = bool(control.ask(_HAS_TIMES)) or any(map(CLOCK.search, texts))
+        self._keys = defaultdict[str, list[list[str]]](list)
+        for table, key_columns in control.ask(_KEYS):
+            self._keys[(table or b"").decode()].append((key_columns or b"").decode().split())
+        self._has_open_order: dict[str, bool] = {}
         self._used: dict[str, str] = {}
         pairs = control.ask(_VOLATILE)
         self._volatile = {(name or b"").decode(): (body or b"").decode() for name, body in pairs}
@@ -146,10 +157,15 @@ class Catalog:
             self._used[sql] = found[len(sql) :]
         return self._used[sql]
 
-    def has_table_in(self, text: str) -> bool:
-        """Return whether the SQL `text` has the name of one of the user's tables."""
-        words = set(WORD.findall(text.lower()))
-        return any(words.issuperset(WORD.findall(table.title.lower())) for table in self._tables)
+    def may_read_several_rows(self, text: str) -> bool:
+        """Return whether the result of the SQL `text` may depend on which rows a scan has first."""
+        if text not in self._has_open_order:
+            words = set(WORD.findall(text.lower()))
+            titles = (table.title.lower() for table in self._tables)
+            named = [title for title in titles if words.issuperset(WORD.findall(title))]
+            keys = self._keys[named[0]] if len(named) == 1 else []
+            self._has_open_order[text] = bool(named) and not has_one_result(text, keys)
+        return self._has_open_order[text]
 
     def prepare(self, control: Backend) -> None:
         """Prepare the statements that read all rows and checksums, on our own backend `control`."""

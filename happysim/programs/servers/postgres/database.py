@@ -28,6 +28,7 @@ from happysim.programs.servers.postgres.replies import (
     scrubbed,
     with_sorted_rows,
 )
+from happysim.programs.servers.postgres.row_order import has_found_row
 from happysim.programs.servers.postgres.session import (
     DEADLOCK,
     IDLE,
@@ -245,7 +246,7 @@ class Database:
 
     def _traits_of(self, sql: str, values: str, definitions: str) -> Traits:
         traits = traits_of(sql, values, definitions)
-        if traits.lacks_order and not self.catalog.has_table_in(f"{sql};{definitions}"):
+        if traits.lacks_order and not self.catalog.may_read_several_rows(f"{sql};{definitions}"):
             return traits._replace(lacks_order=False)
         return traits
 
@@ -323,7 +324,7 @@ class Database:
         self.has_new_schema |= session.has_ddl and not is_uncommitted
         if session.row_locks.has_contended(shown):
             outcome.notes.append(rows.ROW_LOCKS.note())
-        if traits and traits.lacks_order and has_different_rows(shown):
+        if traits and traits.lacks_order and _shows_order(traits, shown):
             outcome.notes.append(rows.ROW_ORDER.note())
         shown = with_sorted_rows(shown) if traits and traits.is_unordered else shown
         if (late := session.late) is not None:
@@ -447,6 +448,12 @@ def _sent(
     kinds = b"".join(kind for kind, _ in begin + request)
     messages = session.backend.send(wire.joined(begin + request), kinds)
     return messages[messages.index((wire.READY, wire.IN_TRANSACTION)) + 1 :] if begin else messages
+
+
+def _shows_order(traits: Traits, reply: list[wire.Message]) -> bool:
+    """Return whether another order of rows could change the `reply` to a request with `traits`."""
+    takes_some = traits.follows_scan or any(kind == wire.SUSPENDED for kind, _ in reply)
+    return has_different_rows(reply) or (takes_some and has_found_row(reply))
 
 
 def _ends_transaction(messages: list[wire.Message]) -> bool:

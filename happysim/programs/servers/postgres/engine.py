@@ -44,14 +44,9 @@ from happysim.programs.servers.postgres.values import decoded, encoded
 _ENDS_REQUEST = (wire.QUERY, wire.SYNC, wire.FLUSH, wire.TERMINATE, wire.CALL)
 # These end a request too, unless a Sync or a Flush follows at once.
 _MAY_END_REQUEST = (wire.EXECUTE, wire.COPY_DONE, wire.COPY_FAIL)
-_ASSUMED = (
-    assumption(
-        "each statement in PostgreSQL was atomic and took no time, except where it waited",
-        "atomic SQL statements",
-    ),
-    assumption(
-        "a LIMIT or an aggregate without ORDER BY read its rows in one order", "one order of rows"
-    ),
+_ATOMIC = assumption(
+    "each statement in PostgreSQL was atomic and took no time, except where it waited",
+    "atomic SQL statements",
 )
 # A busy loop could go on forever before a late commit, with a new state in each round.
 _REPEATS_MAX = 4
@@ -185,7 +180,7 @@ class Postgres(Engine):
                 replies[-1] = end, replies[-1][1] + data
             else:
                 replies.append((end, data))
-        notes = *_ASSUMED, *self._schema.catalog.notes, *outcome.notes
+        notes = _ATOMIC, *self._schema.catalog.notes, *outcome.notes
         if len(inputs) > 1:
             notes += (POLLING.note(),)
         # A request that was queued behind a waiting one runs at an event, which has no variants.

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from happysim.programs.fidelity.postgres import ALWAYS_REJECTED, REJECTED_IN_USE
 from happysim.programs.server_engine import ServerError
+from happysim.programs.servers.postgres.row_order import follows_scan
 
 TIMEOUTS = (
     *("deadlock_timeout", "lock_timeout", "statement_timeout"),
@@ -92,6 +93,8 @@ class Traits(NamedTuple):
     is_unordered: bool
     # Whether SQL leaves the order of its rows open, if they come from a table.
     lacks_order: bool
+    # Whether it then takes only some of those rows, or combines them in their order.
+    follows_scan: bool
     isolation: Isolation
     custom_settings: frozenset[str]
     timeouts: frozenset[tuple[str, int]]
@@ -127,6 +130,7 @@ def traits_of(sql: str, values: str, definitions: str) -> Traits:
         is_read=not definitions and _is_read(sql),
         is_unordered=bool(_SYSTEM_TABLE.search(code)) and not _ORDERED.search(code),
         lacks_order=not (_INSERT.match(code) or _ORDERED.search(f"{code};{definitions}")),
+        follows_scan=follows_scan(f"{sql};{definitions}"),
         isolation=isolation_in(lower),
         custom_settings=frozenset(each.replace('"', "").lower() for each in names),
         timeouts=timeouts,

@@ -2,7 +2,8 @@
 
 Such a reply is sorted, and the search also tries the reverse order, and for a scan a second page.
 Small hashes, sorted sets and sets of integers are arrays in a server with default settings, so they
-have one order.
+have one order. Redis does not promise that, so a list or a scan of them makes a sample. `HGETALL`
+does not, because its reply is a mapping.
 
 A scan's cursor is a bound on a checksum of the members. So it needs no state, and a scan returns
 each member that is there throughout, as Redis promises.
@@ -15,7 +16,6 @@ from collections.abc import Callable
 from hashlib import blake2b
 from typing import NamedTuple
 
-from happysim.model.note import assumption
 from happysim.programs.fidelity import redis as fidelity
 from happysim.programs.scheduler import Variant
 from happysim.programs.servers.redis import commands
@@ -43,11 +43,6 @@ end
 return {kind == 'hash' and #all / 2 or #all, longest, integers}"""
 
 _Members = list[tuple[Frame, ...]]
-# A server with the default configuration behaves so, but does not promise it.
-_SMALL_HASH = assumption(
-    "the fields of a small Redis hash came in the order of insertion", "small hashes in order"
-)
-_ONE_PAGE = assumption("a small Redis scan was answered in one page", "small scans in one page")
 
 
 class Size(NamedTuple):
@@ -95,8 +90,8 @@ class ReplyOrders:
             is_table = _size_of(members).is_table(b"H")
             if members[1:] and (is_table or measure(command[1]).is_table(b"H")):
                 members = self._ordered(name, members)
-            elif members[1:]:
-                self.notes.append(_SMALL_HASH)
+            elif members[1:] and name != b"HGETALL":
+                self.notes.append(fidelity.SMALL_LISTING.note(name.decode()))
         elif name in commands.UNORDERED:
             members = sorted(_grouped(reply.value, 1))
             if name != b"SMEMBERS" or _size_of(members).is_table(b"S"):
@@ -115,8 +110,9 @@ class ReplyOrders:
         members = _grouped(reply.value[1].value, 1 + has_values)
         members = [each for each in members if _checksum(each) >= _bound_of(cursor)]
         count = int(dict(zip(words[::2], words[1::2], strict=False)).get(b"COUNT", _COUNT))
-        if size.members < count or (key and not size.is_table(kind)):
-            self.notes.append(_ONE_PAGE)
+        is_small = size.members < count or (key and not size.is_table(kind))
+        if is_small and members[1:]:
+            self.notes.append(fidelity.SMALL_LISTING.note(name.decode()))
         members, rest = (members if kind == b"H" else sorted(members)), 0
         if not key or size.is_table(kind):
             if size.members >= count and not _bound_of(cursor):

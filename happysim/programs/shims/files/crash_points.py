@@ -8,7 +8,8 @@ from happysim.programs.packets import End, Packet
 from happysim.programs.shims.files.disk_image import Disk
 
 # The options of the choice whether a program crashes inside a step. Traces save them.
-GOES_THROUGH, CRASHES_MIDWAY = "no crash", "a crash"
+GOES_THROUGH = "no crash"
+CRASHES_MIDWAY = "a crash"
 
 
 class CrashPoint(NamedTuple):

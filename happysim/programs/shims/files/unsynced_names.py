@@ -12,8 +12,9 @@ from typing import NamedTuple
 from happysim.programs.shims.files.disk_image import UNDONE, File
 from happysim.programs.shims.files.inodes import Node
 
-# Older changes count as saved, so that a program that never syncs a folder has few states.
-_CHANGES_MAX = 4
+# Older changes count as saved, so that a program that never syncs a folder has few states. Its
+# verdict is then a sample.
+CHANGES_MAX = 4
 
 # The entries of a program's folder, each with its inode.
 Listing = list[tuple[File, Node]]
@@ -30,6 +31,8 @@ class UnsyncedNames:
     def __init__(self) -> None:
         self._changes: list[_Change] = []
         self._under_way: _Change | None = None
+        # Whether a change counts as saved only because of `CHANGES_MAX`.
+        self.has_dropped = False
 
     def before(self, listing: Listing, folder: Node) -> None:
         """Note that an operation is about to change a name of `listing` in `folder`."""
@@ -42,7 +45,9 @@ class UnsyncedNames:
         if change is None or _names(change.before) == _names(listing):
             return False
         self._changes.append(change)
-        del self._changes[:-_CHANGES_MAX]
+        if len(self._changes) > CHANGES_MAX:
+            del self._changes[0]
+            self.has_dropped = True
         return True
 
     def sync(self, folder: Node) -> bool:

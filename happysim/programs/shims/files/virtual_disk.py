@@ -20,10 +20,11 @@ from itertools import count
 from typing import Any
 from zlib import crc32
 
+from happysim.model.adoption.set_orders import ignores_order
 from happysim.model.note import assumption
 from happysim.model.program_form import FILE_CHANGES, Untried
 from happysim.programs.fidelity import system as rows
-from happysim.programs.frames import callers, is_aside, package_of
+from happysim.programs.frames import callers, is_aside, own_caller, package_of
 from happysim.programs.loop import Loop
 from happysim.programs.net.approximations import DESCRIPTORS_MAX
 from happysim.programs.shims.files import shared_paths
@@ -42,7 +43,7 @@ from happysim.programs.shims.files.overlay import (
     system,
     write_file,
 )
-from happysim.programs.shims.files.unsynced_names import Listing, UnsyncedNames
+from happysim.programs.shims.files.unsynced_names import CHANGES_MAX, Listing, UnsyncedNames
 from happysim.programs.shims.sqlite.database_file import BESIDE, committed
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.real_files import CHECKED
@@ -53,7 +54,8 @@ __all__ = ["Disk", "File", "IsReal", "Node", "OpenFile", "VirtualDisk", "after_c
 # The virtual descriptors of files. Those of sockets are above this range.
 DESCRIPTORS = range(1 << 29, 1 << 30)
 # The two options of the choice in which order a run's folders are listed. Traces save them.
-ASCENDING, DESCENDING = "listings ascend", "listings descend"
+ASCENDING = "listings ascend"
+DESCENDING = "listings descend"
 # Only for code with one of these names do writes read the clock, which adds the time to the state.
 _TIME_WORDS = frozenset(
     {"filecmp", "ST_MTIME"}
@@ -62,9 +64,6 @@ _TIME_WORDS = frozenset(
 
 # The inode number of each new file has this bit.
 _MADE_UP = 1 << 40
-_ONE_ORDER = assumption(
-    "all folders of a run were listed in the same order", "one order for all folders"
-)
 _ONLY_BETWEEN_STEPS = assumption(
     "no crash came right after a change of a file",
     "crashes only while waiting",
@@ -120,6 +119,8 @@ class VirtualDisk:
         self.connections = weakref.WeakKeyDictionary[Any, int]()
         # Empty until the program changes its working directory, or lists a folder.
         self.cwd = self.order = ""
+        # The first folder whose order the program could see, and its entries.
+        self._listed: tuple[str, list[str]] | None = None
         # True while a finalizer closes a file: no thread can pause there.
         self.is_finalizing = False
         # True while a log handler opens or rotates its files. A crash may lose those.
@@ -303,6 +304,8 @@ class VirtualDisk:
         self._scan()
         if self._unsynced_names is not None and self._unsynced_names.after(self._listing):
             self._scanned = None
+            if self._unsynced_names.has_dropped:
+                self.loop.config.notes.gaps.add(rows.UNSYNCED_NAMES.note(CHANGES_MAX))
         self.crash_points.after(self.image(), is_sync)
 
     def names(self, path: str) -> list[str]:
@@ -311,12 +314,17 @@ class VirtualDisk:
         if not self.overlay.owns(path):
             shared_paths.record(self.loop, shared_paths.LISTS, path)
         if len(found) > 1 and self.is_data(path) and _may_notice_order():
-            if found[2:]:
-                self.loop.config.notes.gaps.add(rows.LISTING.note())
-            else:
-                self.loop.note(_ONE_ORDER)
+            caller = own_caller(self.loop.config.ownership)
+            if caller is None or not ignores_order(caller):
+                self._note_listing(path, found)
             self.order = self.order or self.loop.scheduler.choose((ASCENDING, DESCENDING))
         return found[::-1] if self.order == DESCENDING else found
+
+    def _note_listing(self, path: str, names: list[str]) -> None:
+        """Make the verdict a sample, unless the two orders are all that this run can meet."""
+        self._listed = self._listed or (path, names)
+        if len(names) > 2 or self._listed != (path, names):
+            self.loop.config.notes.gaps.add(rows.LISTING.note())
 
     # -- inodes ----------------------------------------------------------------------------------
 
@@ -575,6 +583,9 @@ class VirtualDisk:
         """
         rest = self._scan()[1]
         found: list[Any] = [] if rest == self._first_rest else [_hashed(rest, self.declared)]
+        if self._listed is not None and not self.loop.config.orders_by_hash:
+            path, names = self._listed
+            found.append((os.path.basename(path), names))
         files = sorted(self.open.items())
         for descriptor, file in files:
             first = next(number for number, each in files if each is file)

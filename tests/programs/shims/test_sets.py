@@ -1,0 +1,202 @@
+"""A program that sees the order of a set meets a second one, and has no proof."""
+
+import asyncio
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from weakref import WeakSet
+
+import pytest
+
+from happysim import World, always, bfs, check, explore, no_deadlock, program, simulated, uniform
+from happysim.search.stages import finer_steps as second_search
+from happysim.spec import gate
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
+
+pytestmark = pytest.mark.usefixtures("finer_steps")
+
+
+class Member:
+    def __init__(self, name):
+        self.name = name
+
+
+@dataclass(frozen=True)
+class Point:
+    x: int
+
+
+def names():
+    return {"ann", "bob"}
+
+
+def first_in_loop():
+    for name in names():
+        return name
+
+
+# In this process, each of these gives the same name whenever it is called outside a program.
+FIRSTS = {
+    "iter": lambda: next(iter(names())),
+    "for": first_in_loop,
+    "list": lambda: list(names())[0],  # noqa: RUF015
+    "frozen": lambda: tuple(frozenset(names()))[0],  # noqa: RUF015
+    "pop": lambda: names().pop(),
+    "join": lambda: ",".join(names()),
+    "tie": lambda: min(names(), key=len),
+    "tuples": lambda: next(iter({(1, "ann"), (2, "bob")})),
+    "numbered": lambda: sorted(enumerate(names())),
+}
+
+
+async def expects(how, expected):
+    assert FIRSTS[how]() == expected
+
+
+def expecting(how="iter"):
+    return World.of(program("p", expects, how, FIRSTS[how]()))
+
+
+gets_the_same = no_deadlock(expecting, name="gets_the_same")
+
+
+def report_on(main, *arguments, **options):
+    prop = no_deadlock(lambda: World.of(program("p", main, *arguments, **options)))
+    return explore(prop.scenario, prop, by=bfs()), prop
+
+
+def is_passing_sample(report, prop):
+    return report[prop].unknown and report[prop].is_sampled and gate.passes(report, prop)
+
+
+@pytest.mark.parametrize("how", FIRSTS)
+def test_a_program_that_relies_on_the_order_fails(how):
+    assert check(no_deadlock(expecting, how=how), by=bfs()).broken
+
+
+@pytest.mark.parametrize("by", [None, uniform(runs=4, workers=1), simulated(runs=4, workers=1)])
+def test_each_strategy_finds_it_and_its_trace_replays(by, pytestconfig):
+    verdict = check(gets_the_same, by=by)
+    assert verdict.broken
+    text = dumps(trace_of(verdict))
+    assert "\nfiner steps: set orders\n" in text
+    assert replay(loads(text), pytestconfig.rootpath).as_recorded
+
+
+@pytest.mark.parametrize("expected", ["ann", "bob"])
+@pytest.mark.parametrize("kind", ["objects", "weak", "tasks", "argument"])
+def test_objects_tasks_and_arguments_come_in_both_orders(kind, expected):
+    async def main(given):
+        tasks = {asyncio.create_task(asyncio.sleep(1, name)) for name in ("ann", "bob")}
+        await asyncio.wait(tasks)
+        if kind == "objects":
+            members = {Member("ann"), Member("bob")}
+            await asyncio.sleep(1)
+            first = next(iter(members)).name
+        elif kind == "weak":
+            held = [Member("ann"), Member("bob")]
+            members = WeakSet(held)
+            await asyncio.sleep(1)
+            first = next(iter(members)).name
+        else:
+            first = tasks.pop().result() if kind == "tasks" else next(iter(given))
+        assert first == expected
+
+    report, _ = report_on(main, names())
+    assert report.has_failure
+
+
+@pytest.mark.parametrize("sorts", [False, True])
+def test_two_programs_disagree_on_the_first_member(sorts):
+    async def elects():
+        return min(names()) if sorts else next(iter(names()))
+
+    @always(lambda: World.of(program("a", elects), program("b", elects)))
+    def agree(world):
+        return len({world[name].result for name in "ab" if world[name].is_done}) <= 1
+
+    verdict = check(agree, by=bfs())
+    assert verdict.exhaustive if sorts else verdict.broken
+
+
+ORDERLESS = {
+    "membership": lambda held: "ann" in held and len(held) == 2 and held == {*held} | set(held),
+    "sorted": lambda held: sorted(held, reverse=True) == ["bob", "ann"] and max(held) == "bob",
+    "sorted copy": lambda held: sorted(list(held)),  # noqa: C414
+    "generator": lambda held: sorted(name[0] for name in held),
+    "all": lambda held: all(name != "cy" for name in held),
+    "set": lambda held: {name[0] for name in held},
+    "view": lambda held: {"ann": 1, "cy": 2, "di": 3}.keys() & held,
+    "one element": lambda held: list(held - {"ann"}),
+    "numbers": lambda held: list({(2, None), (1, 0.5)}) and list({2, 1}) == [1, 2],
+}
+
+
+@pytest.mark.parametrize("how", ORDERLESS)
+def test_code_that_cannot_see_an_order_keeps_its_proof_and_its_one_search(how, monkeypatch):
+    async def main():
+        held = names()
+        await asyncio.wait([asyncio.create_task(asyncio.sleep(1)) for _ in range(2)])
+        assert ORDERLESS[how](held)
+
+    monkeypatch.delattr(second_search, "_SecondSearch")
+    report, prop = report_on(main)
+    assert report[prop].exhaustive
+
+
+async def pairs_two_loops():
+    held = names()
+    listed = list(held)
+    for name, listed_name in zip(held, listed, strict=True):
+        await asyncio.sleep(1)
+        assert name == listed_name
+
+
+def pairs_with_a_pool():
+    held = names()
+    with ThreadPoolExecutor(1) as pool:
+        for name, upper in zip(held, pool.map(str.upper, held), strict=True):
+            assert name.upper() == upper
+
+
+async def pairs_with_copies():
+    held = names()
+    assert [*dict.fromkeys(held)] == [*held] == [name.lower() for name in held]
+
+
+async def has_hashes_of_its_own():
+    assert [point.x for point in {Point(1), Point(2)}] == IN_THIS_PYTHON
+
+
+IN_THIS_PYTHON = [point.x for point in {Point(1), Point(2)}]
+
+
+@pytest.mark.parametrize(
+    "main", [pairs_two_loops, pairs_with_a_pool, pairs_with_copies, has_hashes_of_its_own]
+)
+def test_correct_code_passes_as_a_sample(main):
+    assert is_passing_sample(*report_on(main, preemptions=0))
+
+
+def test_a_reversed_set_still_notices_a_change_of_its_size():
+    def main():
+        held = names()
+        thread = threading.Thread(target=held.add, args=["cy"])
+        thread.start()
+        for name in held:
+            name.upper()
+        thread.join()
+
+    prop = no_deadlock(lambda: World.of(program("p", main, latency=0)))
+    verdict = check(prop, by=bfs())
+    assert "changed size during iteration" in verdict.reason
+    assert "set orders" in dumps(trace_of(verdict))
+
+
+def test_sets_are_left_as_they_were():
+    assert check(gets_the_same, by=bfs()).broken
+    assert type(iter(names())).__name__ == "set_iterator"
+    assert type(set.pop) is type(set.add)
