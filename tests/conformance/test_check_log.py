@@ -87,7 +87,7 @@ def by_node(lines):
 def transitions(world):
     """Yield every step with its next state. A duplicating network keeps an ignored message."""
     for choice, slot, move in world.enabled():
-        if not (choice.crashing or choice.in_outage):  # A logged drop needs a budget.
+        if not choice.crashing:
             stays = move.is_ignored and world.tables.network.kind == "duplicating"
             yield Step(world, choice), world if stays else world.take(choice, slot, move)
 
@@ -135,7 +135,10 @@ def test_the_verdict_is_that_of_a_brute_force_search(network, unlogged) -> None:
         random.choice(lines)["state"] = {"total": 1 + random.below(3) if seed else 9}
         for logs in [lines], by_node(lines):
             verdict = check_log(mapping, *logs)
-            assert verdict.kind == ("holds" if is_run(first, logs, unlogged) else "broken"), seed
+            assert verdict.holds == is_run(first, logs, unlogged), seed
+            if verdict.unknown:  # With a budget, a drop could also come outside its outage.
+                assert any(line["name"] == "drop" for line in lines), seed
+                assert "Faults(drops=0)" in verdict.reason, seed
             kinds.add(verdict.kind)
     assert "broken" in kinds
 
@@ -250,6 +253,14 @@ def test_a_node_may_have_crashed_inside_its_first_start() -> None:
     assert_log(log_mapping(formats, "crash"), [restart])
     assert check_log(formats, [{"state": {"written": 1}}]).broken
     assert check_log(formats(start_crashes=False), [crash, restart]).broken
+
+
+def test_a_logged_drop_needs_no_budget_in_an_outage() -> None:
+    crash, drop, restart = ({"node": "b", "name": name} for name in ("crash", "drop", "restart"))
+    lost = [give("a", 1), crash, drop, restart]
+    assert_log(peers, lost)
+    assert check_log(peers, [*lost, add("b", 1)]).broken
+    assert "Faults(drops=0)" in check_log(peers, [give("a", 1), drop]).reason
 
 
 def test_a_limit_gives_unknown_and_is_named() -> None:
