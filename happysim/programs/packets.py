@@ -19,6 +19,9 @@ LETTER = "letter"
 # The port of the datagrams whose `data` is a `CallMessage`; see `net/calls.py`.
 CALL_PORT = "rpc"
 
+# The first bytes that a client and a server send in the emulation of TLS.
+TLS_GREETINGS = b"\x16\x03\x01 client hello\r\n", b"\x16\x03\x03 server hello\r\n"
+
 
 class End(NamedTuple):
     """One end of a connection: the server's if `serves`, and otherwise the client's.

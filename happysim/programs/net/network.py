@@ -34,8 +34,8 @@ class Network:
         # By whether it is for datagrams, and the port.
         self.bound: dict[tuple[bool, Port], Endpoint] = {}
         self.sent: list[Packet] = []
-        # Whether the program has begun a TLS handshake.
-        self.has_tls = False
+        # The server and the port of each connection on which the program has greeted in TLS.
+        self.tls_ports: frozenset[tuple[str, Port]] = frozenset()
         # The number of bytes sent in this step, by the end that they go to.
         self.written: dict[End, int] = {}
         # Whether client ports are allocated, and how many were after their connection closed; see
@@ -167,6 +167,8 @@ class Network:
 
     def send(self, packet: Packet) -> None:
         self.sent.append(packet)
+        if packet.kind == packets.DATA and packet.data.startswith(packets.TLS_GREETINGS):
+            self.tls_ports |= {(packet.end.server, packet.end.port)}
         if packet.end.client == packet.end.server and not self.loop.config.latency[0]:
             self.loop.may_arrive = True
 

@@ -15,12 +15,13 @@ from happysim.programs.fidelity.system import CERTIFICATES
 from happysim.programs.net.network import Network
 from happysim.programs.net.socket_api import Socket
 from happysim.programs.net.tls_terms import Terms, negotiate
+from happysim.programs.packets import TLS_GREETINGS
 
 # The signatures are those of the real classes.
 # mypy: disable-error-code="override, misc"
 
 # A token of four digits follows the client's greeting; see `_Session._offer`.
-CLIENT_HELLO, SERVER_HELLO = b"\x16\x03\x01 client hello\r\n", b"\x16\x03\x03 server hello\r\n"
+CLIENT_HELLO, SERVER_HELLO = TLS_GREETINGS
 NO_TOKEN = b"0000"
 _TOKENS_EACH = 100
 _IGNORES_EOF = getattr(ssl, "OP_IGNORE_UNEXPECTED_EOF", 0)
@@ -88,7 +89,6 @@ class _Session:
     def do_handshake(self, block: bool = False) -> None:
         if self.is_agreed:
             return
-        self.network.has_tls = True
         if not self.server_side and not self.token:
             self._offer()
         expected = CLIENT_HELLO if self.server_side else SERVER_HELLO

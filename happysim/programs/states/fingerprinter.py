@@ -284,7 +284,7 @@ def fill_running(local: LocalState, instance: Instance, keys: list[int]) -> None
     local.keys = tuple(range(len(keys)))
     local.pending = tuple(map(_EVENT, map(loop.pending.__getitem__, keys)))
     local.ports = frozenset(loop.network.bound)
-    local.has_tls = loop.network.has_tls
+    local.tls_ports = loop.network.tls_ports
     if loop.mail is not None:
         local.awaits, local.reads = tuple(loop.mail.open), loop.mail.is_read
     if config.servers or config.faults.pauses:

@@ -68,7 +68,8 @@ class LocalState:
     twins: tuple[tuple[int, int], ...] = ()
     # The error to report if no further event happens. A server may wait forever.
     deadlock: Exception | None = None
-    has_tls: bool = False
+    # See `Network.tls_ports`.
+    tls_ports: frozenset[tuple[str, Port]] = frozenset()
     # See `ThreadScheduler.is_between_lines`.
     is_between_lines: bool = False
     # For each failed task that it holds unread: the doubt that applies if it does so forever.

@@ -300,7 +300,7 @@ class ProgramSearch(Control):
         is_segment, is_datagram = packet.kind == packets.DATA, packet.kind == packets.DATAGRAM
         if is_segment and len(packet.data) > 1:
             config = self._config(name)
-            cuts = cuts_at(config, packet.end, state.programs[config.names.index(name)].has_tls)
+            cuts = cuts_at(config, packet.end, state.programs[config.names.index(name)].tls_ports)
             if state.spent.count(f"cuts {name}") < cuts:
                 yield Option(f"{text}, cut", Transition.cut, (at,))
             if not cuts and CUTS not in config.left_out:

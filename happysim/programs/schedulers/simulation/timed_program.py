@@ -581,7 +581,7 @@ class _HandlerScheduler(Scheduler):
         self._announce(sorted(self.local.ports, key=repr), [peer])
 
     def _cuts_at(self, end: End) -> int:
-        return cuts_at(self.config, end, self.local.has_tls)
+        return cuts_at(self.config, end, self.local.tls_ports)
 
     def _arrive(self, packet: Packet) -> None:
         kind, end, data, _ = packet
