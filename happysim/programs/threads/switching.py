@@ -25,7 +25,7 @@ from types import FrameType
 from typing import Any
 
 from happysim.content.plain_text import count_of
-from happysim.model.note import assumption
+from happysim.model.note import FEWER_ORDERS, assumption, sampled
 from happysim.model.program_form import PREEMPTIONS, Untried
 from happysim.model.uncaught import Fate
 from happysim.programs.config import seconds
@@ -62,6 +62,11 @@ _POLLING_AFTER = 16
 # The same for a line, unless the user has asked for preemptions. The search without them has ended,
 # so most loops only compute, and must not take so much time that a timeout fires.
 _SPINNING_AFTER = 10_000
+_LATE_ROUNDS = sampled(
+    f"a thread was preempted only in the first {_POLLING_AFTER} rounds of a loop; "
+    f"{PREEMPTIONS}=1 tries all",
+    detail=FEWER_ORDERS,
+)
 # Lines in the rest of the standard library are not traced, because its caches change which run.
 _CONTAINERS = frozenset({"collections", "collections.abc", "weakref", "_weakrefset"})
 _CACHED_PROPERTY = "functools", "cached_property.__get__"
@@ -193,8 +198,11 @@ class ThreadScheduler:
         try:
             context = vars(face).get("_context")  # Python 3.14
             face.run() if context is None else context.run(face.run)
-        except (Gone, SystemExit):
+        except Gone:
             pass
+        except SystemExit as error:
+            if self.loop.config.is_test:  # Python's own hook ignores it, but that of pytest warns.
+                self._call_hook(face, error)
         except BaseException as error:
             self._report(face, error)
         finally:
@@ -202,14 +210,19 @@ class ThreadScheduler:
 
     def _report(self, face: threading.Thread, error: BaseException) -> None:
         """Log the uncaught `error` of the thread `face`, and call the user's `excepthook`."""
-        hook = threading.excepthook
         if self.loop.is_over:
             return
-        fate = Fate.THREAD
-        if is_isolated(getattr(hook, "__module__", "threading")) and not is_assertion(error):
-            hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, face)))
-            fate = Fate.REPORTED
+        is_reported = not is_assertion(error) and self._call_hook(face, error)
+        fate = Fate.REPORTED if is_reported else Fate.THREAD
         self.loop.log_error(error, f"Exception in thread {self.number}", fate)
+
+    def _call_hook(self, face: threading.Thread, error: BaseException) -> bool:
+        """Pass `error` to `threading.excepthook` if that is the user's. Return whether it is."""
+        hook = threading.excepthook
+        if self.loop.is_over or not is_isolated(getattr(hook, "__module__", "threading")):
+            return False
+        hook(threading.ExceptHookArgs((type(error), error, error.__traceback__, face)))
+        return True
 
     def close(self) -> None:
         """End all threads, by raising `Gone` in each."""
@@ -483,7 +496,7 @@ class ThreadScheduler:
         if _is_never_traced(frame.f_globals.get("__name__")):
             return None
         is_traced = is_own(self.loop.config.ownership, frame) or _is_container_method(frame)
-        return self._trace_line if is_traced else None
+        return self._trace_line if is_traced or _is_of_command_line(frame) else None
 
     def _trace_line(self, frame: FrameType, event: str, argument: object) -> Any:
         me = self.current
@@ -514,7 +527,10 @@ class ThreadScheduler:
         self._lines[line] += 1
         if self._lines[line] > self._repeats_max:
             return Wait.SIGNAL
-        if self.preemptions == self.loop.config.preemptions or self._lines[line] > _POLLING_AFTER:
+        if self.preemptions == self.loop.config.preemptions:
+            return None
+        if self._lines[line] > _POLLING_AFTER:
+            self.loop.config.notes.gaps.add(_LATE_ROUNDS)
             return None
         if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
             return None
@@ -560,6 +576,11 @@ def _is_never_traced(module: object) -> bool:
         return False
     name = str(module)
     return name.partition(".")[0] in sys.stdlib_module_names or name.startswith(_EMULATION)
+
+
+def _is_of_command_line(frame: FrameType) -> bool:
+    """Return whether `frame` runs the code of `python -c`, whose file name looks generated."""
+    return frame.f_globals.get("__name__") == "__main__" and "__file__" not in frame.f_globals
 
 
 def _is_container_method(frame: FrameType) -> bool:

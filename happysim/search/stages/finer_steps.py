@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import fields, is_dataclass, replace
 from typing import Any
 
@@ -71,15 +71,23 @@ _SPARE_STATES = 1000
 
 
 def with_finer_steps_tried(
-    report: Report, bounds: Bounds, progress: Progress | None, search: Search, is_of_test: bool
+    report: Report,
+    bounds: Bounds,
+    progress: Progress | None,
+    search: Search,
+    is_of_test: bool,
+    also: Collection[str] = (),
 ) -> Report:
-    """Return `report` with the results of a second `search`, if its programs call for one."""
+    """Return `report` with the results of a second `search`, if its programs call for one.
+
+    It `also` has those options, for which only an earlier second search has seen a use.
+    """
     properties = [prop for prop in report.verdicts if _is_open(prop, report[prop])]
-    notes = [*report.notes, *(note for prop in properties for note in report[prop].notes)]
-    untried = {note.detail.option for note in notes if _is_untried(note)}
+    untried = _untried_in(report, properties).union(also)
     options = [option for option in FINER_OPTIONS if option in untried]
     if not (options and properties) or finer_options(report.scenario):
         return report
+    first = report
     if _is_final(report, bounds):
         proved = [prop for prop in properties if report[prop].holds]
         why = f"the search ended before the runs with {_names_of(options)}"
@@ -95,13 +103,28 @@ def with_finer_steps_tried(
         properties = [prop for prop in properties if prop not in monitors]
         why = f"a monitor meets no preemption unless its programs have {PREEMPTIONS}=1"
         report = _as_samples(report, monitors, MissingProof(why, Remedy.MORE_RUNS), bounds)
+        # The step in which such a thread goes on begins in a state that no property sees.
+        of_steps = [prop for prop in properties if prop.sort is Sort.STEP_ALWAYS]
+        why = f"the steps of a preempted thread are checked only with {PREEMPTIONS}=1"
+        report = _as_samples(report, of_steps, MissingProof(why, Remedy.MORE_RUNS), bounds)
     if not properties:
         return report
     if announcer_of(progress):
         # It knows only the properties of the first search.
         progress = FilteredProgress(progress, lambda _: True)
     second = _SecondSearch(report, properties, options, bounds, is_of_test)
-    return second.joined_report(search, progress)
+    joined = second.joined_report(search, progress)
+    missed = second.untried.intersection(FINER_OPTIONS).difference(options)
+    if missed and any(joined[prop].holds for prop in properties):
+        wider = missed.union(options)
+        return with_finer_steps_tried(first, bounds, progress, search, is_of_test, wider)
+    return joined
+
+
+def _untried_in(report: Report, properties: Iterable[Property]) -> set[str]:
+    """Return the options that the search of `report` for `properties` could have used."""
+    notes = [*report.notes, *(note for prop in properties for note in report[prop].notes)]
+    return {note.detail.option for note in notes if _is_untried(note)}
 
 
 def _names_of(options: Sequence[str]) -> str:
@@ -157,6 +180,8 @@ class _SecondSearch:
         self._scenario = with_finer_steps(first.scenario, options)
         self._copies = {prop: self._copy_of(prop) for prop in properties}
         self._has_proof = any(first[prop].holds for prop in properties)
+        # The further options that its own runs could have used, once it has been made.
+        self.untried: set[str] = set()
 
     def _copy_of(self, prop: Property) -> Property:
         scenario = with_finer_steps(prop.scenario, self._options)
@@ -176,16 +201,24 @@ class _SecondSearch:
             if not self._has_proof:
                 return self._first
             return self._with_doubt("the scenario returns a world that was made earlier")
+        self.untried = _untried_in(second, second.verdicts)
         return self._joined(replace(second, verdicts={**second.verdicts, **endless}))
 
     def _joined(self, second: Report) -> Report:
         report = self._with_counts(second)
         verdicts = dict(report.verdicts)
         unproved = []
+        missing = MissingProof(f"the runs with {self._what} were too many", Remedy.LIFT_BUDGET)
         for prop, copy in self._copies.items():
             verdict = second.verdicts.get(copy, _verdict_on_exceptions(second))
             if isinstance(verdict, Broken) and verdict.schedule is not None:
                 verdicts[prop] = verdict
+            elif isinstance(verdict, Unknown) and not second.stopped and verdicts[prop].holds:
+                if verdict.is_sampled:
+                    unproved.append(prop)
+                    missing = MissingProof(verdict.reason, Remedy.MORE_RUNS)
+                else:  # More runs would not decide it, so it is no pass.
+                    verdicts[prop] = replace(verdict, of=prop)
             elif not isinstance(verdict, Holds):
                 unproved.append(prop)
             elif verdict.bounds and isinstance(proof := verdicts[prop], Holds):
@@ -194,8 +227,7 @@ class _SecondSearch:
         if (raised := exception_in(second)) is not None:
             own = next((prop for prop in verdicts if prop.sort is Sort.NO_RAISE), raised.of)
             return without_proofs(replace(report, verdicts={**verdicts, own: raised}))
-        why = f"the runs with {self._what} were too many"
-        return _as_samples(report, unproved, MissingProof(why, Remedy.LIFT_BUDGET), self._bounds)
+        return _as_samples(report, unproved, missing, self._bounds)
 
     def _with_counts(self, second: Report) -> Report:
         """Return the first report with the counts of `second`, and its notes on the programs."""

@@ -224,6 +224,9 @@ def test_passed_descriptor_of_another(tmp_path):
 def test_failed_thread():
     run_thread(lambda: 1 / 0)
 
+def test_failed_exit_of_a_thread():
+    run_thread(sys.exit)
+
 def test_failed_thread_that_serves_a_connection():
     def serve(connection):
         raise ConnectionResetError

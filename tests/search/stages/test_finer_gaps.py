@@ -1,0 +1,160 @@
+"""The second search of programs gives no proof of the runs that it leaves out."""
+
+import asyncio
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from happysim import (
+    Faults,
+    World,
+    bfs,
+    check,
+    explore,
+    no_deadlock,
+    program,
+    quiescent,
+    step_always,
+)
+from happysim.spec import gate
+
+pytestmark = pytest.mark.usefixtures("finer_steps")
+
+counts = {"shared": 0}
+
+
+def increment(key="shared"):
+    value = counts.get(key, 0)
+    counts[key] = value + 1
+
+
+def in_two_threads(one, other):
+    thread = threading.Thread(target=one)
+    thread.start()
+    other()
+    thread.join()
+
+
+def count_of(world):
+    return world["counter"].globals.counts["shared"]
+
+
+def test_a_step_of_a_preempted_thread_is_not_proved():
+    def twice():
+        increment()
+        increment()
+
+    def counting(preemptions):
+        made = program("counter", in_two_threads, increment, twice, preemptions=preemptions)
+        return World.of(made)
+
+    def never_falls(before, after):
+        return count_of(after) >= count_of(before)
+
+    assert check(step_always(counting, preemptions=1)(never_falls), by=bfs()).broken
+    verdict = check(step_always(counting, preemptions=None)(never_falls), by=bfs())
+    assert verdict.is_sampled
+    assert any("preemptions=1" in note for note in verdict.notes)
+
+
+def test_a_race_that_only_a_crash_among_files_leads_to_is_found():
+    async def recovers():
+        if Path("vault/begun").exists() and not Path("vault/ended").exists():
+            await asyncio.gather(asyncio.to_thread(increment), asyncio.to_thread(increment))
+            assert counts["shared"] == 2
+        Path("vault/begun").touch()
+        Path("vault/ended").touch()
+
+    def crashing():
+        return World.of(program("counter", recovers, folder="vault"), faults=Faults(crashes=1))
+
+    assert check(no_deadlock(crashing), by=bfs()).broken
+
+
+def test_a_property_that_a_race_leaves_false_at_the_horizon_does_not_pass():
+    def beats():
+        in_two_threads(increment, increment)
+        while True:
+            time.sleep(1)
+            increment("beats")
+
+    def beating():
+        daemon = program("counter", beats, daemon=True, horizon=2)
+        return World.of(daemon, program("client", asyncio.sleep, 1))
+
+    prop = quiescent(beating)(lambda world: count_of(world) == 2)
+    report = explore(beating, prop, by=bfs())
+    assert not gate.passes(report, prop)
+    assert "horizon" in report[prop].reason
+
+
+def test_a_late_round_of_a_loop_is_not_proved():
+    def after_others():
+        for key in [*range(16), "shared"]:
+            increment(key)
+
+    def counts_late():
+        in_two_threads(after_others, increment)
+
+    verdict = check(no_deadlock(lambda: World.of(program("counter", counts_late))), by=bfs())
+    assert verdict.is_sampled
+    assert any("preemptions=1" in note for note in verdict.notes)
+
+
+def test_a_plain_connection_is_split_beside_one_with_tls():
+    async def greet(reader, writer):
+        writer.write(b"hi")
+        writer.close()
+
+    async def serves():
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        async with (
+            await asyncio.start_server(greet, "server", 80),
+            await asyncio.start_server(greet, "server", 443, ssl=context) as server,
+        ):
+            await server.serve_forever()
+
+    async def reads():
+        await asyncio.sleep(1)
+        for port, context in (443, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)), (80, None):
+            reader, writer = await asyncio.open_connection("server", port, ssl=context)
+            with closing(writer):
+                assert await reader.read(2) == b"hi", f"port {port}"
+
+    def mixed():
+        server = program("server", serves, overlaps=0, cuts=0, daemon=True)
+        return World.of(server, program("client", reads, overlaps=0), allows=["certificates"])
+
+    verdict = check(no_deadlock(mixed), by=bfs())
+    assert verdict.broken
+    assert "port 80" in verdict.reason
+
+
+COMMAND = """
+import threading
+from happysim import World, bfs, check, no_deadlock, program
+
+def main():
+    counts = [0]
+    def increment():
+        value = counts[0]
+        counts[0] = value + 1
+    thread = threading.Thread(target=increment)
+    thread.start()
+    increment()
+    thread.join()
+    assert counts == [2]
+
+print(check(no_deadlock(lambda: World.of(program("counter", main))), by=bfs()))
+"""
+
+
+@pytest.mark.slow
+def test_the_code_of_a_command_line_is_preempted():
+    assert subprocess.check_output([sys.executable, "-c", COMMAND]).startswith(b"Broken")
