@@ -15,6 +15,7 @@ from happysim.content.wrong_calls import explained
 from happysim.errors import ScenarioError
 from happysim.model.faults import Faults
 from happysim.model.latency import exponential
+from happysim.model.program_form import FILE_CHANGES
 from happysim.model.program_node import is_program
 from happysim.sim.faults import End, Fault, FaultTarget, aimed
 from happysim.sim.faults.early_crashes import EarlyCrashes
@@ -151,15 +152,18 @@ def is_built_in(fault: Fault) -> bool:
 def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
     """Return whether `plan` can crash the node `live` inside a handler, to any effect.
 
-    That needs durable fields, or a budget for partial broadcasts.
+    That needs durable fields, or a budget for partial broadcasts. A program crashes inside a step
+    only in a second search.
     """
     fault: Any = plan.fault
     if not getattr(fault, "interrupts", False):
         return False
     process = live.original_process
+    if is_program(live.kind) and FILE_CHANGES not in process.site.finer_options:
+        return False
     has_disk = any(each.disk.names for each in (process, *process.upgrades))
     is_exposed = has_disk or process.faults.partial_sends > 0
-    return is_exposed and fault.node in ("", live.name) and not is_program(live.kind)
+    return is_exposed and fault.node in ("", live.name)
 
 
 def _check_fault(fault: object, what: str) -> None:

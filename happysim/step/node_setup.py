@@ -12,6 +12,7 @@ from happysim.model.adoption.adopted_sharing import lost_at_restart
 from happysim.model.caught_errors import watch_caught_errors
 from happysim.model.faults import Faults
 from happysim.model.node import Node, may_share_values
+from happysim.model.program_form import FILE_CHANGES
 from happysim.model.program_node import is_program
 from happysim.model.raised import AfterRaise
 from happysim.model.site import Site, SiteOwner
@@ -97,10 +98,11 @@ class NodeSetup(SiteOwner):
         may_tear = self.faults.tears and self._may_crash and not is_program(self.kind)
         if may_tear and len(self.disk.names) > 1:
             self.write_order = WriteOrder(self.kind, self.disk.names)
-        # A program crashes at its own awaits, not at the syncs of the node that runs it.
-        self._has_crash_points = (
-            self.faults.crashes > 0 and self._may_crash and not is_program(self.kind)
-        )
+        # A search crashes a program by itself, not at the syncs of the node that runs it.
+        syncs_files = getattr(self.kind, "happysim_syncs_files", False)
+        is_finer = FILE_CHANGES in self.site.finer_options
+        crashes_at_syncs = not is_program(self.kind) or (syncs_files and is_finer)
+        self._has_crash_points = self.faults.crashes > 0 and self._may_crash and crashes_at_syncs
 
     @property
     def _may_crash(self) -> bool:

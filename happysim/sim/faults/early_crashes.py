@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from itertools import chain
 
 from happysim.content.prng import Random
+from happysim.model.crash_point import HandlerRun
+from happysim.model.program_node import is_program
 from happysim.sim.faults import Fault, FaultTarget, aimed
 from happysim.sim.runtime.node import LiveNode, StepDetails
 
@@ -106,6 +108,8 @@ class EarlyCrashes:
             return None
         drawn = aimed(fault, target, random, live.name)
         run = held.run(disk, any_fault=False)
+        if is_program(live.kind):  # Its files lose their unsynced writes when it restarts.
+            run = _without_disk_faults(run)
         points = run.new_crashes(partial, self._one_omission)
         if drawn is None or not points:
             return None
@@ -122,3 +126,8 @@ class EarlyCrashes:
         """
         suffixes = [link[self._random.below(len(link) + 1) :] for link in links]
         return [tuple(sorted(chain(*suffixes)))]
+
+
+def _without_disk_faults(run: HandlerRun) -> HandlerRun:
+    stops = [stop._replace(disks={"": stop.disks[""]}) for stop in run.stops]
+    return run._replace(before={"": run.before[""]}, stops=stops)

@@ -11,6 +11,7 @@ import pytest
 from happysim import (
     Crash,
     Faults,
+    LoseUnsynced,
     Node,
     World,
     always,
@@ -21,8 +22,10 @@ from happysim import (
     no_deadlock,
     pct,
     program,
+    randomly,
     simulated,
 )
+from happysim.search.verdict_run import run_of
 from happysim.spec import gate
 from happysim.trace.file.format import dumps
 from happysim.trace.file.parser import loads
@@ -122,6 +125,82 @@ def test_a_simulation_undoes_a_rename(syncs_folder):
     by = simulated(runs=40, until=5, faults=[at(1, Crash("bank"), lasting=1)], workers=1)
     verdict = verdict_on(keeps_saving, syncs_folder, by=by, unsynced_loss=True)
     assert verdict.broken is not syncs_folder
+
+
+async def keeps_saving_both(is_one_file):
+    assert load("ann") == load("bob")
+    for number in range(20):
+        await asyncio.sleep(1)
+        for name in ["both"] if is_one_file else ["ann", "bob"]:
+            save(name, str(number))
+
+
+def saving_both(is_one_file=False):
+    return alone(keeps_saving_both, is_one_file)
+
+
+stays_atomic = no_deadlock(saving_both, name="stays_atomic")
+CRASHING = simulated(runs=48, until=12, faults=[randomly(Crash(), every=2, lasting=0.1)], workers=1)
+
+
+@pytest.mark.slow
+def test_a_simulation_crashes_between_two_writes_and_its_trace_replays(pytestconfig):
+    verdict = check(stays_atomic, by=CRASHING)
+    assert verdict.broken
+    assert replay(loads(dumps(trace_of(verdict))), pytestconfig.rootpath).as_recorded
+    assert not check(no_deadlock(saving_both, is_one_file=True), by=CRASHING).broken
+
+
+async def counts(answers_first):
+    class Server(asyncio.DatagramProtocol):
+        def connection_made(self, transport):
+            self.transport = transport
+
+        def datagram_received(self, data, sender):
+            number = str(int(load("count", "0")) + 1)
+            if answers_first:
+                self.transport.sendto(number.encode(), sender)
+            save("count", number, syncs_folder=True)
+            if not answers_first:
+                self.transport.sendto(number.encode(), sender)
+
+    loop = asyncio.get_running_loop()
+    transport, _ = await loop.create_datagram_endpoint(Server, local_addr=("bank", 80))
+    with closing(transport):
+        await asyncio.Event().wait()
+
+
+async def draws_numbers():
+    numbers = []
+
+    class Client(asyncio.DatagramProtocol):
+        def datagram_received(self, data, sender):
+            numbers.append(data)
+
+    loop = asyncio.get_running_loop()
+    transport, _ = await loop.create_datagram_endpoint(Client, remote_addr=("bank", 80))
+    with closing(transport):
+        for _ in range(15):
+            transport.sendto(b"next")
+            await asyncio.sleep(0.5)
+    assert len(set(numbers)) == len(numbers)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("answers_first", [False, True])
+def test_a_simulated_crash_keeps_the_order_of_packets_and_syncs(answers_first):
+    def tickets():
+        bank = program("bank", counts, answers_first, folder="vault", daemon=True)
+        faults = Faults(crashes=1, crashable=["bank"], unsynced_loss=True)
+        return World.of(bank, program("client", draws_numbers), faults=faults)
+
+    crashes = randomly(Crash("bank"), every=1, lasting=0.1)
+    faults = [crashes, at(0, LoseUnsynced("bank"), lasting=10)]
+    by = simulated(runs=24, until=10, faults=faults, workers=1)
+    verdict = check(no_deadlock(tickets), by=by)
+    assert verdict.broken is answers_first
+    if answers_first:
+        assert run_of(verdict).wrong
 
 
 async def renames_often(syncs_folder):

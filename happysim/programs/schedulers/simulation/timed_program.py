@@ -42,6 +42,7 @@ from happysim.programs.schedulers.simulation.channel import (
     LosslessChannel,
     Segment,
 )
+from happysim.programs.shims.files.crash_points import CrashPoint
 from happysim.programs.shims.files.disk_image import names_after_crash, present
 from happysim.programs.shims.files.virtual_disk import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
@@ -88,6 +89,8 @@ class TimedProgram(Member):
     # Not a field: only the node of a running simulation has it. A `World` caches its steps.
     __slots__ = ("happysim_steps",)
 
+    # In a second search it syncs at each crash point of a step.
+    happysim_syncs_files: ClassVar[bool] = True
     # The ports that programs open by themselves when they start.
     _first_ports: ClassVar[Callable[[], dict[tuple[bool, Port], str]]]
 
@@ -356,18 +359,17 @@ class _HandlerScheduler(Scheduler):
             raise step.error.with_traceback(None)
         after = self.local = step.after
         self._count_costs(kind)
-        node.own, node.tasks, node.lanes = after.name, after.tasks, " ".join(after.calls)
+        sent, recorded = self._sync_at(step.crash_points)
+        node.own, node.tasks = after.name, after.tasks
         node.polls = node.polls + 1 if after.is_busy else 0
-        node.disk = after.disk
-        if after.disk or node.file != {}:
-            node.file = {each.name: True for each in present(after.disk) if any(each.contents[-1:])}
-        for record in step.records:
+        self._keep(after.disk, after.calls)
+        for record in step.records[recorded:]:
             self.host._record_for(*record)
         if kind == PACKET or step.sent:
             node.short_timers, node.spin = 0, ("", 0)
         has_drawn = drawn != (node.chance, self._draw_count)
         self._plan_pending(step, self._parks(step, is_thread and not has_drawn))
-        for packet in step.sent:
+        for packet in step.sent[sent:]:
             self._send(packet)
         if node.written:
             node.written = {end: n for end, n in node.written.items() if end.other in after.ends}
@@ -379,6 +381,31 @@ class _HandlerScheduler(Scheduler):
                 self._send(packet)
         elif after.cancellable and self._injects("cancels", self.config.cancels):
             self.plan(0, 0, CANCEL, None)
+
+    def _keep(self, disk: Disk, calls: Sequence[str]) -> None:
+        """Store the files in `disk` and the open operations `calls`, which a restart needs."""
+        node = self.node
+        node.disk = disk
+        node.lanes = " ".join(calls)
+        if disk or node.file != {}:
+            node.file = {file.name: True for file in present(disk) if any(file.contents[-1:])}
+
+    def _sync_at(self, points: Sequence[CrashPoint]) -> tuple[int, int]:
+        """Sync at each of the `points` of a step, because a node can crash at a sync.
+
+        The packets and records before them take effect. Return the numbers of those.
+        """
+        sent = recorded = 0
+        for point in points:
+            for record in point.records[recorded:]:
+                self.host._record_for(*record)
+            for packet in point.sent[sent:]:
+                self._send(packet)
+            sent, recorded = point.outputs
+            self._keep(point.disk, point.calls)
+            if not self.is_disk_full():  # It syncs.
+                self._kept = self._durable()
+        return sent, recorded
 
     def _count_costs(self, kind: str) -> None:
         """Count an event of `kind` for the budget, before the node takes the files after it."""
