@@ -5,8 +5,8 @@ without them has left a property unbroken, and only if that one has started a th
 segment of a stream, or changed a file that survives a crash. A proof needs both searches to end.
 If the second does not, the result is a sample.
 
-Likewise adopted objects get other values of their large draws, and another order of their sets.
-Those are never all, so their result is always a sample.
+Likewise adopted objects get other values of their large draws, and both they and programs
+get another order of their sets. Those are never all, so the result is always a sample.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ _NAMES = {
     DRAWS: "other large draws",
     SET_ORDERS: "other orders of sets",
 }
-_OF_OBJECTS = DRAWS, SET_ORDERS
+_ONLY_SAMPLED = DRAWS, SET_ORDERS
 # After a search that has ended and is no proof: the factor on its states, and so many more.
 _GROWTH = 4
 _SPARE_STATES = 1000
@@ -92,9 +92,10 @@ def with_finer_steps_tried(
         proved = [prop for prop in properties if report[prop].holds]
         why = f"the search ended before the runs with {_names_of(options)}"
         return _as_samples(report, proved, MissingProof(why, Remedy.MORE_RUNS), bounds)
-    if of_objects := [option for option in options if option in _OF_OBJECTS]:
-        why = f"the runs with {_names_of(of_objects)} of an object can only be sampled"
+    if only_sampled := [option for option in options if option in _ONLY_SAMPLED]:
+        why = f"the runs with {_names_of(only_sampled)} can only be sampled"
         report = _as_samples(report, properties, MissingProof(why, Remedy.MORE_RUNS), bounds)
+    if DRAWS in options:
         # A draw that is least forever is no fair one, so it must not keep a goal from being met.
         properties = [prop for prop in properties if not _needs_fairness(prop)]
     if PREEMPTIONS in options:
@@ -208,7 +209,6 @@ class _SecondSearch:
         report = self._with_counts(second)
         verdicts = dict(report.verdicts)
         unproved = []
-        missing = MissingProof(f"the runs with {self._what} were too many", Remedy.LIFT_BUDGET)
         for prop, copy in self._copies.items():
             verdict = second.verdicts.get(copy, _verdict_on_exceptions(second))
             if isinstance(verdict, Broken) and verdict.schedule is not None:
@@ -216,7 +216,6 @@ class _SecondSearch:
             elif isinstance(verdict, Unknown) and not second.stopped and verdicts[prop].holds:
                 if verdict.is_sampled:
                     unproved.append(prop)
-                    missing = MissingProof(verdict.reason, Remedy.MORE_RUNS)
                 else:  # More runs would not decide it, so it is no pass.
                     verdicts[prop] = replace(verdict, of=prop)
             elif not isinstance(verdict, Holds):
@@ -227,7 +226,14 @@ class _SecondSearch:
         if (raised := exception_in(second)) is not None:
             own = next((prop for prop in verdicts if prop.sort is Sort.NO_RAISE), raised.of)
             return without_proofs(replace(report, verdicts={**verdicts, own: raised}))
-        return _as_samples(report, unproved, missing, self._bounds)
+        return _as_samples(report, unproved, self._missing_proof(second), self._bounds)
+
+    def _missing_proof(self, second: Report) -> MissingProof:
+        """Return why `second` is no proof."""
+        for verdict in second.verdicts.values():
+            if second.stopped is None and isinstance(verdict, Unknown) and verdict.is_sampled:
+                return MissingProof(str(verdict.reason), Remedy.MORE_RUNS)
+        return MissingProof(f"the runs with {self._what} were too many", Remedy.LIFT_BUDGET)
 
     def _with_counts(self, second: Report) -> Report:
         """Return the first report with the counts of `second`, and its notes on the programs."""

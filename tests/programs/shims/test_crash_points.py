@@ -225,6 +225,7 @@ def test_more_unsynced_names_than_a_crash_undoes_make_a_sample(syncs_folder):
     report = explore(prop.scenario, prop, by=bfs())
     assert gate.passes(report, prop)
     assert report[prop].holds is syncs_folder
+    assert syncs_folder or any("sync their folder" in note for note in report[prop].notes)
 
 
 def test_it_falls_there_beside_a_node_but_not_in_a_program_that_is_spared():

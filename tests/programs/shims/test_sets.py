@@ -8,7 +8,18 @@ from weakref import WeakSet
 
 import pytest
 
-from happysim import World, always, bfs, check, explore, no_deadlock, program, simulated, uniform
+from happysim import (
+    World,
+    always,
+    bfs,
+    check,
+    eventually,
+    explore,
+    no_deadlock,
+    program,
+    simulated,
+    uniform,
+)
 from happysim.search.stages import finer_steps as second_search
 from happysim.spec import gate
 from happysim.trace.file.format import dumps
@@ -120,6 +131,17 @@ def test_two_programs_disagree_on_the_first_member(sorts):
 
     verdict = check(agree, by=bfs())
     assert verdict.exhaustive if sorts else verdict.broken
+
+
+def test_a_goal_is_checked_with_the_second_order():
+    async def picks(expected):
+        return next(iter(names())) == expected
+
+    @eventually(lambda: World.of(program("p", picks, next(iter(names())))))
+    def is_as_expected(world):
+        return world["p"].is_done and world["p"].result
+
+    assert check(is_as_expected).broken
 
 
 ORDERLESS = {
