@@ -275,16 +275,18 @@ class Plain:
     def _initial_states(self) -> list[State]:
         """Return the states in which each node has started, or crashed in `on_start`."""
         nodes = tuple(Local(0, 0, 0, has_timer) for _, has_timer in self.protocol.nodes)
-        states = [State(nodes, (), frozenset(), *self.protocol[2:6])]
-        for state in () if self.protocol.is_narrow else states:
-            for at, node in enumerate(state.nodes):
-                if node.is_up:
-                    states += [step.after for step in self._handled(state, at, "start")[1:]]
-        for at in range(len(nodes)):
-            states = [
-                self._handled(state, at, "start")[0].after if state.nodes[at].is_up else state
-                for state in states
-            ]
+        todo = [(State(nodes, (), frozenset(), *self.protocol[2:6]), set(range(len(nodes))))]
+        for state, unstarted in () if self.protocol.is_narrow else todo:
+            for at in sorted(unstarted):
+                # On an ordered network, a crash loses what earlier starts have sent.
+                steps = self._handled(state, at, "start")[self.protocol.network != "ordered" :]
+                todo += [(step.after, unstarted - {at}) for step in steps]
+        states = []
+        for state, unstarted in todo:
+            started = state
+            for at in sorted(unstarted):
+                started = self._handled(started, at, "start")[0].after
+            states.append(started)
         return list(dict.fromkeys(states))
 
     def _reached(self, starts: set[State], among: set[State]) -> set[State]:
