@@ -61,15 +61,6 @@ def _order_by(element: object) -> Order:
     return Order.UNKNOWN
 
 
-def follows_hash_seed(elements: Iterable[object]) -> bool:
-    """Return whether real processes order a set of `elements` differently, unlike one of ints."""
-    return any(
-        isinstance(element, str | bytes | enum.Enum)
-        or (isinstance(element, tuple) and follows_hash_seed(element))
-        for element in elements
-    )
-
-
 def is_reversed_at(site: Site) -> bool:
     """Return whether the node of `site` has the reverse order in a second search."""
     if site.name in site.symmetric:  # Such nodes must not differ by their names.
