@@ -22,7 +22,7 @@ _STANDARD = {
     "agreement": ["decided=lambda n: n.$value or None, of=Peer"],
     "committed_on_quorum": ['committed=lambda n: n.$log[: n.$value], log="$log"'],
     "converges": ['value="$value"', 'value="$value", updates="work"'],
-    "fencing_monotonic": ["token=lambda n: n.$value or None, of=Peer"],
+    "fencing_monotonic": ['token=lambda n: n.$value or None, order="$turns", of=Peer'],
     "logs_agree": ['committed="$log"'],
     "monotonic": ['"$value"', '"$log"', '"$value", across_crashes=False'],
     "mutual_exclusion": ['holds="$flag"'],
