@@ -62,7 +62,8 @@ def _is_in_cleanup(source: str, line: int) -> bool:
     """
     for node in nodes_in(source):
         if isinstance(node, ast.Try | ast.TryStar):
-            for part in (*node.handlers, *node.finalbody):
+            parts: list[ast.ExceptHandler | ast.stmt] = [*node.handlers, *node.finalbody]
+            for part in parts:
                 if part.lineno <= line <= (part.end_lineno or 0):
                     return True
     return False

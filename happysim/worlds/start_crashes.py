@@ -116,7 +116,9 @@ def _next_steps(world: World, crashes: list[Choice]) -> Iterator[tuple[Choice, W
         return
     for slot, start in tables.early_starts.items():
         found = find(world, start) if _is_new(world, slot) else None
-        move = found[2] if found else None
+        if found is None:
+            continue
+        _, _, move = found
         if isinstance(move, Move) and any(target in may_crash for target, _ in move.sends):
             yield start, world.take(start, slot, move)
 
