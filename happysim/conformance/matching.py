@@ -138,6 +138,8 @@ class Matcher:
             yield free
             return
         moves = [*moves_like(tables, slot, world.cells[slot], choice)]
+        if choice.kind in (Kind.DROP, Kind.DUPLICATE):
+            moves = [move for move in moves if move.choice.kind is choice.kind]
         if choice.kind is Kind.INVOKE and choice.what:
             moves = [each for each in moves if each.choice == choice]
         for move in sorted(moves, key=lambda move: bool(move.choice.crashing)):

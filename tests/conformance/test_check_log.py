@@ -263,6 +263,11 @@ def test_a_logged_drop_needs_no_budget_in_an_outage() -> None:
     assert "Faults(drops=0)" in check_log(peers, [give("a", 1), drop]).reason
 
 
+def test_a_logged_drop_is_not_a_duplicate() -> None:
+    world = World.of(Peer("a"), Peer("b"), faults=Faults(drops=1, duplicates=1))
+    assert check_log(world, [give("a", 1), {"node": "b", "name": "drop"}, add("b", 1)]).broken
+
+
 def test_a_limit_gives_unknown_and_is_named() -> None:
     crashes = [{"node": node, "name": "crash"} for node in "ab"]
     for budget in 0, 1:
