@@ -65,13 +65,14 @@ def brute_force(seed: int) -> BruteForce:
         last = len(met) > WORLDS_MAX
         for world in level:
             worlds += 1
-            choices = world.choices()
+            # A search for an invariant takes no loss in an outage, because a delay covers it.
+            choices = [choice for choice in world.choices() if not choice.in_outage]
             images = frozenset(told(world, each) for each in names)
             assert met_of.setdefault(told(world, {}), images) == images
             orbits.setdefault(images, 0 if last else len(choices))
             whole = whole and not (last and choices)
-            for _, after in world.steps() if not last else ():
-                if after.numbers not in met:
+            for choice, after in world.steps() if not last else ():
+                if not choice.in_outage and after.numbers not in met:
                     met.add(after.numbers)
                     following.append(after)
         level = following

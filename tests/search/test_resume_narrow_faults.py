@@ -18,6 +18,7 @@ CASES = {
     "links": ({"outlives_sender": False}, "outlive their sender"),
     "starts": ({"start_crashes": False}, "inside a first on_start"),
     "outages": ({"loses": False}, "in an outage"),
+    "steps": ({"loses": False}, "in an outage"),
 }
 
 

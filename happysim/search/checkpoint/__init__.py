@@ -239,7 +239,7 @@ class Checkpoint:
             self._compare(to, has_other_starts=True)
             raise LacksSteps(lacking)
         # No local step shows a loss in an outage, so the digests do not either.
-        sees_losses = self.uses_up or to.checker.judges_quiescence
+        sees_losses = self.uses_up or to.checker.judges_quiescence or to.checker.judges_steps
         if sees_losses and to.tables.loses_in_outages != bool(self.head.get("outages")):
             self._compare(to)
             if self.head.get("outages"):

@@ -3,7 +3,7 @@
 A test sets `OPTIONS` to what gives the faults of that release.
 """
 
-from happysim import Faults, Node, World, action, always, durable, quiescent, remote
+from happysim import Faults, Node, World, action, always, durable, quiescent, remote, step_always
 from happysim.networks import ordered, unordered
 
 OPTIONS = {}
@@ -51,9 +51,14 @@ def hears_little(world):
     return world["a"].heard <= 2
 
 
+def sends_more(before, after):
+    return after["a"].sent >= before["a"].sent
+
+
 PROPERTIES = {
     "disks": always(disks)(hears_little),
     "starts": always(starts)(hears_little),
     "links": always(links)(hears_little),
     "outages": quiescent(outages)(hears_little),
+    "steps": step_always(outages)(sends_more),
 }
