@@ -31,6 +31,7 @@ from operator import attrgetter, is_, itemgetter
 from pathlib import PurePath
 from typing import Any
 
+from happysim.content.stable_set import StableSet
 from happysim.programs.heap import orm
 from happysim.programs.heap.code_summary import CodeSummary, summary_of
 from happysim.programs.heap.copies import CACHED, CSV_WRITER, ITERATORS, cache_entries, call_behind
@@ -404,6 +405,8 @@ def _may_change(value: Any) -> bool:
         return _is_isolated_class(value)
     if issubclass(kind, enum.Enum):
         return is_isolated(kind.__module__)
+    if kind is StableSet:  # A set among the arguments of a program has become one.
+        return True
     if kind.__name__ == "MagicProxy":  # A mock has scores of them, and they never change.
         return False
     return not is_tool(str(kind.__module__).partition(".")[0])
