@@ -25,8 +25,7 @@ CUTS = "cuts"
 PREEMPTIONS = "preemptions"
 # That search also crashes programs between the changes of their files. No option turns that off.
 FILE_CHANGES = "file changes"
-# It gives adopted objects other values of their large draws, and both them and programs another
-# order of their sets.
+# It gives adopted objects other values of their large draws, and another order of their sets.
 DRAWS = "draws"
 SET_ORDERS = "set orders"
 FINER_OPTIONS = (CUTS, DRAWS, FILE_CHANGES, PREEMPTIONS, SET_ORDERS)

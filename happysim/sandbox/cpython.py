@@ -219,12 +219,6 @@ def makes_set(code: types.CodeType) -> bool:
     return any(each.opname == "LOAD_GLOBAL" and each.argval in names for each in steps)
 
 
-def may_read_set_directly(code: types.CodeType) -> bool:
-    """Return whether `code` may copy a set in its order, with neither an iterator nor `list`."""
-    extends_list = "extend" in code.co_names or dis.opmap["LIST_EXTEND"] in code.co_code[::2]
-    return "fromkeys" in code.co_names or (LISTS_READ_SETS_DIRECTLY and extends_list)
-
-
 def awaits_next(frame: types.FrameType) -> bool:
     """Return whether `frame` awaits the result of the call that it is making."""
     later = (each for each in frame.f_code.co_code[frame.f_lasti + 2 :: 2] if each not in _OF_CALL)

@@ -1,8 +1,8 @@
-"""The second order in which an adopted object or a program meets the elements of its sets.
+"""The second order in which an adopted object meets the elements of its sets.
 
 A real process orders strings by its own hash seed, and keeps that order. So in a second search,
 every other node, among those that take the same messages, iterates over such sets in reverse.
-For programs, see `programs/shims/set_order.py`.
+Programs have one order; see `programs/shims/set_order.py`.
 """
 
 from __future__ import annotations

@@ -111,7 +111,8 @@ class ProgramSandbox(VirtualSystem, Sandbox):
         self.records, self.wide_draws, self._step_draws = [], 0, None
 
     def reverses(self, elements: Iterable[object], caller: FrameType) -> bool:
-        return set_order.reverses(self.loop.config, elements, caller)
+        set_order.observe(self.loop.config, elements, caller)
+        return False
 
     def _draws_by_site(self) -> StepDraws:
         self._step_draws = self._step_draws or StepDraws(self.loop.config.ownership)

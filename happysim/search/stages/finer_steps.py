@@ -5,8 +5,8 @@ without them has left a property unbroken, and only if that one has started a th
 segment of a stream, or changed a file that survives a crash. A proof needs both searches to end.
 If the second does not, the result is a sample.
 
-Likewise adopted objects get other values of their large draws, and both they and programs
-get another order of their sets. Those are never all, so the result is always a sample.
+Likewise adopted objects get other values of their large draws, and another order of their sets.
+Those are never all, so the result is always a sample.
 """
 
 from __future__ import annotations

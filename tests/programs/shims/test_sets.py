@@ -1,7 +1,6 @@
-"""A program that sees the order of a set meets a second one, and has no proof."""
+"""A program that sees the order of a set has no proof, and keeps this process's order."""
 
 import asyncio
-import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from weakref import WeakSet
@@ -13,19 +12,12 @@ from happysim import (
     always,
     bfs,
     check,
-    eventually,
     explore,
     no_deadlock,
     program,
-    simulated,
-    uniform,
 )
 from happysim.search.stages import finer_steps as second_search
 from happysim.spec import gate
-from happysim.trace.file.format import dumps
-from happysim.trace.file.parser import loads
-from happysim.trace.file.record import trace_of
-from happysim.trace.replay import replay
 
 pytestmark = pytest.mark.usefixtures("finer_steps")
 
@@ -71,35 +63,25 @@ def expecting(how="iter"):
     return World.of(program("p", expects, how, FIRSTS[how]()))
 
 
-gets_the_same = no_deadlock(expecting, name="gets_the_same")
-
-
 def report_on(main, *arguments, **options):
     prop = no_deadlock(lambda: World.of(program("p", main, *arguments, **options)))
     return explore(prop.scenario, prop, by=bfs()), prop
 
 
 def is_passing_sample(report, prop):
+    if report.has_failure:
+        return False
     return report[prop].unknown and report[prop].is_sampled and gate.passes(report, prop)
 
 
 @pytest.mark.parametrize("how", FIRSTS)
-def test_a_program_that_relies_on_the_order_fails(how):
-    assert check(no_deadlock(expecting, how=how), by=bfs()).broken
+def test_a_program_that_relies_on_the_order_has_no_proof(how):
+    prop = no_deadlock(expecting, how=how)
+    assert is_passing_sample(explore(prop.scenario, prop, by=bfs()), prop)
 
 
-@pytest.mark.parametrize("by", [None, uniform(runs=4, workers=1), simulated(runs=4, workers=1)])
-def test_each_strategy_finds_it_and_its_trace_replays(by, pytestconfig):
-    verdict = check(gets_the_same, by=by)
-    assert verdict.broken
-    text = dumps(trace_of(verdict))
-    assert "\nfiner steps: set orders\n" in text
-    assert replay(loads(text), pytestconfig.rootpath).as_recorded
-
-
-@pytest.mark.parametrize("expected", ["ann", "bob"])
 @pytest.mark.parametrize("kind", ["objects", "weak", "tasks", "argument"])
-def test_objects_tasks_and_arguments_come_in_both_orders(kind, expected):
+def test_objects_tasks_and_arguments_have_no_proof(kind):
     async def main(given):
         tasks = {asyncio.create_task(asyncio.sleep(1, name)) for name in ("ann", "bob")}
         await asyncio.wait(tasks)
@@ -114,14 +96,13 @@ def test_objects_tasks_and_arguments_come_in_both_orders(kind, expected):
             first = next(iter(members)).name
         else:
             first = tasks.pop().result() if kind == "tasks" else next(iter(given))
-        assert first == expected
+        assert first in names()
 
-    report, _ = report_on(main, names())
-    assert report.has_failure
+    assert is_passing_sample(*report_on(main, names()))
 
 
 @pytest.mark.parametrize("sorts", [False, True])
-def test_two_programs_disagree_on_the_first_member(sorts):
+def test_two_programs_are_not_proved_to_agree_on_the_first_member(sorts):
     async def elects():
         return min(names()) if sorts else next(iter(names()))
 
@@ -130,18 +111,7 @@ def test_two_programs_disagree_on_the_first_member(sorts):
         return len({world[name].result for name in "ab" if world[name].is_done}) <= 1
 
     verdict = check(agree, by=bfs())
-    assert verdict.exhaustive if sorts else verdict.broken
-
-
-def test_a_goal_is_checked_with_the_second_order():
-    async def picks(expected):
-        return next(iter(names())) == expected
-
-    @eventually(lambda: World.of(program("p", picks, next(iter(names())))))
-    def is_as_expected(world):
-        return world["p"].is_done and world["p"].result
-
-    assert check(is_as_expected).broken
+    assert verdict.exhaustive if sorts else verdict.is_sampled
 
 
 ORDERLESS = {
@@ -196,29 +166,64 @@ async def has_hashes_of_its_own():
 IN_THIS_PYTHON = [point.x for point in {Point(1), Point(2)}]
 
 
+NAMES = names()
+POSITIONS = {name: position for position, name in enumerate(NAMES)}
+
+
+async def pairs_with_a_loop_at_import():
+    for position, name in enumerate(NAMES):
+        assert POSITIONS[name] == position
+
+
+def keys_of(held):
+    return dict.fromkeys(held)
+
+
+async def pairs_with_a_copy_in_a_helper():
+    held = names()
+    for name, key in zip(held, keys_of(held), strict=True):
+        assert name == key
+
+
 @pytest.mark.parametrize(
-    "main", [pairs_two_loops, pairs_with_a_pool, pairs_with_copies, has_hashes_of_its_own]
+    "main",
+    [
+        pairs_two_loops,
+        pairs_with_a_pool,
+        pairs_with_copies,
+        pairs_with_a_loop_at_import,
+        pairs_with_a_copy_in_a_helper,
+        has_hashes_of_its_own,
+    ],
 )
 def test_correct_code_passes_as_a_sample(main):
     assert is_passing_sample(*report_on(main, preemptions=0))
 
 
-def test_a_reversed_set_still_notices_a_change_of_its_size():
-    def main():
+def test_a_property_sees_the_order_that_its_program_saw():
+    async def lists():
         held = names()
-        thread = threading.Thread(target=held.add, args=["cy"])
-        thread.start()
-        for name in held:
-            name.upper()
-        thread.join()
+        return held, list(held)
 
-    prop = no_deadlock(lambda: World.of(program("p", main, latency=0)))
-    verdict = check(prop, by=bfs())
-    assert "changed size during iteration" in verdict.reason
-    assert "set orders" in dumps(trace_of(verdict))
+    @always(lambda: World.of(program("p", lists)))
+    def is_in_order(world):
+        result = world["p"].result if world["p"].is_done else ((), ())
+        return list(result[0]) == list(result[1])
+
+    assert check(is_in_order, by=bfs()).is_sampled
+
+
+def test_each_run_has_its_own_copy_of_a_set_among_the_arguments():
+    async def drains(given):
+        assert len(given) == 2
+        while given:
+            given.pop()
+            await asyncio.gather(asyncio.sleep(1), asyncio.sleep(1))
+
+    assert is_passing_sample(*report_on(drains, names()))
 
 
 def test_sets_are_left_as_they_were():
-    assert check(gets_the_same, by=bfs()).broken
+    assert check(no_deadlock(expecting), by=bfs()).is_sampled
     assert type(iter(names())).__name__ == "set_iterator"
     assert type(set.pop) is type(set.add)
