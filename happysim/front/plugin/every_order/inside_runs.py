@@ -38,6 +38,8 @@ from happysim.sandbox.intercept import here
 Call = tuple[str, partial[Any], tuple[tuple[str, int], ...], bool]
 # The event loop iterations between two async steps: under anyio's plugin, and under others.
 _TURNS_OF_ANYIO, _TURNS = 4, 2
+# These end a test without a failure, so its fixtures are still torn down.
+_SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
 _NO_CLOCK = SimpleNamespace(perf_counter=float)
 # How many runs of this process have reached the end of their test. It is not part of any state.
 ENDED = SimpleNamespace(runs=0)
@@ -87,13 +89,19 @@ async def _in_one_task(is_anyio: bool, *calls: Call) -> None:
         asyncio.get_running_loop().set_exception_handler(partial(_keep_error, errors))
     steps, turns = _steps(calls), 0
     try:
-        result = None
-        while (step := steps.send(result)) is not None:
+        step = next(steps)
+        while step is not None:
             for _ in range(turns):
                 await asyncio.sleep(0)
-            result, turns = await step(), _TURNS_OF_ANYIO if is_anyio else _TURNS
+            turns = _TURNS_OF_ANYIO if is_anyio else _TURNS
+            try:
+                result = await step()
+            except _SKIPS as skip:
+                step = steps.throw(skip)
+                continue
             if errors:
                 raise errors[0]
+            step = steps.send(result)
     except BaseException as error:
         if not _ends_quietly(error):
             raise
@@ -115,12 +123,17 @@ def _keep_error(errors: list[BaseException], loop: Any, context: dict[str, Any])
 def _on_a_thread(*calls: Call) -> None:
     steps, context = _steps(calls), None
     try:
-        result = None
-        while (step := steps.send(result)) is not None:
+        step = next(steps)
+        while step is not None:
             loop, context = asyncio.get_event_loop(), copy_context()
-            result = loop.run_until_complete(loop.create_task(_awaited(step), context=context))
+            try:
+                result = loop.run_until_complete(loop.create_task(_awaited(step), context=context))
+            except _SKIPS as skip:
+                step = steps.throw(skip)
+                continue
             for variable, value in context.items():
                 variable.set(value)
+            step = steps.send(result)
     except BaseException as error:
         if not _ends_quietly(error):
             raise
@@ -135,8 +148,11 @@ async def _awaited(step: Callable[[], Any]) -> Any:
 def _ends_quietly(error: BaseException) -> bool:
     """Return whether `error`, which has ended a run, only rejects an example of Hypothesis.
 
-    Any other gets the example's notes. A `SkipTest` of unittest is raised as a skip of pytest.
+    Any other gets the example's notes. A `SkipTest` of unittest, or a group of skips, is raised as
+    a skip of pytest.
     """
+    if isinstance(error, BaseExceptionGroup) and error.split(pytest.skip.Exception)[1] is None:
+        pytest.skip(str(error.exceptions[0]))
     if isinstance(error, unittest.SkipTest):
         pytest.skip(str(error))
     if here.sandbox is None or here.sandbox not in NOTES_OF_EXAMPLE:
@@ -162,8 +178,19 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
     is torn down, so the counterexample ends with its cause.
     """
     _run().patches.follow_items(warnings.filters)
-    values: list[Any] = []
     ends: list[tuple[bool, Callable[[], Any]]] = []
+    try:
+        yield from _calls(calls, ends)
+    except _SKIPS:
+        yield from _teardown(ends)
+        raise
+    yield from _teardown(ends)
+    yield None
+
+
+def _calls(calls: tuple[Call, ...], ends: list[Any]) -> Generator[Callable[[], Any], Any, None]:
+    """Make `calls`, and add the teardown of each fixture to `ends`."""
+    values: list[Any] = []
     named: dict[str, Any] = {}
     for name, function, later, is_movable in calls:
         given = {key: values[number] for key, number in later}
@@ -185,13 +212,15 @@ def _steps(calls: tuple[Call, ...]) -> Generator[Callable[[], Any] | None, Any, 
                 _run().loop.note(RETURNED)
         values.append(value)
         named[name] = value
+
+
+def _teardown(ends: list[Any]) -> Generator[Callable[[], Any], Any, None]:
     while ends:
         is_async, end = ends.pop()
         if is_async:
             yield end
         else:
             end()
-    yield None
 
 
 def _set_up(name: str, fixture: partial[Any], ends: list[Any], is_movable: bool) -> Any:

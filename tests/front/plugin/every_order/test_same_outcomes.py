@@ -490,7 +490,52 @@ def test_xfailed_by_a_later_mark(request):
     raise ValueError
 """
 
+SKIPS = """
+@pytest.fixture
+def bad_end():
+    yield
+    raise ValueError
+
+@pytest.fixture
+async def bad_async_end():
+    yield
+    await asyncio.sleep(0)
+    raise ValueError
+
+@pytest.fixture
+async def good_end():
+    yield
+    await asyncio.sleep(0)
+
+@pytest.fixture
+def skips():
+    pytest.skip()
+    yield
+
+def test_failed_teardown_after_a_skip(bad_end):
+    pytest.skip()
+
+def test_failed_teardown_after_a_skip_in_setup(bad_end, skips):
+    pass
+
+async def test_failed_async_teardown_after_a_skip(bad_async_end):
+    pytest.skip()
+
+async def test_failed_teardown_after_xfail(bad_end):
+    pytest.xfail()
+
+async def test_skipped_before_a_teardown(good_end):
+    pytest.skip()
+
+def test_skipped_in_a_group():
+    raise BaseExceptionGroup("", [pytest.skip.Exception("")])
+
+def test_failed_beside_a_skip_in_a_group():
+    raise BaseExceptionGroup("", [pytest.skip.Exception(""), ValueError()])
+"""
+
 TABLES = {
+    "skips": SKIPS,
     "hypothesis": HYPOTHESIS,
     "exits": EXITS,
     "warnings": WARNINGS,
