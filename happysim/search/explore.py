@@ -67,6 +67,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     beyond_bound: bool = True,
     past_exceptions: bool = True,
     is_of_test: bool = False,
+    needs_finer_steps: bool = False,
 ) -> Report:
     """Explore the state space of a scenario once, check properties, and return a `Report`.
 
@@ -109,6 +110,8 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
         past_exceptions: Whether an exception is followed by a smaller search for violations on the
             runs that avoid it, and on those in which it crashes its node.
         is_of_test: For the engine: whether this is one of the many searches of `every_order`.
+        needs_finer_steps: For the engine: whether programs and adopted objects get their second
+            search even without `beyond_bound`.
     """
     for prop in properties:
         check_property(prop)
@@ -152,7 +155,7 @@ def explore(  # noqa: PLR0913 - each is a keyword that a user sets alone
     # A program that can never terminate violates that property too.
     if endless := endless_run(report, bounds, _search_again):
         report = replace(report, verdicts={**report.verdicts, **endless})
-    if beyond_bound:
+    if beyond_bound or needs_finer_steps:
         report = with_finer_steps_tried(report, bounds, progress, _search_again, is_of_test)
     report = with_checkpoint(report, destinations)
 

@@ -339,3 +339,53 @@ def test_the_body_of_a_handler_that_waits_is_mutated(lamp: Project) -> None:
     said = lamp.run("mutate", "lamp.py", "--show", "--workers", "1")
     assert "lamp.py:10: killed: Lamp.switch: self.state = 'on' -> nothing" in said.out
     assert "lamp.py:11: survived: Lamp.switch: self.log = 'switched' -> nothing" in said.out
+
+
+COUNTER = """counts = {"shared": 0}
+
+def increment(lock):
+    lock.acquire()
+    value = counts["shared"]
+    counts["shared"] = value + 1
+    lock.release()
+"""
+COUNTING = """import threading
+from happysim import World, no_deadlock, program
+import counter
+
+class Lock:
+    def __init__(self):
+        self.real = threading.Lock()
+        self.owner = None
+
+    def acquire(self):
+        self.real.acquire()
+        self.owner = threading.current_thread()
+
+    def release(self):
+        if self.owner is threading.current_thread():
+            self.owner = None
+            self.real.release()
+
+def main():
+    lock = Lock()
+    thread = threading.Thread(target=counter.increment, args=[lock])
+    thread.start()
+    counter.increment(lock)
+    thread.join()
+    assert counter.counts["shared"] == 2
+
+def counting():
+    return World.of(program("p", main))
+
+counts_both = no_deadlock(counting)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("finer_steps")
+def test_a_mutant_without_its_lock_is_killed_by_a_preemption(project: Project) -> None:
+    project.write("counter.py", COUNTER)
+    project.write("properties/counting.py", COUNTING)
+    said = project.run("mutate", "counter.py", "--show", "--workers", "1")
+    assert "killed: increment: lock.acquire() -> nothing" in said.out

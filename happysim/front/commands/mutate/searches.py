@@ -154,6 +154,7 @@ def search(scenario: Scenario, properties: Sequence[Property], limits: Limits) -
                 past_exceptions=False,
                 budget=budget,
                 beyond_bound=False,
+                needs_finer_steps=True,
             )
     if timer.has_escaped:
         report = Report.empty(scenario, properties, "interrupt")
