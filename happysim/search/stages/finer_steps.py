@@ -40,6 +40,7 @@ from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Turn
 from happysim.spec.verdict import Broken, Holds, Unknown, Verdict
+from happysim.spec.witness import is_companion
 
 # The part of the work of a sample that is added to it.
 _SHARE = 1 / 4
@@ -116,7 +117,7 @@ def with_finer_steps_tried(
     second = _SecondSearch(report, properties, options, bounds, is_of_test)
     joined = second.joined_report(search, progress)
     missed = second.untried.intersection(FINER_OPTIONS).difference(options)
-    if missed and any(joined[prop].holds for prop in properties):
+    if missed and any(_needs_all_runs(joined[prop]) for prop in properties):
         wider = missed.union(options)
         return with_finer_steps_tried(first, bounds, progress, search, is_of_test, wider)
     return joined
@@ -137,8 +138,20 @@ def _is_untried(note: str) -> bool:
 
 
 def _is_open(prop: Property, verdict: Verdict) -> bool:
-    """Return whether finer steps could violate `prop`, on which the first search gave `verdict`."""
-    return not verdict.broken and prop.sort is not Sort.REACHABLE
+    """Return whether finer steps could change `verdict`, which the first search gave on `prop`."""
+    if prop.sort is Sort.REACHABLE:
+        has_raised = isinstance(verdict, Broken) and verdict.schedule is not None
+        return not (verdict.holds or has_raised or is_companion(prop))
+    return not verdict.broken
+
+
+def _is_unreachable(verdict: Verdict) -> bool:
+    return verdict.of.sort is Sort.REACHABLE and verdict.broken and _is_open(verdict.of, verdict)
+
+
+def _needs_all_runs(verdict: Verdict) -> bool:
+    """Return whether `verdict` is a proof, or says that no run reaches a goal."""
+    return _is_unreachable(verdict) if verdict.of.sort is Sort.REACHABLE else verdict.holds
 
 
 def _needs_fairness(prop: Property) -> bool:
@@ -159,8 +172,8 @@ def _is_final(report: Report, bounds: Bounds) -> bool:
 
 
 def _is_proof_of_user(verdict: Verdict) -> bool:
-    """Return whether `verdict` is a proof, and not of the property that every search adds."""
-    return verdict.holds and verdict.of.sort not in (Sort.NO_RAISE, Sort.REACHABLE)
+    """Return whether `verdict` needs all runs, and is not on the property on exceptions."""
+    return _needs_all_runs(verdict) and verdict.of.sort is not Sort.NO_RAISE
 
 
 class _SecondSearch:
@@ -180,7 +193,7 @@ class _SecondSearch:
         self._is_of_test = is_of_test
         self._scenario = with_finer_steps(first.scenario, options)
         self._copies = {prop: self._copy_of(prop) for prop in properties}
-        self._has_proof = any(first[prop].holds for prop in properties)
+        self._has_proof = any(_needs_all_runs(first[prop]) for prop in properties)
         # The further options that its own runs could have used, once it has been made.
         self.untried: set[str] = set()
 
@@ -213,6 +226,8 @@ class _SecondSearch:
             verdict = second.verdicts.get(copy, _verdict_on_exceptions(second))
             if isinstance(verdict, Broken) and verdict.schedule is not None:
                 verdicts[prop] = verdict
+            elif prop.sort is Sort.REACHABLE:
+                verdicts[prop] = self._verdict_on_goal(verdicts[prop], verdict)
             elif isinstance(verdict, Unknown) and not second.stopped and verdicts[prop].holds:
                 if verdict.is_sampled:
                     unproved.append(prop)
@@ -227,6 +242,16 @@ class _SecondSearch:
             own = next((prop for prop in verdicts if prop.sort is Sort.NO_RAISE), raised.of)
             return without_proofs(replace(report, verdicts={**verdicts, own: raised}))
         return _as_samples(report, unproved, self._missing_proof(second), self._bounds)
+
+    def _verdict_on_goal(self, first: Verdict, second: Verdict | None) -> Verdict:
+        """Join the verdicts of both searches on a `reachable` goal that the `first` has missed."""
+        if second is not None and second.holds:
+            return second
+        is_sampled = any(option in _ONLY_SAMPLED for option in self._options)
+        if not first.broken or (second is not None and second.broken and not is_sampled):
+            return first
+        reason = f"not reached, but the runs with {self._what} were only sampled"
+        return Unknown(first.of, reason=reason, notes=first.notes)
 
     def _missing_proof(self, second: Report) -> MissingProof:
         """Return why `second` is no proof."""

@@ -11,11 +11,13 @@ from typing import Any, ClassVar
 from happysim.errors import ScheduleError
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import Choice
+from happysim.model.program_form import Untried
 from happysim.model.timer import is_wake
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.liveness.lassos import follow_stall
 from happysim.search.property_checker import Finding
 from happysim.search.schedule import Run, follow, initial_world
+from happysim.spec.finer_scenario import finer_options
 from happysim.spec.property import Property
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
@@ -25,6 +27,10 @@ from happysim.worlds.world import World
 
 # Matches a step of a program in a simulation, which uses another node class than a search.
 _SIMULATED_STEP = re.compile(r"fire \S+ next .* reading -?\d+")
+_OF_SECOND_SEARCH = (
+    "  If the schedule is from the second search, as with a preemption, replay it with the "
+    "property of its verdict: check(verdict.of, by=replay(verdict.schedule))"
+)
 
 
 @dataclass(frozen=True)
@@ -65,7 +71,12 @@ class Replay:
         skipped = self.timed_cuts if tables.faults.cuts else ()
         schedule = [each for at, each in enumerate(self.schedule) if at not in skipped]
         for prop in search.properties:
-            run = _followed(world, schedule, prop, bounds)
+            try:
+                run = _followed(world, schedule, prop, bounds)
+            except ScheduleError as error:
+                if not _may_have_second_search(scenario):
+                    raise
+                raise ScheduleError(f"{error}\n{_OF_SECOND_SEARCH}") from None
             longest = max(longest, len(run.worlds))
             if prop.is_of_liveness and prop.liveness.is_synchronous:
                 run = follow_stall(search.rules, world, schedule, prop)
@@ -108,6 +119,13 @@ def replay(schedule: Sequence[Choice | str], start: str | None = None) -> Replay
     cuts = (at for at, e in enumerate(steps) if isinstance(e, Choice) and e.link and e.is_timed)
     times = tuple(getattr(each, "at", None) for each in steps)
     return Replay(tuple(map(str, steps)), start, frozenset(cuts), times)
+
+
+def _may_have_second_search(scenario: Scenario) -> bool:
+    tables = scenario.tables
+    details = (getattr(note, "detail", None) for note in (*tables.assumptions, *tables.held_fixed))
+    is_untried = any(isinstance(detail, Untried) for detail in details)
+    return (tables.has_programs or is_untried) and not finer_options(scenario)
 
 
 def _followed(world: World, schedule: list[str], prop: Property, bounds: Bounds) -> Run:

@@ -17,11 +17,16 @@ from happysim import (
     bfs,
     check,
     explore,
+    must_break,
     no_deadlock,
     program,
     quiescent,
+    reachable,
+    replay,
     step_always,
+    uniform,
 )
+from happysim.errors import ScheduleError
 from happysim.spec import gate
 
 pytestmark = pytest.mark.usefixtures("finer_steps")
@@ -43,6 +48,46 @@ def in_two_threads(one, other):
 
 def count_of(world):
     return world["counter"].globals.counts["shared"]
+
+
+def racing():
+    return World.of(program("counter", in_two_threads, increment, increment))
+
+
+def ends_with(count):
+    return reachable(racing)(lambda world: world["counter"].is_done and count_of(world) == count)
+
+
+@pytest.mark.parametrize("by", [None, bfs()])
+def test_a_goal_that_needs_a_preemption_is_reached(by):
+    verdict = check(ends_with(1), by=by)
+    assert verdict.holds
+    assert check(verdict.of, by=replay(verdict.schedule)).holds
+
+
+def test_a_goal_that_random_runs_miss_is_sought_with_a_preemption():
+    assert check(ends_with(1), by=uniform(runs=400, workers=1)).holds
+
+
+def test_a_goal_that_neither_search_reaches_is_unreachable():
+    assert check(ends_with(3), by=bfs()).broken
+
+
+def test_a_goal_is_not_called_unreachable_if_the_second_search_is_cut():
+    first = explore(racing, by=bfs(), beyond_bound=False)
+    assert check(ends_with(3), by=bfs(), max_worlds=first.worlds + 1).unknown
+
+
+@pytest.mark.parametrize("by", [None, bfs()])
+def test_an_expected_violation_may_need_a_preemption(by):
+    assert check(must_break(quiescent(racing)(lambda world: count_of(world) == 2)), by=by).broken
+
+
+def test_a_replay_says_which_property_has_the_steps_of_the_second_search():
+    prop = quiescent(racing)(lambda world: count_of(world) == 2)
+    verdict = check(prop, by=bfs())
+    with pytest.raises(ScheduleError, match=r"check\(verdict\.of, "):
+        check(prop, by=replay(verdict.schedule))
 
 
 def test_a_step_of_a_preempted_thread_is_not_proved():
