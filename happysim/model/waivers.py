@@ -42,6 +42,7 @@ DOUBTS = (
     # A node differs from Python.
     "identity:NAME",
     "tear-order:CLASS",
+    "same-step:METHOD",
     "one-pid",
     "sleep",
     # A program differs from the real system.

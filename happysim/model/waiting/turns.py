@@ -12,7 +12,7 @@ so a search tries each order of them, and other handlers of the node may come fi
 
 A task goes on within the current step only if nothing could see the state before that: the step has
 run no code yet, as when an answer arrives, or the task does nothing but begin to wait. It must also
-do so if its condition has changed a field in becoming true, and the verdict then says that.
+do so if its condition has changed a field in becoming true, and that is a doubt.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from collections import Counter
 from traceback import walk_tb
 from typing import TYPE_CHECKING, Any
 
+from happysim.model.note import doubt, unexplored
 from happysim.model.timer import WAKE
 from happysim.model.waiting.calling import Caller
 from happysim.model.waiting.consuming import fields_of, may_change
@@ -186,11 +187,18 @@ class Turns(Caller):
         return may_change(self._function_of(task.frames[-1]), self._node.__class__)
 
     def _wake_consumer(self, index: int, method: str, error: BaseException | None) -> None:
-        self._host._site.assumed.add(
-            f"nothing happens between {type(self._node).__name__}.{method} and the handler that "
-            "wakes it, because its condition changes a field; do that after the await instead"
-        )
+        answer = "change the field after the await"
+        self._doubt_same_step(method, "its condition changes a field", answer)
         self._wake(index, error=error)
+
+    def _doubt_same_step(self, method: str, cause: str, answer: str) -> None:
+        """Note that `method` goes on within this step, which hides the state before that."""
+        place = f"{type(self._node).__name__}.{method}"
+        note = unexplored(
+            f"nothing happens between {place} and the handler that starts or wakes it, because "
+            f"{cause}"
+        )
+        self._host._site.assumed.add(doubt(note, answer, waiver=f"same-step:{place}"))
 
     def _set_wake_timers(self, wakes: Wakes) -> None:
         # One task may get the data that another had.

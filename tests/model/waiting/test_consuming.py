@@ -4,7 +4,7 @@ from collections import defaultdict
 
 import pytest
 
-from happysim import Node, action, bfs, swarm
+from happysim import Node, World, action, always, bfs, check, swarm
 from tests.support.waiting import verdict
 
 
@@ -61,14 +61,32 @@ def test_its_waiter_goes_on(kind, by):
 
 
 @pytest.mark.parametrize("kind", KINDS[:3])
-def test_nothing_is_lost_and_the_verdict_names_its_assumption(kind):
+def test_nothing_is_lost_and_the_missing_step_is_a_doubt(kind):
     def has_all_jobs(world):
         node = world["n"]
         return node.taken + len(node.jobs) == node.given
 
-    found = verdict(has_all_jobs, kind("n"))
-    assert found.holds
-    assert has_assumption(found)
+    (doubt,) = verdict(has_all_jobs, kind("n")).doubts
+    assert "after the await" in doubt.answer
+    assert check(always(World.of(kind("n"), allows=[doubt.waiver]))(has_all_jobs)).holds
+
+
+class Starter(Node):
+    is_asked: bool = False
+    is_done: bool = False
+
+    @action(when=lambda self: not self.is_asked)
+    def ask(self, host):
+        self.is_asked = True
+        host.start(self.work(host, lambda: True))
+
+    async def work(self, host, result):
+        self.is_done = result()
+
+
+def test_a_start_that_cannot_be_stored_is_a_doubt():
+    found = verdict(lambda world: world["n"].is_asked == world["n"].is_done, Starter("n"))
+    assert [doubt.waiver for doubt in found.doubts] == ["same-step:Starter.work"]
 
 
 def test_a_condition_that_changes_only_its_locals_keeps_its_own_step():
