@@ -43,10 +43,12 @@ class Snapshot:
     `held` is None, unless a global leads to one of its parts.
 
     `left_behind` has the mutable global objects of which an adopted object got copies when it was
-    made. It is neither compared nor pickled, because its notes are taken at that time.
+    made. It is neither compared nor pickled, because its notes are taken at that time. The same
+    goes for `tokens`, the number of its constructor's random draws that were ids such as UUIDs.
     """
 
     left_behind: tuple[LeftBehind, ...] = ()
+    tokens = 0
 
     def __init__(
         self,

@@ -22,7 +22,7 @@ from happysim.content.snapshots.snapshot import Snapshot, saved_texts_of
 from happysim.content.snapshots.tree import constants_in
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_operators import forwarding, proxy_class
-from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED, Outside
+from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED, UNTRIED_DRAWS, Outside
 from happysim.model.adoption.adopted_sharing import (
     Sharing,
     note_left_behind,
@@ -242,8 +242,10 @@ def assumed_of(frozen: Frozen) -> Iterator[str]:
         yield from unshared_globals(frozen)
         yield from cached_method_doubts(frozen)
     if type(frozen) is tuple and frozen:
-        if frozen[0] is Adopted and thaw(frozen)._happysim.outside.draws:
+        if frozen[0] is Adopted and (held := thaw(frozen)._happysim).outside.draws:
             yield RANDOMNESS_ASSUMED
+            if held.outside.draws > held.snapshot.tokens:
+                yield UNTRIED_DRAWS
         for part in frozen:
             yield from assumed_of(part)
 
@@ -347,6 +349,7 @@ def constructed(
     parts: list[Any] = []
     made = maker.run((), function, arguments, keywords)
     snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)
+    snapshot.tokens = maker.tokens
     if makers is not None:
         snapshot.left_behind = left_behind(snapshot.tree, snapshot.held, parts, makers)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)

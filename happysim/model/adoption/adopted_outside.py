@@ -27,7 +27,6 @@ from happysim.sandbox.output import Output, mute_streams
 from happysim.sandbox.rejecting_sandbox import RejectingSandbox, how_to_allow, is_free
 from happysim.sandbox.virtual_system import (
     FIRST_PID,
-    FLOAT_OUTCOMES,
     OUTCOMES_MAX,
     UPTIME_NS,
     WALL_START_NS,
@@ -104,6 +103,9 @@ _NAMED_DRAWS_MAX = 4
 # use a draw as an id, so two of them must rarely be equal.
 _SHIFT_PART = 1 << 12
 _SHIFT_MAX = 1 << 24
+# This many bytes of the system's entropy serve as an id, as in a UUID. `SystemRandom` takes fewer
+# for a float or a choice.
+_TOKEN_BYTES_MIN = 8
 # The least number of slots in the table of a set.
 _SET_SLOTS_MIN = 8
 # Among the recorded draws of a call: its sets had the reverse order.
@@ -147,6 +149,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     """
 
     has_read_clock = False
+    # How many of the call's draws were tokens, whose one value does not prevent a proof.
+    tokens = 0
     # Whether `connect` makes the call, and an error to raise even if the object has caught it.
     is_connected = False
     rejected: Exception | None = None
@@ -371,7 +375,10 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         return True
 
     def entropy(self, length: int) -> bytes:
-        return self.chosen.randbytes(length)
+        if length < _TOKEN_BYTES_MIN:
+            return self.chosen.randbytes(length)
+        self.tokens += 1
+        return self.below(1 << 8 * length, is_token=True).to_bytes(length, "little")
 
     def default_seed(self) -> int:
         return self.below(1 << 64)
@@ -390,7 +397,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         self._assume(PID_ASSUMED)
         return FIRST_PID
 
-    def below(self, outcomes: int) -> int:
+    def below(self, outcomes: int, is_token: bool = False) -> int:
         if self._replayed is not None:
             return next(self._replayed, 0)
         host = self._host
@@ -400,15 +407,21 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             self.draws += 1
             seed = int(digest(f"{host.name if host else ''} {self._seed} {self.draws}"), 16)
             found = random.Random(seed).getrandbits(outcomes.bit_length() + 32) % outcomes
-            found = self._varied(found, outcomes)
+            if is_token:
+                self._assume(RANDOMNESS_ASSUMED)
+            else:
+                found = self._varied(found, outcomes)
         self.drawn.append(found)
         return found
 
     def _varied(self, usual: int, outcomes: int) -> int:
         """Return the `usual` value of a large draw, or in a second search one of three others."""
         host = self._host
-        is_token = outcomes > FLOAT_OUTCOMES  # such as a UUID
-        if host is None or not self._is_of_node or is_token:
+        if host is None:
+            if self._asks_host and self._site is not None:  # A guard or a property draws.
+                self._site.assumed.add(UNTRIED_DRAWS)
+            return usual
+        if not self._is_of_node:
             self._assume(RANDOMNESS_ASSUMED)
             return usual
         if DRAWS not in host._site.finer_options:

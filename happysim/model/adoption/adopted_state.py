@@ -134,6 +134,8 @@ class AdoptedState:
     arguments: list[Any] | None = None
     # Whether it has read its own clock, and not that of a host.
     has_read_clock = False
+    # See `AdoptedSandbox.tokens`.
+    tokens = 0
     # The site of its node, once a property has read it from there.
     site: Site | None = None
     _object = ABSENT
@@ -240,6 +242,7 @@ class AdoptedState:
             self.calls.append(tuple.__new__(_Call, made))
             self.outside = around.outside
             self.has_read_clock |= around.has_read_clock
+            self.tokens += around.tokens
             if around.rejected is not None:
                 raise around.rejected
         return result

@@ -22,6 +22,7 @@ from happysim.model.adoption.adopted_outside import (
     Outside,
 )
 from happysim.model.adoption.adopted_sharing import note_copied_globals, on_stack
+from happysim.model.adoption.adopted_state import AdoptedState
 from happysim.model.adoption.connected_calls import Closed, Effects, Sent
 from happysim.model.adoption.connected_clock import LATE_CLOCK, has_kept_reading, may_read_clock
 from happysim.model.adoption.connected_schedule import NO_DELAY
@@ -119,7 +120,23 @@ class Connected(Node):
             interns=interns,
             makers=Makers.of_factory(self.connection.construct),
         )[1]
-        self._perform(host, connected_calls.first_effects(), is_first=True)
+        effects = connected_calls.first_effects()
+        effects.timers = self._first_timers(host, effects.timers)
+        self._perform(host, effects, is_first=True)
+
+    def _first_timers(self, host: Host, timers: tuple[str, ...]) -> tuple[str, ...]:
+        """Return the new object's `timers`, for the order in which handlers will see its sets.
+
+        The constructor's own sets have Python's order, which depends on the hash seed.
+        """
+        held = self.impl._happysim
+        has_conditions = any(timeout.when for timeout, _ in self.connection.timers.values())
+        if held.snapshot.uncopied or not has_conditions:
+            return timers
+        copy = AdoptedState(held.snapshot, held.outside)
+        arguments = self._kind(), timers
+        timers = copy.run((copy.object,), connected_calls.timers_in_copy, arguments, {}, host)
+        return timers
 
     @on.foreign
     def on_message(self, host: Host, sender: str, message: Any) -> None:

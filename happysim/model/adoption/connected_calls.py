@@ -151,8 +151,7 @@ class Effects:
         self.events += self._closes
         if connection.durable is not None:
             self.saved = self.durable()
-        timers = connection.timers.items()
-        self.timers = tuple([name for name, (it, _) in timers if not it.when or it.when(made)])
+        self.timers = _due_timeouts(connection, made)
         if self.schedule is not None:
             self.timers += self.schedule.store(made)
 
@@ -384,6 +383,19 @@ def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> An
 def first_effects() -> Effects:
     """Return the effects of the last call of `constructed` on this thread."""
     return vars(RUNNING).pop("first")  # type: ignore[no-any-return]
+
+
+def timers_in_copy(made: Any, kind: Any, timers: tuple[str, ...]) -> tuple[str, ...]:
+    """Return `timers`, with the condition of each timeout evaluated on the copy `made`."""
+    connection: Connection = kind.connection
+    scheduled = [timer for timer in timers if timer not in connection.timers]
+    with RUNNING.create(connection, made):
+        return *_due_timeouts(connection, made), *scheduled
+
+
+def _due_timeouts(connection: Connection, made: Any) -> tuple[str, ...]:
+    timers = connection.timers.items()
+    return tuple([name for name, (it, _) in timers if not it.when or it.when(made)])
 
 
 def called(made: Any, kind: Any, member: Member, *arguments: Any) -> Effects:

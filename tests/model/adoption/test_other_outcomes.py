@@ -1,6 +1,7 @@
 """An unmodified object meets three values of a large draw, and two orders of a set."""
 
 import random
+import secrets
 import uuid
 from dataclasses import dataclass
 from datetime import date
@@ -24,7 +25,10 @@ CHOICES = {
     "timeout": lambda member: 150 <= random.randint(150, 300) <= 300,
     "float id": lambda member: random.random(),
     "int id": lambda member: random.getrandbits(32),
+    "long id": lambda member: random.getrandbits(64),
+    "high bit": lambda member: random.getrandbits(64) >> 54 == 0,
     "uuid": lambda member: uuid.uuid4().hex,
+    "token": lambda member: secrets.token_hex(8),
     "first": lambda member: next(iter(member.names)),
     "first frozen": lambda member: next(iter(member.frozen)),
     "twice": lambda member: list(member.names) == list(member.names),
@@ -70,7 +74,7 @@ def differ(world):
     return len(set(chosen_in(world))) == len(chosen_in(world))
 
 
-@pytest.mark.parametrize("how", ["rarely", "almost always", "first", "first frozen"])
+@pytest.mark.parametrize("how", ["rarely", "almost always", "high bit", "first", "first frozen"])
 def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
     verdict = check(agree.over(pair, how=how), by=bfs())
     assert verdict.broken
@@ -87,6 +91,7 @@ def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
         ("twice", agree.function),
         ("float id", differ),
         ("int id", differ),
+        ("long id", differ),
     ],
 )
 def test_correct_code_passes_as_a_sample(how, condition):
@@ -101,8 +106,65 @@ def test_an_order_that_cannot_differ_leaves_the_proof(how):
     assert check(agree.over(pair, how=how), by=bfs()).exhaustive
 
 
-def test_a_uuid_is_not_varied():
-    assert check(always(pair, how="uuid")(differ), by=bfs()).holds
+@pytest.mark.parametrize("how", ["uuid", "token"])
+def test_a_token_is_not_varied(how):
+    assert check(always(pair, how=how)(differ), by=bfs()).holds
+
+
+SOURCES = {
+    "private": random.Random,
+    "system": random.SystemRandom,
+    "drawn early": lambda: random.Random(random.randrange(3)),
+    "seeded": lambda: random.Random(7),
+    "named": lambda: random.Random(len(uuid.uuid4().hex)),
+}
+
+
+class Gambler:
+    def __init__(self, source):
+        self.source = SOURCES[source]()
+
+    def is_lucky(self):
+        return self.source.random() < 2
+
+    def is_ready(self):
+        return random.random() < 2
+
+
+class Player(Node):
+    gambler: Gambler
+    has_won: bool = False
+
+    @action(when=lambda self: not self.has_won)
+    def play(self, host):
+        self.has_won = self.gambler.is_lucky()
+
+
+class Waiter(Node):
+    gambler: Gambler
+    has_gone: bool = False
+
+    @action(when=lambda self: not self.has_gone and self.gambler.is_ready())
+    def go(self, host):
+        self.has_gone = True
+
+
+@pytest.mark.parametrize(
+    ("kind", "source", "is_proved"),
+    [
+        (Player, "private", False),
+        (Player, "system", False),
+        (Player, "drawn early", False),
+        (Waiter, "seeded", False),
+        (Player, "seeded", True),
+        (Player, "named", True),
+    ],
+)
+def test_a_draw_that_keeps_one_value_makes_a_sample_unless_it_is_a_token(kind, source, is_proved):
+    prop = always(lambda: World.of(kind("a", adopt(Gambler, source))))(lambda w: w["a"].is_up)
+    report = explore(prop.scenario, prop, by=bfs())
+    assert report[prop].holds is is_proved
+    assert gate.passes(report, prop)
 
 
 class Ring:
@@ -244,3 +306,23 @@ def test_values_whose_hash_is_that_of_a_string_get_the_other_order(members, can_
         return len({node.followed for node in world.nodes()} - {None}) <= 1
 
     assert check(same_leader, by=bfs()).broken is can_differ
+
+
+class Leader:
+    def __init__(self, name):
+        # Python iterates over these as 8, 1, and a copy in a state as 1, 8.
+        self.members = {8, 1}
+        self.has_led = False
+
+    def is_first(self):
+        return next(iter(self.members)) == 8
+
+    def lead(self):
+        assert self.is_first()
+        self.has_led = True
+
+
+def test_the_first_condition_of_a_timeout_sees_the_order_of_the_handlers():
+    server = connect(Leader, timeouts=[Timeout("lead", when=Leader.is_first)])
+    prop = always(lambda: World.of(server("a")))(lambda world: world["a"].is_up)
+    assert not explore(prop.scenario, prop, by=bfs()).has_failure
