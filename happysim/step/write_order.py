@@ -135,4 +135,5 @@ def _out_of_order(kind: str, first: str, second: str) -> Note:
         f"`{first}`, because it is declared later"
     )
     answer = f"declare `{first}` before `{second}`, or call host.sync() between the two"
-    return doubt(unexplored(text, "tears in only one order"), answer, waiver=f"tear-order:{kind}")
+    note = unexplored(text, "tears in only one order")
+    return doubt(note, answer, waiver=f"tear-order:{kind}", place="World.of or the suite")

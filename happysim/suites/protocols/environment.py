@@ -147,6 +147,8 @@ class Environment:
     nodes_max: int | None = None
     network: Delivery | None = None
     timing: Timing | None = None
+    # The `allows=` of `World.of`.
+    waivers: Sequence[str] = ()
     # See `Suite.left_out`.
     left_out: dict[str, str] = field(default_factory=dict, compare=False)
 
@@ -356,12 +358,12 @@ class Environment:
         arrive any number of times or never. That covers partitions too.
         """
         faults = self.budget(Faults(crashes=crashes, unsynced_loss=crashes > 0))
-        return World.of(*processes, faults=faults, network=self.delivery())
+        return World.of(*processes, faults=faults, network=self.delivery(), allows=self.waivers)
 
     def timed(self, *processes: Node | Script, timing: TimeScale) -> World:
         """Return a world for a simulation, whose links are healthy unless a fault is injected."""
         faults = self.budget(Faults(crashes=1, unsynced_loss=True))
-        return World.of(*processes, faults=faults, network=lan(timing.latency))
+        return World.of(*processes, faults=faults, network=lan(timing.latency), allows=self.waivers)
 
     def simulations(
         self, timing: TimeScale, runs: int, arguments: Mapping[str, Sequence[Any]], has_quorum: bool

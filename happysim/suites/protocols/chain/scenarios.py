@@ -113,7 +113,8 @@ class ChainScenarios:
         nodes = self.nodes(
             size, 0, check_seconds, reads=reads, machine=KeyedText(), has_leases=False
         )
-        return World.of(*nodes, *others, faults=faults, network=network)
+        allows = self.server.env.waivers
+        return World.of(*nodes, *others, faults=faults, network=network, allows=allows)
 
     def reconfigured(self, size: int, faults: Faults, network: Delivery, *clients: Script) -> World:
         """Return a world of a chain whose master can remove any server, and append it again."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -42,7 +42,7 @@ _RESERVED = ("name", "chain", "machine", "servers", "spares")
 _DRIFT = (-0.045, 0.045)
 
 
-def chain(
+def chain(  # noqa: PLR0913 - the keywords are those of every suite
     kind: type[ChainServer] | type[ChainMaster] = ChainServer,
     master: type[ChainMaster] = ChainMaster,
     *,
@@ -51,6 +51,7 @@ def chain(
     effort: Effort = "quick",
     seed: int = 1,
     timing: Timing | None = None,
+    allows: Sequence[str] = (),
     **options: Any,
 ) -> Suite:
     """Return the suite of chain replication and CRAQ.
@@ -64,13 +65,14 @@ def chain(
         effort: `"quick"` or `"thorough"`.
         seed: Another seed gives other random runs.
         timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
+        allows: As for `World.of`, such as `["tear-order:ChainServer"]` under `tears`.
         options: Options of either class, such as `reads="any"` or `check_seconds=2.0`. The suite
             varies those that are not given. It uses state machines of its own.
 
     Raises:
         ScenarioError: If a class, an option or another argument is not valid here.
     """
-    environment = Environment("chain", nodes, faults, effort, seed, timing=timing)
+    environment = Environment("chain", nodes, faults, effort, seed, timing=timing, waivers=allows)
     chains = ChainScenarios(
         *server_and_coordinator(environment, kind, master, (ChainServer, ChainMaster), options)
     )

@@ -78,6 +78,7 @@ def multi_leader(
     effort: Effort = "quick",
     seed: int = 1,
     timing: Timing | None = None,
+    allows: Sequence[str] = (),
     **options: Any,
 ) -> Suite:
     """Return the suite for `MultiLeaderNode` or a subclass.
@@ -94,6 +95,7 @@ def multi_leader(
         effort: "quick" or "thorough".
         seed: Another seed gives other random runs.
         timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
+        allows: As for `World.of`, such as `["tear-order:MultiLeaderNode"]` under `tears`.
         options: Arguments for each leader. The suite varies `resolver`, `tree_depth` and `hybrid`,
             unless they are given or `kind` has other defaults for them. `hybrid` and `roll_call`
             are used only in simulations, because a search has no clock.
@@ -102,7 +104,9 @@ def multi_leader(
         ScenarioError: If an argument is invalid.
     """
     names = letter_names("multi_leader", "nodes", nodes)
-    environment = Environment("multi_leader", nodes, faults, effort, seed, timing=timing)
+    environment = Environment(
+        "multi_leader", nodes, faults, effort, seed, timing=timing, waivers=allows
+    )
     role = ClassUnderTest(environment, MultiLeaderNode, kind, options)
     check_options(options, ("name", "peers"), role)
     cluster = _Cluster(role, names, environment)
@@ -159,7 +163,7 @@ class _Cluster:
             leaders = self._leaders(resolver, depth, hybrid=self.role.option("hybrid", hybrid))
             pause = 4 * FAULTY_INTERVALS * interval / len(_SIMULATED["c1"])
             clients = self._clients(_SIMULATED, None, timeout, pause)
-            return World.of(*leaders, *clients, faults=self.environment.budget(SIMULATED_FAULTS))
+            return self._world(*leaders, *clients, faults=self.environment.budget(SIMULATED_FAULTS))
 
         drawn: dict[str, Sequence[Any]] = {"resolver": tuple(RESOLVERS), "depth": (0, 1, 4)}
         drawn |= {"hybrid": (False, True), "timeout": (0.1, 1.0)}
@@ -180,7 +184,7 @@ class _Cluster:
 
         def make() -> World:
             leaders = self._leaders("siblings", 4)
-            return World.of(*leaders, *self._clients(plans, None, 1.0, None))
+            return self._world(*leaders, *self._clients(plans, None, 1.0, None))
 
         by = self.environment.simulated(2, until, [at(0, Partition())], calm=max(100.0, 10 * until))
         checks = checks_of(eventually, converges=_finished_and_equal(plans))
@@ -197,7 +201,7 @@ class _Cluster:
 
         def make(faults: Faults) -> World:
             leaders = self._leaders("siblings", 1, hybrid=False, roll_call=None)
-            return World.of(*leaders, *clients.scripts(), faults=faults)
+            return self._world(*leaders, *clients.scripts(), faults=faults)
 
         return stuck_cases(self.environment, make, clients.are_done, invariants.all_equal)
 
@@ -207,7 +211,10 @@ class _Cluster:
         leaders = self._leaders(resolver, depth, hybrid=False, roll_call=None)
         # A state in which a client waits for a crashed leader would not count as quiescent.
         clients = self._clients(plans, attempts, 1.0, None)
-        return World.of(*leaders, *clients, faults=self.environment.budget(faults))
+        return self._world(*leaders, *clients, faults=self.environment.budget(faults))
+
+    def _world(self, *processes: Any, faults: Faults | None = None) -> World:
+        return World.of(*processes, faults=faults, allows=self.environment.waivers)
 
     def _leaders(self, resolver: str, depth: int, **chosen: Any) -> list[MultiLeaderNode]:
         chosen["resolver"] = self.role.option("resolver", RESOLVERS[resolver])

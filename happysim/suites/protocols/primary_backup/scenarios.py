@@ -62,7 +62,8 @@ class PrimaryBackupScenarios:
         """
         check_seconds = self.service.option("check_seconds", 1.0) if suspects else None
         nodes = self.nodes(size, check_seconds, machine=KeyedText(), **options)
-        return World.of(*nodes, *clients, faults=faults, network=network)
+        allows = self.server.env.waivers
+        return World.of(*nodes, *clients, faults=faults, network=network, allows=allows)
 
     def with_failovers(self, size: int, faults: Faults, network: Delivery, **options: Any) -> World:
         """Return a world to search, in which any of `size` servers may be removed from the view.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any
 
@@ -40,7 +40,7 @@ from happysim.worlds.world import World
 _RESERVED = ("name", "view", "machine", "servers")
 
 
-def primary_backup(
+def primary_backup(  # noqa: PLR0913 - the keywords are those of every suite
     kind: type[PrimaryBackupServer] | type[ViewService] = PrimaryBackupServer,
     service: type[ViewService] = ViewService,
     *,
@@ -49,6 +49,7 @@ def primary_backup(
     effort: Effort = "quick",
     seed: int = 1,
     timing: Timing | None = None,
+    allows: Sequence[str] = (),
     **options: Any,
 ) -> Suite:
     """Return the suite of primary-backup replication.
@@ -62,13 +63,16 @@ def primary_backup(
         effort: `"quick"` or `"thorough"`.
         seed: Another seed gives other random runs.
         timing: Bounds on latency and clocks, for every scenario; see `happysim guide suites`.
+        allows: As for `World.of`, such as `["tear-order:PrimaryBackupServer"]` under `tears`.
         options: Options of either class, such as `mode="semi-sync"` or `check_seconds=2.0`. The
             suite varies those that are not given. It uses state machines of its own.
 
     Raises:
         ScenarioError: If a class, an option or another argument is not valid here.
     """
-    environment = Environment("primary_backup", nodes, faults, effort, seed, timing=timing)
+    environment = Environment(
+        "primary_backup", nodes, faults, effort, seed, timing=timing, waivers=allows
+    )
     shipped = PrimaryBackupServer, ViewService
     groups = PrimaryBackupScenarios(
         *server_and_coordinator(environment, kind, service, shipped, options)
