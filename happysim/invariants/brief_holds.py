@@ -22,6 +22,7 @@ from happysim.sandbox.source_files import definitions_of
 from happysim.worlds.world import World
 
 _WAITS = (ast.Await, ast.AsyncWith, ast.AsyncFor)
+_JUMPS = (ast.Return, ast.Raise, ast.Break, ast.Continue)
 # The value of an expression that is not a constant.
 _COMPUTED = object()
 
@@ -87,7 +88,19 @@ class _Flags:
                     raised.add(field)
                 elif field in raised:
                     found.add(field)
+            raised |= self._set_in_branch(statement, owner)
         return found
+
+    def _set_in_branch(self, statement: ast.stmt, function: FunctionType) -> set[str]:
+        """Return the fields that `statement` may set, if it is an `if` without a wait or a jump."""
+        if not isinstance(statement, ast.If) or _contains([statement], (*_WAITS, *_JUMPS)):
+            return set()
+        return {
+            field
+            for inner in (*statement.body, *statement.orelse)
+            for field, value in self._assigned(inner, function)
+            if self._may_hold(field, value)
+        }
 
     def _in_sequence(
         self, block: list[ast.stmt], function: FunctionType, callers: tuple[FunctionType, ...]
@@ -96,8 +109,10 @@ class _Flags:
         for statement in block:
             yield statement, function
             match statement:
-                case ast.Try(finalbody=last):
-                    yield from self._in_sequence(last, function, callers)
+                case ast.Try(body=body, orelse=then, finalbody=last):
+                    yield from self._in_sequence([*body, *then, *last], function, callers)
+                case ast.With(body=body):
+                    yield from self._in_sequence(body, function, callers)
                 case ast.Expr(ast.Call(ast.Attribute(ast.Name("self"), name))):
                     helper = dict(self._methods).get(name)
                     if helper is None or helper in callers:
@@ -109,12 +124,13 @@ class _Flags:
                             )
 
     def _assigned(self, part: ast.AST, function: FunctionType) -> list[tuple[str, object]]:
-        """Return the field and the value that `part` of `function` assigns, if it is one."""
-        match part:
-            case ast.Assign([ast.Attribute(ast.Name("self"), field)], value):
-                if field in self._fields:
-                    return [(field, _constant(value, function))]
-        return []
+        """Return each field and the value that `part` of `function` assigns to it."""
+        found: list[tuple[str, object]] = []
+        for target, value in _assignments_in(part):
+            match target:
+                case ast.Attribute(ast.Name("self"), field) if field in self._fields:
+                    found.append((field, _constant(value, function)))
+        return found
 
     def _may_hold(self, field: str, value: object) -> bool:
         """Return whether a node may be a holder if its `field` has `value`."""
@@ -163,6 +179,20 @@ def _names_read(holds: Accessor, kind: Any) -> set[str]:
 def _parts_of(function: FunctionType) -> Iterator[ast.AST]:
     for definition in definitions_of(function.__code__):
         yield from ast.walk(definition)
+
+
+def _assignments_in(part: ast.AST) -> list[tuple[ast.expr, ast.expr]]:
+    """Return each target of `part` with its value. A count is taken to go from 0 to 1 and back."""
+    match part:
+        case ast.Assign([ast.Tuple(targets)], ast.Tuple(values)) if len(targets) == len(values):
+            return list(zip(targets, values, strict=True))
+        case ast.Assign(targets, value):
+            return [(target, value) for target in targets]
+        case ast.AugAssign(target, ast.Add()):
+            return [(target, ast.Constant(1))]
+        case ast.AugAssign(target, ast.Sub()):
+            return [(target, ast.Constant(0))]
+    return []
 
 
 def _constant(value: ast.expr, function: FunctionType) -> object:
