@@ -91,7 +91,7 @@ def call_handler(
     if process.call_seconds is not None:
         handler = process.limited(handler)
     if (order := process.write_order) is not None:
-        handler = order.watching(handler, node, lambda: len(host._syncs), process.site.assumed)
+        handler = order.watching(handler, node, host, process.site.assumed)
     is_delivery = event.kind == "deliver"
     arguments = () if is_delivery else _arguments(process, host, state, event)
 

@@ -8,11 +8,12 @@ handler of such a node runs, a subclass watches each access to its durable field
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import wraps
+from functools import partial, wraps
 from typing import Any
 
 from happysim.content.freeze import freeze
 from happysim.errors import FreezeError
+from happysim.model.host import Host
 from happysim.model.node import Node
 from happysim.model.note import Note, doubt, unexplored
 from happysim.sandbox.type_calls import View, redirect_type_calls
@@ -33,21 +34,16 @@ class WriteOrder:
         self._values: dict[str, object] = {}
         # The field that has changed last in the current write, or "".
         self._latest = ""
-        self._syncs = 0
-        self._count_syncs: Callable[[], int] = int
         self._doubts: set[str] = set()
 
     def watching(
         self,
         handler: Callable[..., Any],
         node: Node,
-        count_syncs: Callable[[], int],
+        host: Host,
         doubts: set[str],
     ) -> Callable[..., Any]:
-        """Return `handler` of `node`, which now adds to `doubts` if it writes out of order.
-
-        `count_syncs` returns a number that changes with each sync of that handler.
-        """
+        """Return `handler` of `node`, which now adds to `doubts` if it writes out of order."""
         if type(node) is not self._kind:  # It repeats a step with real coroutines.
             return handler
 
@@ -55,17 +51,23 @@ class WriteOrder:
         def watched(*arguments: Any) -> Any:
             self._values = {}
             self._latest = ""
-            self._syncs = count_syncs()
-            self._count_syncs = count_syncs
             self._doubts = doubts
+            on_sync = host._on_sync
+            host._on_sync = partial(self._end_write, node, on_sync)
             _set_class(node, self._view)
             try:
                 return handler(*arguments)
             finally:
                 _set_class(node, self._kind)
+                host._on_sync = on_sync
                 self._note_changes(node)
 
         return watched
+
+    def _end_write(self, node: Node, on_sync: Callable[[], Any]) -> Any:
+        self._note_changes(node)
+        self._latest = ""
+        return on_sync()
 
     def _watched(self, name: str) -> property:
         def read(node: Node) -> Any:
@@ -91,9 +93,6 @@ class WriteOrder:
             if self._latest and self._names.index(self._latest) > self._names.index(name):
                 self._doubts.add(_out_of_order(self._kind.__name__, self._latest, name))
             self._latest = name
-        if (syncs := self._count_syncs()) != self._syncs:
-            self._syncs = syncs
-            self._latest = ""
 
 
 class _Watched(View):

@@ -110,3 +110,24 @@ PLANS = [at(0, TearWrites("n"), lasting=4), at(3, Crash("n"), lasting=1)]
 def test_each_strategy_sees_the_order(by):
     assert verdict_on(MarksFirst, by).doubts
     assert not getattr(verdict_on(SyncsBetween, by), "doubts", ())
+
+
+class KeepsVariableOverSync(Journal):
+    def commit(self, host):
+        keys = self.keys
+        host.sync()
+        keys.add("key")
+        self.log.append("entry")
+
+
+class SyncsBeforeVariable(Journal):
+    def commit(self, host):
+        log = self.log
+        self.keys.add("key")
+        host.sync()
+        log.append("entry")
+
+
+def test_a_change_through_a_variable_belongs_to_the_write_that_makes_it():
+    assert not verdict_on(KeepsVariableOverSync).holds
+    assert verdict_on(SyncsBeforeVariable).holds

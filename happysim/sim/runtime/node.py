@@ -193,10 +193,7 @@ class LiveNode:
         handler = process.limited(handler)
         if process.write_order is None:
             return handler
-        return process.write_order.watching(handler, self.node, self._syncs, process.site.assumed)
-
-    def _syncs(self) -> int:
-        return self.host.sync_count
+        return process.write_order.watching(handler, self.node, self.host, process.site.assumed)
 
     def _now(self) -> int:
         now, clock = self.event_queue.now, self.timers.clock
