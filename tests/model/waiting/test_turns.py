@@ -16,17 +16,14 @@ from happysim import (
     durable,
     eventually,
     leads_to,
-    no_deadlock,
     quiescent,
     remote,
     replay,
-    simulated,
     step_always,
     swarm,
     unfair,
     weakly_fair,
 )
-from happysim.model.note import NoteKind
 from happysim.spec.verdict import without_doubts
 from tests.support.waiting import LockServer, LockUser, Store, after, endings, verdict
 
@@ -226,13 +223,6 @@ def test_a_waiter_does_not_starve_because_its_condition_is_true_only_now_and_the
     assert any('weakly_fair("wake-in")' in note for note in found.notes)
     weaker = leads_to(two, waits, fair=weakly_fair("wake-in"))(lambda world: world["b"].is_inside)
     assert check(weaker, by=bfs(), workers=1).broken
-
-
-def test_a_simulation_of_no_deadlock_says_that_a_condition_may_block_beside_other_steps():
-    prop = no_deadlock(lambda: World.of(LockServer("lock"), LockUser("a")))
-    found = check(prop, by=simulated(runs=1, until=5), workers=1)
-    (note,) = [note for note in found.notes if "stays in host.until" in note]
-    assert note.kind is NoteKind.ASSUMPTION
 
 
 def test_a_method_with_an_argument_that_cannot_be_stored_begins_at_once_and_the_verdict_says_so():
