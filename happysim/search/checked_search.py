@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 
 from happysim.kernel.contract import Exploration
 from happysim.model.choice import BUDGETS
+from happysim.model.faults import DISK_BUDGETS
 from happysim.model.note import Note, doubt, info, vacuous
 from happysim.sandbox.loaded_sources import record_sources
 from happysim.search.property_checker import Finding, PropertyChecker
@@ -20,7 +21,13 @@ from happysim.spec.convergence.answers import notes_on
 from happysim.spec.declared_bounds import with_assumption
 from happysim.spec.determinism.hidden_state import record_hidden_state
 from happysim.spec.determinism.leaks import confirm_violation
-from happysim.spec.evidence_rule import Facts, evidence_notes, nothing_to_check, vacuity_doubt
+from happysim.spec.evidence_rule import (
+    Facts,
+    evidence_notes,
+    impossible_disk_fault,
+    nothing_to_check,
+    vacuity_doubt,
+)
 from happysim.spec.liveness.recovery_search import continues_states
 from happysim.spec.policy import announcer_of
 from happysim.spec.property import Property, Sort, no_handler_raises
@@ -231,13 +238,22 @@ class CheckedSearch:
         """Return whether a node was down in any visited state. A full disk alone does not count."""
         return any(fault_state.down for fault_state in self.tables.fault_budgets.values)
 
-    def _unused_faults(self) -> list[Note]:
+    def _unused_faults(self, is_complete: bool) -> list[Note]:
+        """Return a note for each unused budget. If the search `is_complete`, some are doubts."""
         faults = self.tables.faults
         used = {name for at, name in enumerate(BUDGETS) if self.tables.fault_budgets.was_paid(at)}
         if faults.fills and not self._was_a_node_down():
             used.add("restarts")
-        reached = Facts(faults=used.union(self.unseen_faults))
-        return evidence_notes(reached, Facts(faults=BUDGETS.keys()), declared=faults)
+        used.update(self.unseen_faults)
+        # Without its crash or restart, a disk fault has another doubt; see `fault_limits.py`.
+        impossible = [
+            name
+            for name, base in DISK_BUDGETS.items()
+            if is_complete and getattr(faults, name) and base in used and name not in used
+        ]
+        expected = Facts(faults=BUDGETS.keys() - impossible)
+        notes = evidence_notes(Facts(faults=used), expected, declared=faults)
+        return notes + [impossible_disk_fault(name, getattr(faults, name)) for name in impossible]
 
     def vacuity_notes(self, exploration: Exploration) -> list[Note]:
         """Return the notes on faults never injected, and on properties with nothing to check."""
@@ -246,18 +262,20 @@ class CheckedSearch:
         is_sample = exploration.stopped == "budget" and is_of_nodes
         if exploration.stopped is not None and not is_sample:
             return []
-        found = [] if exploration.depth_limited else self._unused_faults()
+        is_certain = not (is_sample or self.tables.gap)
+        # A liveness search does not go beyond a goal, which may be true from the start.
+        sorts = {prop.sort for prop in self.properties} - {Sort.NO_RAISE, Sort.EVENTUALLY}
+        is_complete = is_certain and bool(sorts) and self.bounds.within is None
+        is_complete = is_complete and not self.tables.has_programs  # They tear their own files.
+        found = [] if exploration.depth_limited else self._unused_faults(is_complete)
         if is_sample or is_of_suite(self.scenario):
             # A sample lists its faults anyway, and a suite has chosen them itself.
             found = [info(note.text) for note in found]
-        is_certain = not (is_sample or self.tables.gap)
         if not any(history.completed for history in self.tables.histories.values):
             for prop in self.properties:
                 if prop.sort.is_of_clients:
                     note = nothing_to_check(prop.name, "no client was ever answered")
                     found.append(vacuity_doubt(note, prop) if is_certain else note)
-        # A liveness search does not go beyond a goal, which may be true from the start.
-        sorts = {prop.sort for prop in self.properties} - {Sort.NO_RAISE, Sort.EVENTUALLY}
         if sorts and not (exploration.steps or exploration.depth_limited):
             found.append(self._lack_of_steps(is_certain))
         return found

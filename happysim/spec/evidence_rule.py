@@ -2,7 +2,8 @@
 
 The expected facts are the declared faults, the witnesses of the properties, and whatever runs have
 reached beyond a bound. Engines only collect `Facts`. A lack is a doubt if no run at all
-has the fact, and otherwise a plain note. A fault that was never injected is always a plain note.
+has the fact, and otherwise a plain note. A fault that was never injected is a plain note, unless it
+is a disk fault that a complete search has never found possible.
 """
 
 from __future__ import annotations
@@ -21,6 +22,14 @@ from happysim.spec.suite import TAKES_ALLOWS, invariant_of, is_of_suite
 from happysim.spec.witness import Missing, witness_of
 
 REACH_IT = "correct the property, or let the scenario reach a state in which it checks something"
+# What a disk fault needs, by its budget.
+_NEEDED_FOR = {
+    "tears": "a write to a durable list, or to several durable fields",
+    "lies": "a sync that changes the disk",
+    "stales": "a sync that changes the disk",
+    "rots": "a durable field",
+    "misdirects": "a synced write to a durable list that has other elements",
+}
 
 
 class Handler(NamedTuple):
@@ -114,6 +123,14 @@ def never_injected(budget: str, size: float, scope: str = "") -> Note:
     """Return the note that no run has used the fault budget of that name and `size`."""
     lack = f"{budget_text(budget, size)} was never injected"
     return vacuous(lack + scope, lack)
+
+
+def impossible_disk_fault(budget: str, size: float) -> Note:
+    """Return the doubt that no run at all can have the disk fault with this `budget` and `size`."""
+    need = _NEEDED_FOR.get(budget, "a durable field that changes")
+    lack = never_injected(budget, size).text
+    note = vacuous(f"{lack}, because it needs {need}", lack)
+    return doubt(note, "remove it from Faults", waiver=f"unused:{budget}")
 
 
 def _on_witnesses(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]:
