@@ -27,6 +27,7 @@ from happysim.runner import bound_trial
 from happysim.runner.samples import as_sample
 from happysim.runner.turns import TurnLimits, take_turn
 from happysim.runner.worker_searches import Search
+from happysim.sans_io import connect
 from happysim.search.checked_search import CheckedSearch
 from happysim.search.state_sets.growing_parts import growing_in
 from happysim.spec.budget import Budget, budget_sample_of
@@ -90,6 +91,14 @@ class Talker(Node):
 
     @action
     def talk(self, host):
+        self.text += "a"
+
+
+class Chatter:
+    def __init__(self, name):
+        self.text = ""
+
+    def talk(self):
         self.text += "a"
 
 
@@ -162,6 +171,7 @@ def growing_of(prop):
     [
         (TwoCounters, "`first` of TwoCounters and `second` of TwoCounters keep growing"),
         (Talker, "`text` of Talker keeps taking new values"),
+        (connect(Chatter, timeouts="talk"), "the connected Chatter keeps taking new values"),
         (Sleeper, "local `rounds` of Sleeper.on_start keeps growing"),
         (Retrier, "the open calls of Retrier keep growing"),
         (Repeater, ""),

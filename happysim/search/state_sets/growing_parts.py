@@ -89,6 +89,15 @@ def _listed(names: Sequence[str]) -> str:
     return f"{', '.join(others)} and {last}" if others else last
 
 
+def _title_of(view: Any, field: str) -> str:
+    """Name the `field` of a node's `view`. The user has not written those of a connected node."""
+    kind = view.__class__
+    is_of_object = field in kind.happysim_copies or field in kind.happysim_copies.values()
+    if is_of_object and view.impl is not None:
+        return f"the connected {view.impl.__class__.__name__}"
+    return f"`{field}` of {kind.__name__}"
+
+
 def _changing_text(graph: LocalGraph, visited: Sequence[tuple[int, int]]) -> str:
     """Name what keeps changing in the `visited` local states although it has no size, or return "".
 
@@ -107,7 +116,7 @@ def _changing_text(graph: LocalGraph, visited: Sequence[tuple[int, int]]) -> str
         kind: Any = view.__class__
         for index, name in enumerate(kind.happysim_fields):
             if name not in kind.happysim_hidden:
-                values[slot, f"`{name}` of {kind.__name__}"].add(world.mark(("field", slot, index)))
+                values[slot, _title_of(view, name)].add(world.mark(("field", slot, index)))
     fields = sorted({name for (_, name), seen in values.items() if len(seen) >= _VALUES_MIN})
     if fields:
         return f"{_listed(fields)} {'keep' if fields[1:] else 'keeps'} taking new values"
