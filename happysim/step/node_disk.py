@@ -18,10 +18,7 @@ from happysim.model.disk import (
     DiskFault,
     Image,
     Losses,
-    crashed,
     lies,
-    losses_after,
-    reorderings,
     restarted,
     restarts,
     still_bad,
@@ -34,6 +31,7 @@ from happysim.model.faults import Faults
 from happysim.model.node import Node
 from happysim.model.program_node import is_program
 from happysim.model.site import Site
+from happysim.step.disk_logs import DiskLogs
 from happysim.step.local_step import AT_RESTART, DOWN, NodeState
 
 
@@ -55,9 +53,10 @@ class NodeDisk:
         self.keeps_backups = bool(faults.restores) and site.name in (
             faults.crashable or (site.name,)
         )
+        self.logs = DiskLogs(kind, self.names)
         # Whether it has several logs. The fields of a program belong to the engine.
         self.has_several_logs = (
-            len(self.names) > 1 and faults.unsynced_loss != IN_ORDER and not is_program(kind)
+            len(self.logs.names) > 1 and faults.unsynced_loss != IN_ORDER and not is_program(kind)
         )
         self.reorders = self.has_several_logs and bool(faults.unsynced_loss)
         # Whether some state has had too many `Losses` to keep.
@@ -122,7 +121,7 @@ class NodeDisk:
         )
 
     def _losses_after(self, losses: Losses, before: Image, now: Image) -> Losses:
-        after = losses_after(self.names, losses, before, now)
+        after = self.logs.losses_after(losses, before, now)
         if after is None:
             self.has_omitted_losses = True
         return after or NO_LOSSES
@@ -138,7 +137,7 @@ class NodeDisk:
         lost = len(state.unsynced) if faults.unsynced_loss else 0
         yield from (DiskFault("crashes", losing) for losing in range(lost + 1))
         if state.losses:
-            yield from reorderings(self.names, state.unsynced, state.losses, self.image(state))
+            yield from self.logs.reorderings(state.unsynced, state.losses, self.image(state))
         if faults.tears:
             # A torn record was never confirmed, so no quorum counts on its copy.
             yield from tears(self.names, state.unsynced, self.image(state))
@@ -152,7 +151,7 @@ class NodeDisk:
             fields = tuple([now if survives else made for survives, now, made in columns])
             return tuple.__new__(NodeState, (DOWN, fields, (), *state[3:]))
         now = self.image(state)
-        image = crashed(self.names, state.unsynced, state.synced, now, fault)
+        image = self.logs.crashed(state.unsynced, state.synced, now, fault)
         synced = state.synced
         if self.faults.images_kept:
             # The image that survives the crash is now on disk, whether or not it was synced.

@@ -26,10 +26,7 @@ from happysim.model.disk import (
     NO_LOSSES,
     DiskFault,
     Image,
-    crashed,
     lies,
-    losses_after,
-    reorderings,
     restarted,
     restarts,
     still_bad,
@@ -120,6 +117,7 @@ class LiveDisk:
         `process` describes the node's class and faults, and `values` is the node's `__dict__`.
         """
         self._process, self._values, self._names = process, values, process.disk.names
+        self._logs = process.disk.logs
         hints = hints_of(process.kind)
         self._readers = [(name, _reader(hints.get(name, Any))) for name in self._names]
         self.adopt(state)
@@ -249,9 +247,9 @@ class LiveDisk:
 
     def _reorderings(self) -> list[DiskFault]:
         for before, now in pairwise(self._writes):
-            self._losses = losses_after(self._names, self._losses, before, now) or NO_LOSSES
+            self._losses = self._logs.losses_after(self._losses, before, now) or NO_LOSSES
         del self._writes[:-1]
-        return reorderings(self._names, tuple(self._unsynced), self._losses, self._now)
+        return self._logs.reorderings(tuple(self._unsynced), self._losses, self._now)
 
     def _read(self) -> Image:
         node = self._values
@@ -291,8 +289,8 @@ class LiveDisk:
         """
         drawn = {"crashes": self.losing, "tears": self.tearing, "lies": 0}
         faults = [each for each in self.crashes() if any_fault or drawn[each.budget]]
-        state = self._names, tuple(self._unsynced), self._synced, self._now
-        return {"": self._now, **{each.text: crashed(*state, each) for each in faults}}
+        state = tuple(self._unsynced), self._synced, self._now
+        return {"": self._now, **{each.text: self._logs.crashed(*state, each) for each in faults}}
 
     def crashes(self) -> list[DiskFault]:
         """Return the disk faults that a crash can cause, given the writes and syncs so far."""
@@ -313,7 +311,7 @@ class LiveDisk:
             fault = next((each for each in self.crashes() if each.text == text), None)
         if fault is not None:
             synced = self._synced
-            image = crashed(self._names, tuple(self._unsynced), synced, self._now, fault)
+            image = self._logs.crashed(tuple(self._unsynced), synced, self._now, fault)
             if fault.budget == "lies":
                 self._synced = synced[: -fault.losing]
             self._now = image
