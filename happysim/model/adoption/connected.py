@@ -23,7 +23,7 @@ from happysim.model.adoption.adopted_outside import (
 )
 from happysim.model.adoption.adopted_sharing import note_copied_globals, on_stack
 from happysim.model.adoption.adopted_state import AdoptedState
-from happysim.model.adoption.connected_calls import Closed, Effects, Sent
+from happysim.model.adoption.connected_calls import Closed, Effects, Event, Sent
 from happysim.model.adoption.connected_clock import LATE_CLOCK, has_kept_reading, may_read_clock
 from happysim.model.adoption.connected_schedule import NO_DELAY
 from happysim.model.adoption.connection import (
@@ -221,17 +221,17 @@ class Connected(Node):
     def _perform(self, host: Host, effects: Effects, is_first: bool = False) -> None:
         self._move_clock(host, effects, is_first)
         self._draws = self.impl._happysim.outside.draws
-        if (is_first or not self.connection.has_sync) and self._save(effects.saved):
-            host.sync()
-        for event in effects.events:
+        events = effects.events
+        if is_first or not self.connection.has_sync:
+            events = _with_last_sync(events, effects.saved)
+        for event in events:
             if isinstance(event, Sent):
                 self._send(host, event)
             elif isinstance(event, Closed):
                 is_server = self._are_servers([event.peer])
                 peer = self._ids()[1][event.peer] if is_server else event.peer
                 host.disconnect(peer, event.number)
-            elif not is_first:
-                self._save(event)
+            elif self._save(event) or (self.connection.has_sync and not is_first):
                 host.sync()
         self._save(effects.saved)
         self._set_timers(host, effects)
@@ -338,6 +338,15 @@ class Scheduling(Connected):
         )
 
 
+def _with_last_sync(events: list[Event], saved: Snapshot | None) -> list[Event]:
+    """Return `events` with a sync of `saved` right after the object's own syncs, if it has any."""
+    if saved is None:
+        return events
+    ends = [at for at, event in enumerate(events, 1) if isinstance(event, Snapshot)]
+    end = max(ends, default=0)
+    return [*events[:end], saved, *events[end:]]
+
+
 def _servers(node: Any) -> tuple[str, ...]:
     return tuple(sorted((node.name, *node.peers)))
 
@@ -425,7 +434,7 @@ def connect(  # noqa: PLR0913 - each keyword is one fact about the object
         sync: The method with which the object flushes its durable part, such as "storage.flush".
             With this or the callback `sync`, `Faults(unsynced_loss=True)` can lose the writes since
             the last flush. Otherwise a call's writes are safe before its messages leave. Those of
-            the constructor always are.
+            the constructor and `start` are safe at their end, but a crash can fall at each flush.
         ids: Returns a server's id for its index among the sorted names, if ids are not names.
             `ids=int` numbers the servers from 0.
         start: A method to call once the object is constructed and restored.

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 import inspect
+import sys
 import threading
 from collections import deque
 from collections.abc import Callable, ItemsView, Iterator, Mapping
@@ -20,7 +21,11 @@ from happysim.content.snapshots.global_objects import Way
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
 from happysim.model.adoption.adopted_outside import AdoptedSandbox
-from happysim.model.adoption.connected_flushes import FlushWatch
+from happysim.model.adoption.connected_flushes import (
+    FlushWatch,
+    under_construction,
+    watch_constructor,
+)
 from happysim.model.adoption.connected_loop import ClockLoop, set_running_loop
 from happysim.model.adoption.connected_schedule import Schedule, checked_delay
 from happysim.model.adoption.connection import (
@@ -59,6 +64,10 @@ class Closed(NamedTuple):
     number: int | None
 
 
+# A snapshot is that of the durable part at a sync.
+Event = Sent | Closed | Snapshot
+
+
 class Effects:
     """What one call on the object `made` has done.
 
@@ -69,13 +78,16 @@ class Effects:
 
     def __init__(self, connection: Connection, made: Any = None) -> None:
         self.connection, self.made = connection, made
-        self.events: list[Sent | Closed | Snapshot] = []
+        self.events: list[Event] = []
         self._closes: list[Closed] = []
         self.saved: Snapshot | None = None
         self.timers: tuple[str, ...] = ()
         self.schedule = Schedule(made) if connection.has_schedule else None
         self.result: Any = None
         self.has_read_clock = False
+        self._kept: Any = None
+        # Each sync of the constructor, with the object that was taken for the connected one.
+        self._early_syncs: list[tuple[Any, Snapshot]] = []
         # As for the snapshot of the whole object, so that both keep the same globals.
         self._way = Way.METHOD if made is None else Way.MODULE
 
@@ -98,6 +110,31 @@ class Effects:
         """Create the object."""
         self.made = self.connection.construct(*arguments, **keywords)
 
+    def construct_watched(self, arguments: list[Any], keywords: dict[str, Any], kept: Any) -> None:
+        """Create the object, and sync at each of its flushes. `kept` is the part that was saved."""
+        self._kept = kept
+        create = partial(self.construct, arguments, keywords)
+        watch_constructor(create, self.connection.sync, self.sync_early)
+        wrong = {id(part) for owner, part in self._early_syncs if owner is not self.made}
+        self.events[:] = [event for event in self.events if id(event) not in wrong]
+
+    def sync_early(self) -> None:
+        """Record a sync inside the constructor, if the durable part is complete by then.
+
+        At a restart that must be the saved part itself, because any other may not be restored yet.
+        """
+        made = under_construction(sys._getframe())
+        if made is None:
+            return
+        try:
+            value = self._durable_part(made)
+        except exception_or_panic():  # The constructor has yet to assign some of it.
+            return
+        if self._kept is None or value is self._kept:
+            part = self._snapshot(made, value)
+            self._early_syncs.append((made, part))
+            self.events.append(part)
+
     def invoke(self, member: Member, *arguments: Any) -> Any:
         """Call `member` of the object, and return its result."""
         return self.watched(lambda: completed(invoke(self.made, member, *arguments)))
@@ -109,7 +146,7 @@ class Effects:
 
     def take(self, member: Member) -> list[Any]:
         """Empty the outbox `member`, and return the items that it had."""
-        return _drained(self._read("outbox", member))
+        return _drained(_read("outbox", self.made, member))
 
     def restore(self, paths: tuple[str, ...], values: tuple[Any, ...]) -> None:
         """Assign the saved `values` to the object's attributes at `paths`."""
@@ -160,29 +197,28 @@ class Effects:
         self._sandbox.rejected = error
         raise error
 
-    def _read(self, option: str, member: Member) -> Any:
-        if not isinstance(member, str):
-            return member(self.made)
-        found = attribute(option, self.made, member)
-        return found() if inspect.isroutine(found) else found
-
     def durable(self) -> Snapshot:
         """Return a snapshot of the part of the object that survives a crash."""
-        durable, parts = self.connection.durable, list[Any]()
+        return self._snapshot(self.made, self._durable_part(self.made))
+
+    def _durable_part(self, made: Any) -> Any:
+        durable = self.connection.durable
         assert durable is not None
         if isinstance(durable, tuple):
-            value = tuple([attribute("durable", self.made, path) for path in durable])
-        else:
-            value = self._read("durable", durable)
+            return tuple([attribute("durable", made, path) for path in durable])
+        return _read("durable", made, durable)
+
+    def _snapshot(self, made: Any, value: Any) -> Snapshot:
+        parts: list[Any] = []
         found = Snapshot.of(
             value,
             is_own=True,
             parts=parts,
             interns=self._sandbox.interns,
             way=self._way,
-            owner=type(self.made),
+            owner=type(made),
         )
-        if found.uncopied or (value is not self.made and any(it is self.made for it in parts)):
+        if found.uncopied or (value is not made and any(it is made for it in parts)):
             held = f"a {found.uncopied}" if found.uncopied else "the whole object"
             raise FreezeError(
                 f"connect(durable=...) gave a {type(value).__name__} that holds {held}; pass a "
@@ -266,7 +302,9 @@ def disconnect(peer: Any, connection: int | None = None) -> None:
 def sync() -> None:
     """Make the durable part safe from a crash."""
     effects = _effects("sync")
-    if effects.made is not None:  # A sync follows the constructor anyway.
+    if effects.made is None:
+        effects.sync_early()
+    else:
         effects.events.append(effects.durable())
 
 
@@ -364,7 +402,7 @@ def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> An
     arguments = [values[value] for it, value in taken if it.kind is it.POSITIONAL_ONLY]
     keywords = {it.name: values[value] for it, value in taken if it.kind is not it.POSITIONAL_ONLY}
     with RUNNING.create(connection) as effects:
-        effects.construct(arguments, keywords)
+        effects.construct_watched(arguments, keywords, kept)
         made = effects.made
         connection.check_object(made, bool(values["peers"]))
         if isinstance(connection.durable, tuple) and kept and not connection.takes("saved"):
@@ -446,6 +484,13 @@ def completed(result: Any) -> Any:
         f"connect: {result.__qualname__} waits for an event loop; connect only coroutines that end "
         "without waiting, or check asyncio code with program(...)"
     )
+
+
+def _read(option: str, made: Any, member: Member) -> Any:
+    if not isinstance(member, str):
+        return member(made)
+    found = attribute(option, made, member)
+    return found() if inspect.isroutine(found) else found
 
 
 def _assign(option: str, made: Any, path: str, value: Any) -> None:

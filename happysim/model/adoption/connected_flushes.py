@@ -9,6 +9,7 @@ from __future__ import annotations
 import dis
 import inspect
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
 from operator import attrgetter
 from types import FrameType, FunctionType, MethodType
@@ -95,6 +96,48 @@ class FlushWatch:
                 return True
             frame = frame.f_back
         return False
+
+
+def watch_constructor(
+    create: Callable[[], None], path: str | None, sync: Callable[[], None]
+) -> None:
+    """Run `create`, and call `sync` whenever the new object's method at `path` returns."""
+    errors: list[Exception] = []
+
+    def see(frame: FrameType, event: str, argument: Any) -> None:
+        if event != "return" or path is None or frame.f_code.co_name != path.rpartition(".")[2]:
+            return
+        if frame.f_code.co_code[frame.f_lasti] not in _RETURNS:
+            return
+        try:
+            method = attrgetter(path)(under_construction(frame))
+        except AttributeError:  # The object has no storage yet.
+            return
+        if type(method) is MethodType and method.__self__ is _first_argument(frame):
+            try:
+                sync()
+            except Exception as error:  # The object must not get it from its own method.
+                errors.append(error)
+
+    with nullcontext() if path is None else profiling(see):
+        create()
+    if errors:
+        raise errors[0]
+
+
+def under_construction(frame: FrameType | None) -> Any:
+    """Return `self` of the outermost `__init__` from `watch_constructor` to `frame`, or None."""
+    found = None
+    while frame is not None and frame.f_code is not watch_constructor.__code__:
+        if frame.f_code.co_name in ("__init__", "__post_init__"):
+            found = _first_argument(frame)
+        frame = frame.f_back
+    return found
+
+
+def _first_argument(frame: FrameType) -> Any:
+    code = frame.f_code
+    return frame.f_locals.get(code.co_varnames[0]) if code.co_argcount else None
 
 
 def _function_of(method: Any) -> FunctionType | None:

@@ -1,0 +1,132 @@
+"""A connected object's disk has the crashes that a plain node's has."""
+
+import pytest
+
+from happysim import Faults, World, always, bfs, check, explore, simulated
+from happysim.sans_io import connect
+from happysim.spec import gate
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
+
+
+class Disk:
+    def __init__(self):
+        self.magic = False
+        self.root = False
+
+    def flush(self): ...
+
+
+class Store:
+    """Formats its disk in two writes. It is correct if the mark `magic` is the last."""
+
+    def __init__(self, saved, order, sync=None, formats_at_once=False):
+        self.disk = saved or Disk()
+        self.order = order
+        self.sync = sync
+        if formats_at_once:
+            self.format()
+
+    def format(self):
+        if not self.disk.magic:
+            for name in self.order:
+                setattr(self.disk, name, True)
+                (self.sync or self.disk.flush)()
+
+    def idle(self): ...
+
+
+def store(place, flush, order):
+    at_once = place == "constructor"
+    options = {"durable": "disk", "timeouts": "idle", "start": None if at_once else "format"}
+    if flush == "callback":
+        kind = connect(lambda name, saved, sync: Store(saved, order, sync, at_once), **options)
+    else:
+        kind = connect(
+            lambda name, saved: Store(saved, order, None, at_once), sync="disk.flush", **options
+        )
+    return World.of(kind("a"), faults=Faults(crashes=1))
+
+
+def is_formatted(world):
+    return not world["a"].is_up or world["a"].impl.disk.root
+
+
+@pytest.mark.parametrize("flush", ["callback", "method"])
+@pytest.mark.parametrize("place", ["start", "constructor"])
+def test_a_crash_falls_between_two_flushes_of_the_first_start(place, flush):
+    wrong = always(store, place=place, flush=flush, order=("magic", "root"))(is_formatted)
+    assert check(wrong, by=bfs()).start == "start a crashing at sync 1"
+    right = always(store, place=place, flush=flush, order=("root", "magic"))(is_formatted)
+    assert gate.passes(explore(right.scenario, right, by=bfs()), right)
+
+
+class Counter:
+    def __init__(self, name, sync):
+        self.count = 0
+        self.sync = sync
+        sync()
+
+    def add(self):
+        self.count = 1
+        self.sync()
+
+
+def test_a_flush_before_the_attributes_are_restored_does_not_overwrite_them():
+    def counter():
+        kind = connect(Counter, durable=["count"], timeouts="add")
+        return World.of(kind("a"), faults=Faults(crashes=2))
+
+    restarts = counter().follow("fire a add", "crash a").choices()
+    assert [str(choice) for choice in restarts] == ["restart a"]
+
+
+class Log:
+    def __init__(self, sync, has_barrier):
+        self.entries = []
+        self.commit = 0
+        self.sync = sync
+        self.has_barrier = has_barrier
+
+    def append(self):
+        self.entries = ["x"]
+
+    def mark(self):
+        if self.has_barrier:
+            self.sync()
+        self.commit = len(self.entries)
+        self.sync()
+
+
+def log(has_barrier=False, loss=True):
+    kind = connect(
+        lambda name, sync: Log(sync, has_barrier),
+        durable=["entries", "commit"],
+        timeouts=["append", "mark"],
+    )
+    return World.of(kind("a"), faults=Faults(crashes=1, unsynced_loss=loss))
+
+
+@always(log)
+def has_its_commits(world):
+    node = world["a"]
+    return not node.is_up or node.impl.commit <= len(node.impl.entries)
+
+
+def test_a_crash_loses_one_attribute_and_keeps_a_later_write_of_another(pytestconfig):
+    verdict = check(has_its_commits, by=bfs())
+    step = "fire a mark crashing at sync 1 losing writes to saved.entries"
+    assert step in map(str, verdict.schedule)
+    assert replay(loads(dumps(trace_of(verdict))), pytestconfig.rootpath).as_recorded
+
+
+def test_a_simulated_crash_does_the_same():
+    assert check(has_its_commits, by=simulated(runs=200, workers=1)).broken
+
+
+@pytest.mark.parametrize("options", [{"has_barrier": True}, {"loss": "in order"}])
+def test_a_barrier_or_a_single_log_keeps_the_order(options):
+    prop = has_its_commits.over(log, **options)
+    assert gate.passes(explore(prop.scenario, prop, by=bfs()), prop)
