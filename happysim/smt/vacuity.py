@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from happysim.model.choice import BUDGETS, OF_NETWORK, Kind
-from happysim.model.faults import budget_text
+from happysim.model.faults import DISK_BUDGETS, budget_text
 from happysim.model.note import Note, NoteKind, info, kind_of
 from happysim.search.jobs import run_job
 from happysim.search.liveness.dispatch import Job
@@ -25,11 +25,12 @@ from happysim.smt.local.closure import Closure
 from happysim.smt.runs.bounded_search import FEW_WORLDS
 from happysim.smt.runs.smt_prover import SmtProver
 from happysim.smt.verdicts import verdict_of
-from happysim.spec.evidence_rule import never_injected
+from happysim.spec.evidence_rule import impossible_disk_fault, never_injected
 from happysim.spec.property import Property, Sort
 from happysim.spec.report import Report
 from happysim.spec.scenario import Bounds, Scenario
 from happysim.spec.stop_reason import INTERRUPTED
+from happysim.spec.suite import is_of_suite
 from happysim.spec.verdict import Holds, Unknown, placeholder
 from happysim.worlds.tables.rows import PAID
 from happysim.worlds.tables.tables import Tables
@@ -159,10 +160,20 @@ class _VacuityCheck:
             may_run = handlers_run(self.prover.scenario.tables)
             idle = [name for name in idle if may_run[name]]
             for name in [each for each in unused if not _may_inject(each, closures)]:
-                notes.append(never_injected(name, unused.pop(name)))
+                notes.append(self._note_on_impossible(name, unused.pop(name)))
         if missed := [*idle, *(budget_text(*each) for each in unused.items())]:
             notes.append(info(f"it was not determined whether a run exercises {', '.join(missed)}"))
         return {name: has_run for name, has_run in seen.items() if name not in idle}, notes
+
+    def _note_on_impossible(self, budget: str, size: float) -> Note:
+        """Return the note or the doubt that a complete search gives on a fault that no run has."""
+        tables = self.searched.tables
+        if budget not in DISK_BUDGETS or self.bounds.within or is_of_suite(self.searched):
+            return never_injected(budget, size)
+        base = DISK_BUDGETS[budget]
+        if not getattr(tables.faults, base) or base in _unused_budgets(tables):
+            return never_injected(budget, size)
+        return impossible_disk_fault(budget, size)
 
 
 def _unused_budgets(tables: Tables) -> dict[str, float]:

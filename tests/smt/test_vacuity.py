@@ -122,7 +122,7 @@ def test_a_proof_has_the_warnings_of_a_search(
     assert warnings_of(proof) == warnings_of(search)
     assert len(warnings_of(proof)) == len(parts)
     assert all(part in " ".join(warnings_of(proof)) for part in parts)
-    assert proof[prop].holds == search[prop].holds == (not parts or case == "fault")
+    assert proof[prop].holds == search[prop].holds == (not parts)
 
 
 @pytest.mark.slow

@@ -4,6 +4,9 @@ import pytest
 
 from happysim import Faults, World, always, bfs, check, explore, simulated
 from happysim.sans_io import connect
+from happysim.sim.faults.disk import LoseUnsynced
+from happysim.sim.faults.node import Crash
+from happysim.sim.nemesis import at, randomly
 from happysim.spec import gate
 from happysim.trace.file.format import dumps
 from happysim.trace.file.parser import loads
@@ -123,7 +126,8 @@ def test_a_crash_loses_one_attribute_and_keeps_a_later_write_of_another(pytestco
 
 
 def test_a_simulated_crash_does_the_same():
-    assert check(has_its_commits, by=simulated(runs=200, workers=1)).broken
+    faults = [at(0, LoseUnsynced("a")), randomly(Crash("a"), every=1, lasting=0.05, at_work=True)]
+    assert check(has_its_commits, by=simulated(runs=200, until=4, faults=faults, workers=1)).broken
 
 
 @pytest.mark.parametrize("options", [{"has_barrier": True}, {"loss": "in order"}])

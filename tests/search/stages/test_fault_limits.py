@@ -200,7 +200,7 @@ def test_a_dict_is_never_torn():
             self.is_committed = bool(self.data)
             self.data = {"x": 1, "y": 1}
 
-    world = World.of(Saver("s"), faults=Faults(crashes=1, tears=1))
+    world = World.of(Saver("s"), faults=Faults(crashes=1, tears=1), allows=["unused:tears"])
     prop = always(world)(lambda world: len(world["s"].data) == 2 or not world["s"].is_committed)
     assert passes_with("list elements", prop)
 
@@ -338,8 +338,15 @@ def test_a_swarm_names_a_declared_fault_that_its_menu_lacks():
 
 @pytest.mark.parametrize(("crashes", "is_noted"), [(1, True), (2, False)])
 def test_a_budget_that_exceeds_the_restarts_is_named(crashes, is_noted):
+    class Marker(Node):
+        is_marked: bool = durable(False)
+
+        @action
+        def mark(self, host):
+            self.is_marked = True
+
     def alone():
-        return World.of(Node("n"), faults=Faults(crashes=crashes, restores=2))
+        return World.of(Marker("n"), faults=Faults(crashes=crashes, restores=2))
 
     text = "of restores=2 can happen, because restarts="
     verdict = check(always(alone)(lambda world: True), by=bfs())
