@@ -129,6 +129,12 @@ UNSYNCED_NAMES = FILES.sampled(
     "few undone names",
     "a crash undid only the last {} unsynced changes of names; for a proof, sync their folder",
 )
+UNSYNCED_WRITES = FILES.sampled(
+    "Many writes to different sectors of a file without a sync, under `unsynced_loss`",
+    "few reordered writes",
+    "a crash lost only some subsets of the unsynced writes to a file; for a proof, sync it more "
+    "often",
+)
 SHARED = FILES.approximated(
     "A path that one program changes and another uses",
     "own-folders",

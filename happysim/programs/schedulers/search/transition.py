@@ -28,6 +28,7 @@ from happysim.programs.schedulers.search.search_scheduler import SearchScheduler
 from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, pending_events
 from happysim.programs.shims.files.crash_points import CRASHES_MIDWAY, GOES_THROUGH, CrashPoint
 from happysim.programs.shims.files.disk_image import NAMES_SURVIVE, names_after_crash
+from happysim.programs.shims.files.reordered_writes import after_reordering
 from happysim.programs.shims.files.virtual_disk import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import LocalState
@@ -295,17 +296,18 @@ class Transition(SearchScheduler):
                 disk = tuple(each for each in disk[:1] if not each.contents)
             if (ways := names_after_crash(disk)).keys() - {NAMES_SURVIVE}:
                 disk = self._pick(ways)
-            disk = tuple(self._after_crash(each) if each.contents else each for each in disk)
+            disk = tuple(self._after_crash(name, each) if each.contents else each for each in disk)
         cache = self.caches[name]
         self.programs[name] = cache.down(disk)
         if self.is_live and cache.live is not None:
             self.programs[name] = cache.live.before_start(self.programs[name])
         self._step(name, BEGIN, disk)
 
-    def _after_crash(self, file: File) -> File:
+    def _after_crash(self, name: str, file: File) -> File:
+        config = self.caches[name].config
         ways = {
             text: (paid, left)
-            for text, paid, left in after_crash(file)
+            for text, paid, left in (*after_crash(file), *after_reordering(file, config))
             if not paid or self._has(paid)
         }
         paid, left = self._pick(ways)

@@ -44,6 +44,7 @@ from happysim.programs.schedulers.simulation.channel import (
 )
 from happysim.programs.shims.files.crash_points import CrashPoint
 from happysim.programs.shims.files.disk_image import names_after_crash, present
+from happysim.programs.shims.files.reordered_writes import after_reordering
 from happysim.programs.shims.files.virtual_disk import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import LocalState
@@ -235,7 +236,8 @@ class _HandlerScheduler(Scheduler):
         allowed = ("", "tears") if self._has("tears", self.config.faults.tears) else ("",)
         if file.contents[-1] and (self.node.file or {}).get(file.name, True) is not True:
             allowed = ("rots",)
-        _, paid, left = self.choose([each for each in after_crash(file) if each[1] in allowed])
+        ways = *after_crash(file), *after_reordering(file, self.config)
+        _, paid, left = self.choose([each for each in ways if each[1] in allowed])
         self.node.spent += paid and f" {paid}"
         return File(file.name, (left,))
 

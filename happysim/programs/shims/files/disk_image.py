@@ -1,7 +1,7 @@
 """Snapshots of the folder that `program(folder=...)` declares, and their states after a crash.
 
 A crash may revert a file to any of its contents since its last `fsync`. For the changes of
-names, see `unsynced_names.py`.
+names, see `unsynced_names.py`, and for writes that survive out of order, `reordered_writes.py`.
 """
 
 from __future__ import annotations
@@ -31,8 +31,8 @@ class File(NamedTuple):
     link: str = ""
 
 
-# The files, and then those that a crash leaves if it undoes the last n changes of names. The names
-# of the latter begin with `UNDONE`, n and a slash. An entry without that slash precedes them.
+# The files, and then those that a crash leaves if it undoes some changes of names. The names of
+# the latter begin with a caption between two `UNDONE`. An entry with only that name precedes them.
 Disk = tuple[File, ...]
 UNDONE = "\0"
 NAMES_SURVIVE = "the names of files survive"
@@ -45,18 +45,14 @@ def present(disk: Disk) -> Disk:
 
 def names_after_crash(disk: Disk) -> dict[str, Disk]:
     """Return the files that `disk` may have after a crash, by a caption. See also `after_crash`."""
-    by_count: dict[str, list[File]] = {}
+    ways: dict[str, list[File]] = {NAMES_SURVIVE: [*present(disk)]}
     for file in disk:
         if file.name.startswith(UNDONE):
-            count, _, name = file.name.removeprefix(UNDONE).partition("/")
-            files = by_count.setdefault(count, [])
+            _, caption, name = file.name.split(UNDONE)
+            files = ways.setdefault(caption, [])
             if name:
                 files.append(file._replace(name=name))
-    ways = {NAMES_SURVIVE: present(disk)}
-    for count, files in by_count.items():
-        changes = "change of a name is" if count == "1" else f"{count} changes of names are"
-        ways[f"the last {changes} undone"] = tuple(files)
-    return ways
+    return {caption: tuple(files) for caption, files in ways.items()}
 
 
 def first_disk(folder: str) -> Disk:

@@ -1,11 +1,12 @@
 """The creations, renames and deletions of files that a crash can undo until a folder is synced.
 
-As in the journal of ext4, they reach the disk in order, and the sync of a folder also saves all
-changes before the last one in that folder. So a rename between two folders is atomic.
+Each folder is a log of its own: its changes reach the disk in order, whatever happens to the other
+folders. A rename between two folders is one entry of both logs, so it is atomic.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -18,11 +19,22 @@ CHANGES_MAX = 4
 
 # The entries of a program's folder, each with its inode.
 Listing = list[tuple[File, Node]]
+# A folder and a name in it. The folder is None for the outermost entry of a listing.
+_Entry = tuple[Node | None, str]
 
 
 class _Change(NamedTuple):
+    """One operation: the listing before it, and the folders that it changes, with their names.
+
+    `replaced` has the earlier inode of each entry that it changes, or None if that is new.
+    """
+
     before: Listing
-    folders: list[Node]
+    folders: dict[Node, str]
+    replaced: dict[_Entry, Node | None]
+
+    def shares_folder(self, others: list[_Change]) -> bool:
+        return any(folder in other.folders for other in others for folder in self.folders)
 
 
 class UnsyncedNames:
@@ -36,13 +48,21 @@ class UnsyncedNames:
 
     def before(self, listing: Listing, folder: Node) -> None:
         """Note that an operation is about to change a name of `listing` in `folder`."""
-        self._under_way = self._under_way or _Change(listing, [])
-        self._under_way.folders.append(folder)
+        self._under_way = self._under_way or _Change(listing, {}, {})
+        names = (file.name for file, node in listing if node is folder)
+        self._under_way.folders[folder] = next(names, ".")
 
     def after(self, listing: Listing) -> bool:
         """Note that the operation has left `listing`. Return whether it has changed a name."""
         change, self._under_way = self._under_way, None
-        if change is None or _names(change.before) == _names(listing):
+        if change is None:
+            return False
+        old, new = _entries(change.before), _entries(listing)
+        for entry in old | new:
+            nodes = old.get(entry), new.get(entry)
+            if nodes[0] is not nodes[1] and any(node and not node.is_database for node in nodes):
+                change.replaced[entry] = nodes[0]
+        if not change.replaced:
             return False
         self._changes.append(change)
         if len(self._changes) > CHANGES_MAX:
@@ -51,33 +71,79 @@ class UnsyncedNames:
         return True
 
     def sync(self, folder: Node) -> bool:
-        """Save the changes up to the last one in `folder`. Return whether there was one."""
-        places = [
-            at
-            for at, change in enumerate(self._changes, 1)
-            if any(node is folder for node in change.folders)
-        ]
-        del self._changes[: max(places, default=0)]
-        return bool(places)
+        """Save the changes in `folder`, and those before them in any log. Return if it had any."""
+        saved: list[_Change] = []
+        unsaved: list[_Change] = []
+        for change in reversed(self._changes):
+            if folder in change.folders or change.shares_folder(saved):
+                saved.append(change)
+            else:
+                unsaved.insert(0, change)
+        self._changes = unsaved
+        return bool(saved)
 
     def earlier_files(self, present: Listing) -> Iterator[File]:
-        """Yield the entries that a crash leaves if it undoes the last change, the last two, ..."""
-        latest = {id(node): file for file, node in present}
-        # SQLite syncs its folder itself.
-        databases = [file for file, node in present if node.is_database]
-        for count, change in enumerate(reversed(self._changes), 1):
-            files = {}
-            for file, node in change.before:
-                if not node.is_database:
-                    files[file.name] = latest.setdefault(id(node), file)._replace(name=file.name)
-            for file in databases:
-                folder = file.name.rpartition("/")[0]
-                if not folder or folder in files:
-                    files[file.name] = file
-            yield File(f"{UNDONE}{count}")
-            for name, file in sorted(files.items()):
-                yield file._replace(name=f"{UNDONE}{count}/{name}")
+        """Yield the entries that a crash leaves, for each set of changes that it can undo."""
+        latest: dict[Node, File] = {}
+        for listing in (*(change.before for change in self._changes), present):
+            latest.update((node, file) for file, node in listing)
+        captions = Counter[str]()
+        for undone in self._undoable():
+            caption = _caption(undone)
+            captions[caption] += 1
+            if captions[caption] > 1:  # Two folders have had the same name.
+                caption += f" #{captions[caption]}"
+            prefix = f"{UNDONE}{caption}{UNDONE}"
+            yield File(prefix)
+            paths = dict(_paths(_entries_without(undone, present), None, prefix))
+            for path in sorted(paths):
+                yield latest[paths[path]]._replace(name=path)
+
+    def _undoable(self) -> list[list[_Change]]:
+        """Return each set of changes, except the empty one, that has a suffix of every log."""
+        found: list[list[_Change]] = [[]]
+        for change in self._changes:
+            keeping = [undone for undone in found if not change.shares_folder(undone)]
+            found = keeping + [[*undone, change] for undone in found]
+        return found[1:]
 
 
-def _names(listing: Listing) -> set[tuple[str, int]]:
-    return {(file.name, id(node)) for file, node in listing if not node.is_database}
+def _entries(listing: Listing) -> dict[_Entry, Node]:
+    by_path = {file.name: node for file, node in listing}
+    found = {}
+    for path, node in by_path.items():
+        folder, _, name = path.rpartition("/")
+        found[by_path.get(folder), name] = node
+    return found
+
+
+def _entries_without(undone: list[_Change], present: Listing) -> dict[_Entry, Node]:
+    """Return the entries of `present` after undoing the changes `undone`."""
+    entries = _entries(present)
+    # SQLite syncs its folder itself.
+    databases = {entry: node for entry, node in entries.items() if node.is_database}
+    for change in reversed(undone):
+        for entry, node in change.replaced.items():
+            if node is None or node in databases.values():
+                entries.pop(entry, None)
+            else:
+                entries[entry] = node
+    return entries | databases
+
+
+def _paths(
+    entries: dict[_Entry, Node], folder: Node | None, prefix: str
+) -> Iterator[tuple[str, Node]]:
+    """Yield the path, after `prefix`, and the inode of each of `entries` below `folder`."""
+    for (parent, name), node in entries.items():
+        if parent is folder:
+            yield prefix + name, node
+            yield from _paths(entries, node, f"{prefix}{name}/")
+
+
+def _caption(undone: list[_Change]) -> str:
+    counts = Counter(name for change in undone for name in change.folders.values())
+    return " and ".join(
+        f"{name} loses {count} {'changes of names' if count > 1 else 'change of a name'}"
+        for name, count in sorted(counts.items())
+    )
