@@ -34,7 +34,7 @@ def stack_values(threads: ThreadScheduler) -> list[Any]:
                 assumption(
                     f"a thread that paused inside a builtin ({hidden}) was compared by its "
                     "execution history",
-                    "some threads compared by history",
+                    "pauses inside builtins compared by history",
                 )
             )
     return found

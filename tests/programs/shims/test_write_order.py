@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from happysim import Crash, Faults, World, at, bfs, check, no_deadlock, program, simulated
+from happysim import Crash, Faults, World, at, bfs, check, explore, no_deadlock, program, simulated
 from happysim.trace.file.format import dumps
 from happysim.trace.file.parser import loads
 from happysim.trace.file.record import trace_of
@@ -165,3 +165,29 @@ def test_a_simulation_reorders_writes_too(syncs):
     by = simulated(runs=40, until=5, faults=[at(1, Crash("store"), lasting=1)], workers=1)
     verdict = check(no_deadlock(lambda: alone(commits_and_waits, syncs)), by=by)
     assert verdict.broken is not syncs
+
+
+async def appends():
+    with Path("vault/log").open("ab", buffering=0) as file:
+        file.write(b"record")
+        os.fsync(file.fileno())
+
+
+def test_a_tear_that_only_the_second_search_meets_is_not_assumed_away():
+    prop = no_deadlock(lambda: alone(appends, tears=1))
+    report = explore(prop.scenario, prop, by=bfs())
+    assert not any("none was injected" in note for note in report.notes)
+
+
+def spools():
+    if not Path("vault/ready").exists():
+        put("vault/job", b"j")
+        put("vault/ready")
+    if Path("vault/job").exists():
+        put("vault/done", b"j")
+        Path("vault/job").unlink()
+
+
+def test_the_fingerprint_of_files_does_not_depend_on_the_files_at_the_restart():
+    report = explore(lambda: alone(spools, unsynced_loss=False), by=bfs())
+    assert not any("fingerprint misses" in note for note in report.notes)

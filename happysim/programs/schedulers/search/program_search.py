@@ -13,7 +13,7 @@ from happysim.content.overriding import overriding
 from happysim.model.disk import STALE_LIMIT
 from happysim.model.faults import DISK_BUDGETS
 from happysim.model.note import assumption
-from happysim.model.program_form import CUTS
+from happysim.model.program_form import CUTS, FILE_CHANGES, Untried
 from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Guide, GuidedRun
 from happysim.model.splits import LISTED_NODES_MAX, drawn_partitions_note, sides_of
@@ -413,10 +413,14 @@ class ProgramSearch(Control):
 
     def _unused_budgets(self) -> list[str]:
         declared = (each for each in _BUDGETS if getattr(self.faults, each))
+        # If a second search crashes among the changes of files, its notes on crashes replace these.
+        untried = Untried(FILE_CHANGES)
+        is_first = any(getattr(note, "detail", None) == untried for note in self.notes.assumptions)
         return [
             assumption(
                 f"the fault budget allows {each}, but none was injected into a program",
                 f"no {each} in programs",
+                detail=untried if is_first and each in ("crashes", *DISK_BUDGETS) else None,
             )
             for each in declared
             if each not in self._spent

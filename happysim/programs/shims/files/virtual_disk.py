@@ -170,7 +170,8 @@ class VirtualDisk:
             if first is not None and self.loop.config.real_clocks:
                 node.times = (first.st_mtime_ns,) * 3
         self._scanned = None
-        self._first_rest = self._scan()[1]
+        # After a crash, runs begin with different files, so "as at the start" would be ambiguous.
+        self._first_rest = [] if self._may_crash else self._scan()[1]
 
     def resolve(self, path: Any, dir_fd: int | None = None, follows: bool = True) -> str:
         """Return `path` as an absolute path without links, relative to `dir_fd` if that is given.
