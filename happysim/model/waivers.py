@@ -53,6 +53,7 @@ DOUBTS = (
     "old-times",
     "import-times",
     "frozen-time",
+    "teardown:FIXTURE",
     "time-wait",
     "backlog",
     "datagram-buffers",

@@ -29,9 +29,11 @@ from happysim.front.plugin.every_order import event_loops
 from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
 from happysim.front.plugin.every_order.inside_runs import Call, Subtests, log_phases, mentions
 from happysim.front.plugin.keys import DECLARED, MARK
+from happysim.model.note import doubt, unexplored
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import instructions
+from happysim.sandbox.intercept import here
 from happysim.sandbox.ownership import Owner, Ownership
 
 # Fixtures of pytest that would capture all runs together, and their per-run replacements.
@@ -220,6 +222,40 @@ def _asserts_after_yield(code: CodeType) -> bool:
         for step in steps
         if step.opname != "LOAD_CONST"
     )
+
+
+def unseen_teardowns(item: pytest.Function) -> list[str]:
+    """Return the wider fixtures of `item` whose teardown checks something, outside the runs.
+
+    They are not deferred, because such a check may be about several tests.
+    """
+    found = []
+    for name, definition in item._request._fixture_defs.items():
+        result = definition.cached_result
+        if definition.scope == "function" or result is None or _is_deferred(result[0]):
+            continue
+        function = _unwrapped(vars(definition).get(DECLARED, definition.func))
+        if not (_is_own(function, item) and inspect.isgeneratorfunction(function)):
+            continue
+        if _asserts_at_its_end(function) or _raises_after_yield(function.__code__):
+            found.append(name)
+    return found
+
+
+@lru_cache(maxsize=1024)
+def _raises_after_yield(code: CodeType) -> bool:
+    steps = dropwhile(lambda step: step.opname != "YIELD_VALUE", instructions(code))
+    return any(step.opname == "RAISE_VARARGS" and step.arg for step in steps)
+
+
+def doubt_teardown(fixture: str) -> None:
+    """As a fixture of a run, note that the teardown of the wider `fixture` cannot see that run."""
+    if here.sandbox is not None:
+        text = f"the check in the teardown of the fixture `{fixture}` sees no effect of this test"
+        answer = "move that check to a fixture with the scope of a function"
+        note = doubt(unexplored(text), answer, waiver=f"teardown:{fixture}", place=MARK)
+        sandbox: Any = here.sandbox
+        sandbox.loop.note(note)
 
 
 def calls_of(test: Callable[..., Any], given: dict[str, Any], others: Iterable[Any]) -> list[Call]:

@@ -20,8 +20,10 @@ from happysim.front.plugin.every_order import event_loops, order_options
 from happysim.front.plugin.every_order.async_fixtures import (
     SetUpInEachRun,
     calls_of,
+    doubt_teardown,
     given_value,
     move_outside,
+    unseen_teardowns,
 )
 from happysim.front.plugin.every_order.inside_runs import (
     RETURNED,
@@ -204,6 +206,9 @@ def _call(
     if factory:
         factory.getbasetemp()  # It is created on first use, which must not be in a run.
         asked.append(SetUpInEachRun("counters", isolate_counters, {"factory": factory}, number=-1))
+    for name in unseen_teardowns(item) if test.is_marked else ():
+        given_name = {"fixture": name}
+        asked.append(SetUpInEachRun(f"teardown of {name}", doubt_teardown, given_name, number=-1))
     while True:
         fixtures = [*asked, *item.funcargs.values()]
         calls = calls_of(function, given, fixtures)
