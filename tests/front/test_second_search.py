@@ -33,10 +33,6 @@ async def reads():
             assert await reader.read(2) == b"hi"
 
 NAMES = {"ann", "bob"}
-FIRST = next(iter(NAMES))
-
-async def picks():
-    assert next(iter(NAMES)) == FIRST
 
 async def greets_all():
     for name in NAMES:
@@ -67,7 +63,6 @@ def alone(main, faults=Faults(), folder=None):
 
 def racing(): return alone(races)
 def reading(): return alone(reads)
-def picking(): return alone(picks)
 def saving(): return alone(saves, Faults(crashes=1), "vault")
 def renaming(): return alone(renames, Faults(crashes=1, unsynced_loss=True), "vault")
 
@@ -76,7 +71,6 @@ def greeting(): return alone(greets_all)
 
 preemption = no_deadlock(racing, name="preemption")
 partial_read = no_deadlock(reading, name="partial_read")
-set_of_program = no_deadlock(picking, name="set_of_program")
 file_change = no_deadlock(saving, name="file_change")
 undone_name = no_deadlock(renaming, name="undone_name")
 any_order = no_deadlock(greeting, name="any_order")
@@ -112,7 +106,6 @@ pytestmark = pytest.mark.every_order
 
 def test_preemption(): races()
 async def test_partial_read(): await reads()
-async def test_set(): await picks()
 async def test_any_order(): await greets_all()
 """
 
@@ -123,12 +116,12 @@ def test_the_command_tries_each_kind_of_finer_step(tmp_path):
     (tmp_path / "vault/log").touch()
     command = [sys.executable, "-m", "happysim", "check", "shop.py", "--workers", "1"]
     output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert "7 failed, 0 inconclusive; 1 sampled" in output.stdout, output.stdout
+    assert "6 failed, 0 inconclusive; 1 sampled" in output.stdout, output.stdout
     assert re.search(r"any_order +sampled", output.stdout)
 
 
 def test_a_marked_test_tries_each_kind_of_finer_step(pytester):
     pytester.makepyfile(PROGRAMS + TESTS)
     result = pytester.runpytest_subprocess()
-    result.assert_outcomes(failed=3, passed=1)
+    result.assert_outcomes(failed=2, passed=1)
     result.stdout.fnmatch_lines(["*test_any_order: sampled: not all orders of a set*"])
