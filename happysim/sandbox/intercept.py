@@ -105,6 +105,11 @@ class Sandbox:
         """Return whether `caller` iterates over the set of `elements` in reverse order."""
         return False
 
+    def see_set_order(self, elements: Iterable[object], caller: FrameType) -> None:
+        """Record that `caller` reads a built-in set of `elements`, which keeps Python's order."""
+        if self.reverses_sets:
+            self.reverses(elements, caller)
+
 
 class _Here(threading.local):
     sandbox: Sandbox | None = None

@@ -105,7 +105,7 @@ ORDERS = {
         "older_threads",
         "patching waits",
         "intercept internal_errors",
-        "debugger finalizers source_files sqlite_guard",
+        "debugger finalizers set_reads source_files sqlite_guard",
         "log_files open_files",
         "real_files saved_values",
         "current_handler code_observer early_bindings output reachable_code stacks",

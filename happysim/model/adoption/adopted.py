@@ -22,7 +22,12 @@ from happysim.content.snapshots.snapshot import Snapshot, saved_texts_of
 from happysim.content.snapshots.tree import constants_in
 from happysim.errors import ProtocolError
 from happysim.model.adoption.adopted_operators import forwarding, proxy_class
-from happysim.model.adoption.adopted_outside import RANDOMNESS_ASSUMED, UNTRIED_DRAWS, Outside
+from happysim.model.adoption.adopted_outside import (
+    RANDOMNESS_ASSUMED,
+    UNTRIED_DRAWS,
+    UNTRIED_ORDERS,
+    Outside,
+)
 from happysim.model.adoption.adopted_sharing import (
     Sharing,
     note_left_behind,
@@ -241,6 +246,8 @@ def assumed_of(frozen: Frozen) -> Iterator[str]:
     if type(frozen) is Snapshot:
         yield from unshared_globals(frozen)
         yield from cached_method_doubts(frozen)
+        if frozen.has_seen_set_order:
+            yield UNTRIED_ORDERS
     if type(frozen) is tuple and frozen:
         if frozen[0] is Adopted and (held := thaw(frozen)._happysim).outside.draws:
             yield RANDOMNESS_ASSUMED
@@ -350,6 +357,7 @@ def constructed(
     made = maker.run((), function, arguments, keywords)
     snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)
     snapshot.tokens = maker.tokens
+    snapshot.has_seen_set_order = maker.has_seen_set_order
     if makers is not None:
         snapshot.left_behind = left_behind(snapshot.tree, snapshot.held, parts, makers)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)

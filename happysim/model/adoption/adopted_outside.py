@@ -16,7 +16,7 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import DeterminismError, FreezeError, ProtocolError, SearchRestart
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
 from happysim.model.adoption.seeded_hashes import has_seeded_hash
-from happysim.model.adoption.set_orders import ignores_order, is_reversed_at
+from happysim.model.adoption.set_orders import ignores_order, is_reversed_at, sees_varying_order
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import MAY_ACCUSE, assumption, doubt, unexplored
@@ -75,7 +75,7 @@ UNTRIED_DRAWS = unexplored(
 SET_ORDER_ASSUMED = assumption(
     "only one iteration order was tried for the sets of adopted objects", "one order of sets"
 )
-_UNTRIED_ORDERS = assumption(
+UNTRIED_ORDERS = assumption(
     "only one iteration order was tried for the sets of adopted objects that Python does not sort",
     "one order of sets",
     detail=Untried(SET_ORDERS),
@@ -149,6 +149,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     """
 
     has_read_clock = False
+    # Whether the call has seen the order of a set that it has built, which follows the hash seed.
+    has_seen_set_order = False
     # How many of the call's draws were tokens, whose one value does not prevent a proof.
     tokens = 0
     # Whether `connect` makes the call, and an error to raise even if the object has caught it.
@@ -292,12 +294,22 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             site.assumed.add(SET_ORDER_ASSUMED)
             return False
         if SET_ORDERS not in site.finer_options:
-            site.assumed.add(_UNTRIED_ORDERS)
+            site.assumed.add(UNTRIED_ORDERS)
             return False
         is_reversed = has_seeded_hash(elements) and is_reversed_at(site)
         if is_reversed and _REVERSED not in self.drawn:
             self.drawn.append(_REVERSED)
         return is_reversed
+
+    def see_set_order(self, elements: Iterable[object], caller: FrameType) -> None:
+        if self.has_seen_set_order or not self._asks_host:
+            return
+        self.has_seen_set_order = sees_varying_order(elements, caller)
+        if self.has_seen_set_order and (site := self._site) is not None:
+            if not site.receivers:
+                site.assumed.add(SET_ORDER_ASSUMED)
+            elif SET_ORDERS not in site.finer_options:
+                site.assumed.add(UNTRIED_ORDERS)
 
     @cached_property
     def _polling(self) -> Polling:

@@ -28,6 +28,7 @@ from happysim.model.adoption.adopted_sharing import Sharing, note_copied_globals
 from happysim.model.adoption.connected_calls import fired
 from happysim.model.host import Host
 from happysim.model.site import Site, SiteOwner
+from happysim.sandbox import set_reads
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import sandboxed
@@ -118,6 +119,13 @@ def _is_constant(value: Any) -> bool:
     return kind in FIELD_ATOMS or kind in (type, Snapshot)
 
 
+def _observed(sandbox: AdoptedSandbox, function: Any, /, *arguments: Any) -> Any:
+    """Return `function(*arguments)`, run in `sandbox`, which also sees the reads of sets."""
+    set_reads.install()
+    with set_reads.SET_SLOTS:
+        return sandboxed(sandbox, function, *arguments)
+
+
 def repeat_calls(calls: list[Any], made: Any) -> None:
     """Replay the recorded `calls` on the object `made`."""
     generators: list[Any] = []
@@ -136,6 +144,8 @@ class AdoptedState:
     has_read_clock = False
     # See `AdoptedSandbox.tokens`.
     tokens = 0
+    # See `AdoptedSandbox.has_seen_set_order`.
+    has_seen_set_order = False
     # The site of its node, once a property has read it from there.
     site: Site | None = None
     _object = ABSENT
@@ -231,9 +241,9 @@ class AdoptedState:
             call = function if OBSERVED.by is None else partial(OBSERVED.by.call, self, function)
             call = partial(call, **keywords) if keywords else call
             if self.snapshot.held is None:
-                result = sandboxed(around, call, *target, *arguments)
+                result = _observed(around, call, *target, *arguments)
             else:
-                call = partial(sandboxed, around, call, *target, *arguments)
+                call = partial(_observed, around, call, *target, *arguments)
                 live = self._object, *target
                 result = call_with_originals(call, self.snapshot, live, self._results)
             has_raised = False
@@ -243,6 +253,7 @@ class AdoptedState:
             self.outside = around.outside
             self.has_read_clock |= around.has_read_clock
             self.tokens += around.tokens
+            self.has_seen_set_order |= around.has_seen_set_order
             if around.rejected is not None:
                 raise around.rejected
         return result

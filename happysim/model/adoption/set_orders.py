@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ast
 import enum
+import sys
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
@@ -25,6 +26,10 @@ _ORDERLESS = frozenset({"sorted", "min", "max", "set", "frozenset", "len", "any"
 _LISTERS = frozenset({"list", "tuple", "listdir", "scandir", "glob"})
 # The items of these show the order of what they read, also if they are sorted afterwards.
 _ORDERED_ITEMS = frozenset({"enumerate", "zip", "islice", "walk"})
+# These iterate over a set for their caller.
+_HELPER_MODULES = frozenset({"collections", "heapq"})
+# So many elements stand for a set, so that a loop of `pop` does not take quadratic time.
+ELEMENTS_MAX = 16
 _COMPREHENSIONS = (ast.GeneratorExp, ast.ListComp, ast.SetComp)
 _EFFECTS = (ast.Call, ast.Await, ast.NamedExpr)
 
@@ -69,6 +74,16 @@ def is_reversed_at(site: Site) -> bool:
     own = site.messages
     alike = [name for name, handlers in nodes.items() if handlers.messages == own]
     return site.name not in alike[1::2]
+
+
+def sees_varying_order(elements: Iterable[object], caller: FrameType) -> bool:
+    """Return whether `caller` is user code that sees a varying order of the set of `elements`."""
+    while caller.f_globals.get("__name__") in _HELPER_MODULES and caller.f_back is not None:
+        caller = caller.f_back
+    package = str(caller.f_globals.get("__name__")).partition(".")[0]
+    if package == "happysim" or package in sys.stdlib_module_names:
+        return False
+    return order_of(islice(elements, ELEMENTS_MAX)) is not Order.FIXED and not ignores_order(caller)
 
 
 def ignores_order(frame: FrameType) -> bool:

@@ -14,7 +14,6 @@ from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.shims import signals
 from happysim.programs.shims.captures import follow_streams
-from happysim.programs.shims.set_order import SET_SLOTS
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.isolation import Isolation
 from happysim.programs.states.lingering import LINGERING
@@ -24,6 +23,7 @@ from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.output import mute_streams
 from happysim.sandbox.patching import PATCHES, SHIMS
+from happysim.sandbox.set_reads import SET_SLOTS
 from happysim.sandbox.uninterrupted import uninterrupted
 
 

@@ -6,6 +6,7 @@ import uuid
 from dataclasses import dataclass
 from datetime import date
 from pathlib import PurePosixPath
+from typing import Any
 
 import pytest
 
@@ -34,6 +35,10 @@ CHOICES = {
     "twice": lambda member: list(member.names) == list(member.names),
     "least": lambda member: min(member.names),
     "sorted": lambda member: sorted(member.names, reverse=True)[0],
+    "first built": lambda member: len(next(iter(set("ab")))),
+    "popped built": lambda member: len(set("ab").pop()),
+    "least built": lambda member: min(set("ab")),
+    "first built int": lambda member: next(iter(set(range(20, 22)))),
     "first int": lambda member: next(iter(member.numbers)),
 }
 
@@ -89,6 +94,8 @@ def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
     [
         ("timeout", agree.function),
         ("twice", agree.function),
+        ("first built", agree.function),
+        ("popped built", agree.function),
         ("float id", differ),
         ("int id", differ),
         ("long id", differ),
@@ -101,7 +108,7 @@ def test_correct_code_passes_as_a_sample(how, condition):
     assert gate.passes(report, prop)
 
 
-@pytest.mark.parametrize("how", ["least", "sorted", "first int"])
+@pytest.mark.parametrize("how", ["least", "sorted", "first int", "least built", "first built int"])
 def test_an_order_that_cannot_differ_leaves_the_proof(how):
     assert check(agree.over(pair, how=how), by=bfs()).exhaustive
 
@@ -274,6 +281,30 @@ def test_a_draw_in_a_first_start_or_in_a_step_of_the_scenario_accuses_nobody(set
 
     report = explore(in_range.scenario, in_range, by=bfs())
     assert gate.passes(report, in_range)
+
+
+class Lister:
+    def __init__(self, name):
+        self.order = list(set("ab"))
+
+    def idle(self): ...
+
+
+class Keeper(Node):
+    lister: Any = None
+
+    @action
+    def idle(self, host): ...
+
+
+@pytest.mark.parametrize(
+    "node",
+    [lambda: connect(Lister, timeouts="idle")("a"), lambda: Keeper("a", adopt(Lister, "a"))],
+    ids=["connected", "adopted"],
+)
+def test_a_set_in_a_constructor_gives_no_proof(node):
+    prop = always(lambda: World.of(node()))(lambda world: world["a"].is_up)
+    assert check(prop, by=bfs()).is_sampled
 
 
 def test_a_draw_in_a_first_start_gives_further_initial_states():
