@@ -23,12 +23,15 @@ BY_HASH = "in time, by hash"
 # The options of `program` that are 0 in the first search and 1 in a second, if they are left out.
 CUTS = "cuts"
 PREEMPTIONS = "preemptions"
+# A program with a written number of preemptions gets those inside lines only in that search, so
+# that its saved runs keep their choices.
+INSIDE_LINES = "inside lines"
 # That search also crashes programs between the changes of their files. No option turns that off.
 FILE_CHANGES = "file changes"
 # It gives adopted objects other values of their large draws, and another order of their sets.
 DRAWS = "draws"
 SET_ORDERS = "set orders"
-FINER_OPTIONS = (CUTS, DRAWS, FILE_CHANGES, PREEMPTIONS, SET_ORDERS)
+FINER_OPTIONS = (CUTS, DRAWS, FILE_CHANGES, INSIDE_LINES, PREEMPTIONS, SET_ORDERS)
 # Those that are 1, while the scenario of a second search makes its worlds.
 FINER_STEPS: ContextVar[tuple[str, ...]] = ContextVar("FINER_STEPS", default=())
 

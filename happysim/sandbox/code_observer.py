@@ -104,7 +104,7 @@ class CodeObserver:
 
 
 @cache
-def _tool_id() -> int | None:
+def monitoring_tool() -> int | None:
     """Claim an id of `sys.monitoring`. Return None if other tools have all of them."""
     for tool in _TOOL_IDS:
         if _MONITORING.get_tool(tool) is None:
@@ -117,7 +117,7 @@ def _tool_id() -> int | None:
 
 def _start_monitoring() -> bool:
     """Turn the events on until the check ends, because each switch instruments all code again."""
-    tool = _tool_id()
+    tool = monitoring_tool()
     if tool is None:
         return False
     if not _MONITORING.get_events(tool):

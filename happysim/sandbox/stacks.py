@@ -86,10 +86,12 @@ class StackState(NamedTuple):
     hidden: str
 
 
-def stack_state(frames: list[FrameType], traced: FrameType | None = None) -> StackState:
+def stack_state(
+    frames: list[FrameType], traced: FrameType | None = None, is_inside_line: bool = False
+) -> StackState:
     """Return the state of `frames`, which are listed innermost first. Raises `Unreadable`.
 
-    The frame `traced` is paused in a trace function.
+    The frame `traced` is paused in a trace function: before a line, unless it `is_inside_line`.
     """
     if not is_supported():
         raise Unreadable(f"a paused stack on Python {sys.version.split()[0]}")
@@ -101,7 +103,9 @@ def stack_state(frames: list[FrameType], traced: FrameType | None = None) -> Sta
         site = _sites(code).get(frame.f_lasti)
         if site is None:
             raise Unreadable(f"a stack that is paused at the start of {code.co_qualname}")
-        alive = _top(frame) if frame is traced else site.alive
+        alive = site.alive
+        if frame is traced:
+            alive = _tops(code)[frame.f_lasti] if is_inside_line else _top(frame)
         if inner is not None and not _is_clear(frame, site, inner):
             if not str(frame.f_globals.get("__name__")).startswith(_COLLECTS_ROWS):
                 hidden = _place(frames[frames.index(frame) :])

@@ -46,7 +46,7 @@ def read_stack(thread: ProgramThread) -> StackState:
     if thread.traced is not None:  # Leave out the trace function.
         frames = frames[frames.index(thread.traced) :]
     try:
-        return stack_state(frames, thread.traced)
+        return stack_state(frames, thread.traced, thread.is_inside_line)
     except Unreadable as error:
         raise Opaque(str(error)) from None
 

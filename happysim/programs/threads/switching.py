@@ -19,6 +19,7 @@ from collections import Counter
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import lru_cache, partial
+from inspect import CO_GENERATOR
 from itertools import count
 from operator import attrgetter
 from types import FrameType
@@ -26,7 +27,7 @@ from typing import Any
 
 from happysim.content.plain_text import count_of
 from happysim.model.note import FEWER_ORDERS, assumption, sampled
-from happysim.model.program_form import PREEMPTIONS, Untried
+from happysim.model.program_form import INSIDE_LINES, PREEMPTIONS, Untried
 from happysim.model.uncaught import Fate
 from happysim.programs.config import seconds
 from happysim.programs.errors import ProgramError, StartAgain, is_assertion
@@ -43,6 +44,7 @@ from happysim.programs.heap.isolated_modules import is_isolated, is_own
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
+from happysim.programs.threads.inside_lines import points_of, trace_points
 from happysim.programs.threads.job_races import JobRaces
 from happysim.programs.threads.shared_lines import SharedLines
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
@@ -65,6 +67,15 @@ _SPINNING_AFTER = 10_000
 _LATE_ROUNDS = sampled(
     f"a thread was preempted only in the first {_POLLING_AFTER} rounds of a loop; "
     f"{PREEMPTIONS}=1 tries all",
+    detail=FEWER_ORDERS,
+)
+_ONLY_BETWEEN_LINES = assumption(
+    "no thread was preempted inside a line",
+    "no preemption inside lines",
+    detail=Untried(INSIDE_LINES),
+)
+_NO_MONITORING = sampled(
+    "no thread was preempted inside a line, because other tools use all of `sys.monitoring`",
     detail=FEWER_ORDERS,
 )
 # Lines in the rest of the standard library are not traced, because its caches change which run.
@@ -123,6 +134,13 @@ class ThreadScheduler:
         # Whether a second search has given the program its preemption.
         self._is_by_default = PREEMPTIONS in loop.config.left_out
         self._repeats_max = _SPINNING_AFTER if self._is_by_default else _POLLING_AFTER
+        self._preempts_inside_lines = self._is_by_default or (
+            INSIDE_LINES in loop.config.finer_options
+        )
+        # The `id` of each frame that is making a call before a store; see `inside_lines.py`.
+        self._calling: set[int] = set()
+        # That of the frame to which a call has just returned with no chance of a switch, or 0.
+        self._returned_to = 0
         least, most = loop.config.latency
         self._delay = least // 2, most // 2
         # Whether a thread that is notified may go on at once.
@@ -500,8 +518,16 @@ class ThreadScheduler:
 
     def _trace_line(self, frame: FrameType, event: str, argument: object) -> Any:
         me = self.current
-        if event != "line" or me is None:
+        if me is None:
             return self._trace_line
+        if event != "line":
+            if event == "opcode":
+                self._trace_instruction(frame, me)
+            elif event == "return" and self._calling:
+                self._trace_return(frame)
+            return self._trace_line
+        if self._preempts_inside_lines:
+            self._watch_calls(frame)
         why = self._preemption(frame)
         if self.shared_lines is not None:
             self.shared_lines.see(frame, me)
@@ -514,14 +540,67 @@ class ThreadScheduler:
                 self._lines[id(frame.f_code), frame.f_lineno] = 1
         return self._trace_line
 
+    def _watch_calls(self, frame: FrameType) -> None:
+        """Trace the calls before a store in the line that `frame` begins, if they can matter."""
+        self._returned_to = 0
+        if self._calling:
+            self._calling.discard(id(frame))
+        if self.preemptions == self.loop.config.preemptions:
+            if frame.f_trace_opcodes:
+                frame.f_trace_opcodes = False
+        elif not trace_points(frame, ThreadScheduler._trace_line):
+            self.loop.config.notes.gaps.add(_NO_MONITORING)
+
+    def _trace_return(self, frame: FrameType) -> None:
+        """Note it if CPython cannot switch between the last read of `frame` and its return."""
+        code = frame.f_code
+        self._calling.discard(id(frame))
+        # Such code is called from C, or inlined by a later Python.
+        if code.co_name.startswith("<") or code.co_flags & CO_GENERATOR:
+            return
+        has_call = frame.f_lineno in points_of(frame).returning_lines
+        may_switch = has_call and self._returned_to != id(frame)
+        self._returned_to = 0 if may_switch else id(frame.f_back)
+
+    def _trace_instruction(self, frame: FrameType, me: ProgramThread) -> None:
+        """Let the scheduler preempt the thread `me`, if a call before a store has just returned."""
+        if not self._preempts_inside_lines:
+            return
+        points, offset = points_of(frame), frame.f_lasti
+        if offset in points.after_calls and id(frame) in self._calling:
+            self._calling.remove(id(frame))
+            if self._returned_to != id(frame) and self._is_preempted_after_call(frame):
+                me.traced, me.is_inside_line = frame, True
+                self._pause(me, _always, Wait.TURN)
+                me.traced, me.is_inside_line = None, False
+        if offset in points.calls:
+            self._calling.add(id(frame))
+            self._returned_to = 0
+
+    def _is_preempted_after_call(self, frame: FrameType) -> bool:
+        if self.preemptions == self.loop.config.preemptions or not self._may_preempt():
+            return False
+        is_late = self._lines[id(frame.f_code), frame.f_lineno] > _POLLING_AFTER
+        return not is_late and self._chooses_preemption()
+
+    def _may_preempt(self) -> bool:
+        """Return whether something else could run, and the running code is scheduled."""
+        if self.loop.is_over or not self._has_other_work():
+            return False
+        return not any(is_free(each) and not _is_container_method(each) for each in callers())
+
+    def _chooses_preemption(self) -> bool:
+        if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
+            return False
+        self.preemptions += 1
+        return True
+
     def _preemption(self, frame: FrameType) -> Wait | None:
         """Decide whether to preempt the running thread before the line in `frame`.
 
         Return the kind of wait that it then enters, or None if it goes on.
         """
-        if self.loop.is_over or not self._has_other_work():
-            return None
-        if any(is_free(each) and not _is_container_method(each) for each in callers()):
+        if not self._may_preempt():
             return None
         line = id(frame.f_code), frame.f_lineno
         self._lines[line] += 1
@@ -532,10 +611,10 @@ class ThreadScheduler:
         if self._lines[line] > _POLLING_AFTER:
             self.loop.config.notes.gaps.add(_LATE_ROUNDS)
             return None
-        if self.loop.scheduler.choose((NEXT_LINE, PREEMPTED)) == NEXT_LINE:
-            return None
-        self.preemptions += 1
-        return Wait.TURN
+        is_untried = not self._preempts_inside_lines and INSIDE_LINES in self.loop.config.left_out
+        if is_untried and frame.f_lineno in points_of(frame).lines:
+            self.loop.note(_ONLY_BETWEEN_LINES)
+        return Wait.TURN if self._chooses_preemption() else None
 
     def _note(self) -> None:
         """Record, as an assumption of the verdict, at which points threads switch."""

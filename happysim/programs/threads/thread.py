@@ -37,7 +37,10 @@ class ProgramThread:
     """
 
     # Its stack is hashed by `fingerprint.py`.
-    happysim_unhashed = ("strand", "wake", "timer", "traced", "context", "handled", "last_step")
+    happysim_unhashed = (
+        *("strand", "wake", "timer", "traced", "is_inside_line"),
+        *("context", "handled", "last_step"),
+    )
 
     # While it is paused: whether it can go on, and why it waits.
     is_ready: Callable[[], object] | None = None
@@ -64,6 +67,8 @@ class ProgramThread:
     traced: FrameType | None = None
     context: Context | None = None
     handled: BaseException | None = None
+    # Whether the frame `traced` is paused after a call, and not before a line.
+    is_inside_line = False
 
     def __init__(self, number: int, face: threading.Thread, body: Callable[[], None]) -> None:
         self.number, self.face = number, face

@@ -24,6 +24,7 @@ from happysim.model.program_form import (
     DRAWS,
     FILE_CHANGES,
     FINER_OPTIONS,
+    INSIDE_LINES,
     PREEMPTIONS,
     SET_ORDERS,
     Untried,
@@ -60,6 +61,7 @@ _SIZES = "runs", "steps_max", "run_steps"
 _FIRST_HAS_ENDED = sampled("the first search is complete, and the second is a sample")
 _NAMES = {
     PREEMPTIONS: "a preemption",
+    INSIDE_LINES: "a preemption inside a line",
     CUTS: "a partial read",
     FILE_CHANGES: "a crash among file changes",
     DRAWS: "other large draws",

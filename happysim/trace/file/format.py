@@ -59,6 +59,7 @@ With `exceptions: crash`, a step that raises crashes its node, and the run goes 
 `caught assertions: raise` of earlier releases is ignored, because those now always fail.
 
 With `finer steps: cuts, preemptions`, each program that leaves out those options has 1 for them.
+With `inside lines`, one with a written number of preemptions has them after calls too.
 With `file changes` there, it may crash inside a step, and lose the unsynced changes of names.
 With `draws` or `set orders`, adopted objects get other outcomes of those.
 
