@@ -161,7 +161,7 @@ def _may_interrupt(plan: Randomly, live: LiveNode) -> bool:
     process = live.original_process
     if is_program(live.kind) and FILE_CHANGES not in process.site.finer_options:
         return False
-    has_disk = any(each.disk.names for each in (process, *process.upgrades))
+    has_disk = any(each.disk.names for each in process.versions)
     is_exposed = has_disk or process.faults.partial_sends > 0
     return is_exposed and fault.node in ("", live.name)
 

@@ -17,10 +17,10 @@ from happysim.model.program_form import TIMED
 from happysim.model.raised import AfterRaise, Tolerated
 from happysim.model.site import (
     OLD_CLOCKS,
-    OLD_INVOKES,
     OLD_NAMES,
     OLD_PACE,
     OLD_SEND_ORDER,
+    OLD_STEPS,
     OLD_WAKES,
     RAISES_IF_ENDLESS,
     TOLERATED,
@@ -178,8 +178,9 @@ class Scenario:
     has_old_send_order: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # For a trace of an earlier release: a handler goes on in the step that wakes or starts it.
     has_old_wakes: bool = field(default=False, compare=False, repr=False, kw_only=True)
-    # For a trace of an earlier release: only a declared client pauses before a `host.invoke`.
-    has_old_invokes: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    # For a trace of an earlier release: only a declared client pauses before a `host.invoke`, and
+    # the start of a connected object has one sync.
+    has_old_steps: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether an exception ends a run, or crashes its node.
@@ -349,7 +350,7 @@ class Scenario:
         names = OLD_NAMES.set(self.has_old_names)
         send_order = OLD_SEND_ORDER.set(self.has_old_send_order)
         wakes = OLD_WAKES.set(self.has_old_wakes)
-        invokes = OLD_INVOKES.set(self.has_old_invokes)
+        steps = OLD_STEPS.set(self.has_old_steps)
         fault_limits = FAULT_LIMITS.set(self.fault_limits)
         tolerated = TOLERATED.set(self.tolerated)
         raises_if_endless = RAISES_IF_ENDLESS.set(self.raises_if_endless)
@@ -362,7 +363,7 @@ class Scenario:
             OLD_NAMES.reset(names)
             OLD_SEND_ORDER.reset(send_order)
             OLD_WAKES.reset(wakes)
-            OLD_INVOKES.reset(invokes)
+            OLD_STEPS.reset(steps)
             FAULT_LIMITS.reset(fault_limits)
             TOLERATED.reset(tolerated)
             RAISES_IF_ENDLESS.reset(raises_if_endless)

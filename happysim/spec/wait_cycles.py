@@ -193,4 +193,4 @@ def _doubts(tables: Tables) -> Iterator[str]:
 
 
 def _classes_in(tables: Tables) -> list[Any]:
-    return [version.kind for node in tables.nodes for version in (node, *node.upgrades)]
+    return [version.kind for node in tables.nodes for version in node.versions]

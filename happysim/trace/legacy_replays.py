@@ -25,7 +25,7 @@ from happysim.trace.divergence.legacy_programs import (
 from happysim.trace.divergence.legacy_snapshots import holds_snapshots, with_current_texts
 from happysim.trace.file.format import Trace
 from happysim.trace.file.resolve import resolve
-from happysim.trace.file.rules import with_old_invokes, with_old_wakes
+from happysim.trace.file.rules import with_old_steps, with_old_wakes
 from happysim.trace.replayed import Replayed
 
 _Replay = Callable[[Trace, Property], Replayed]
@@ -72,7 +72,7 @@ def _under_best_steps(trace: Trace, prop: Property, replay: _Replay) -> Replayed
     best = replay(trace, prop)
     if best.exact:
         return best
-    if older := with_old_invokes(prop, best.run.worlds[0]):
+    if older := with_old_steps(prop, best.run.worlds[0]):
         best = _with_joined_steps(best, replay(trace, older))
         if best.exact:
             return best

@@ -222,6 +222,8 @@ class Connected(Node):
         self._move_clock(host, effects, is_first)
         self._draws = self.impl._happysim.outside.draws
         events = effects.events
+        if is_first and host._site.has_old_steps:
+            events = [event for event in events if not isinstance(event, Snapshot)]
         if is_first or not self.connection.has_sync:
             events = _with_last_sync(events, effects.saved)
         for event in events:

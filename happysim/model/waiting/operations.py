@@ -59,7 +59,7 @@ class Recorder(Gatherer):
         self.is_unprompted = False
         # Whether the node pauses before its operations.
         self.pauses = is_waiting_client(node)
-        if self.pauses and host._site.has_old_invokes:
+        if self.pauses and host._site.has_old_steps:
             self.pauses = bool(node.happysim_client)
 
     # -- brackets --------------------------------------------------------------------------------

@@ -262,12 +262,9 @@ class Checkpoint:
                 # In a checkpoint without `globals`, an adopted object holds copies of them.
                 self._compare(to)
                 raise LacksSteps("the identity of objects from globals") from None
-            if "exact_faults" not in self.head and _reorders_writes(to.tables):
+            if "exact_faults" not in self.head and (lacking := _finer_faults(to.tables)):
                 self._compare(to)
-                raise LacksSteps("the crashes that lose writes out of order") from None
-            if "exact_faults" not in self.head and _spares_links(to.tables):
-                self._compare(to)
-                raise LacksSteps("the messages that outlive their sender") from None
+                raise LacksSteps(lacking) from None
             if "all_crashes" in self.head:
                 raise
             # Without `all_crashes`, an adopted object's monotonic clock may show the time of day.
@@ -315,9 +312,15 @@ def _reorders_writes(tables: Tables) -> bool:
     return any(isinstance(state, NodeState) and state.losses for state in states)
 
 
-def _spares_links(tables: Tables) -> bool:
-    """Return whether a crash may leave an ordered link as it is."""
-    return tables.spares_links and bool(tables.faults.crashes or tables.faults.fills)
+def _finer_faults(tables: Tables) -> str:
+    """Name outcomes of faults in `tables` that a checkpoint without `exact_faults` lacks."""
+    if _reorders_writes(tables):
+        return "the crashes that lose writes out of order"
+    if tables.spares_links and (tables.faults.crashes or tables.faults.fills):
+        return "the messages that outlive their sender"
+    if tables.has_flushing_objects:
+        return "the crashes between the flushes of a start"
+    return ""
 
 
 def _holds_globals(tables: Tables) -> bool:

@@ -27,11 +27,13 @@ def with_old_wakes(prop: Property, world: World) -> Property | None:
     return replace(prop, scenario=replace(prop.scenario, has_old_wakes=True), case_of=prop)
 
 
-def with_old_invokes(prop: Property, world: World) -> Property | None:
-    """Return `prop` without the pauses of undeclared clients, if `world` may have any."""
-    if not (world.tables.has_waiting_handlers and world.tables.clients.named(Role.RECORDING)):
+def with_old_steps(prop: Property, world: World) -> Property | None:
+    """Return `prop` with `Scenario.has_old_steps`, if that may change a step of `world`."""
+    tables = world.tables
+    may_pause = tables.has_waiting_handlers and tables.clients.named(Role.RECORDING)
+    if not (may_pause or tables.has_flushing_objects):
         return None
-    return replace(prop, scenario=replace(prop.scenario, has_old_invokes=True), case_of=prop)
+    return replace(prop, scenario=replace(prop.scenario, has_old_steps=True), case_of=prop)
 
 
 def constraint_of(run: Run, prop: Property) -> Predicate | None:

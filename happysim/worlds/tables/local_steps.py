@@ -187,7 +187,7 @@ class LocalSteps:
     @property
     def assumptions(self) -> tuple[str, ...]:
         """The assumptions, for a verdict, of the node classes and the objects they adopt."""
-        versions = [version for node in self.nodes for version in (node, *node.upgrades)]
+        versions = [version for node in self.nodes for version in node.versions]
         texts = {text for version in versions for text in version.assumed}
         texts.update(text for process in self.processes for text in process.site.assumed)
         texts.update(self.envelopes.assumed)
@@ -242,14 +242,21 @@ class LocalSteps:
     @property
     def crash_gap(self) -> str:
         """The reason why some crashes are missing, or "" if there is none."""
-        versions = (version for node in self.nodes for version in (node, *node.upgrades))
+        versions = (version for node in self.nodes for version in node.versions)
         has_omitted = any(version.disk.has_omitted_losses for version in versions)
         return _TOO_MANY_LOSSES if has_omitted else self.start_gap
 
     @property
+    def has_flushing_objects(self) -> bool:
+        """Whether a connected object flushes its durable part by itself."""
+        kinds = (version.kind for node in self.nodes for version in node.versions)
+        connections = (getattr(kind, "connection", None) for kind in kinds)
+        return any(getattr(connection, "has_sync", False) for connection in connections)
+
+    @property
     def has_waiting_handlers(self) -> bool:
         """Whether a node has `async def` handlers, now or after an upgrade."""
-        versions = (version for node in self.nodes for version in (node, *node.upgrades))
+        versions = (version for node in self.nodes for version in node.versions)
         return any(version.kind.happysim_routines is not None for version in versions)
 
     def _program_kinds(self) -> list[type[ProgramNode]]:
