@@ -81,6 +81,7 @@ class _Flags:
         raised: set[str] = set()
         found = set()
         for statement, owner in self._in_sequence(block, function, ()):
+            found |= raised & self._cleared_in_branch(statement, owner)
             if _contains([statement], (ast.Return,)) or _always_waits(statement):
                 raised.clear()
             for field, value in self._assigned(statement, owner):
@@ -101,6 +102,20 @@ class _Flags:
             for field, value in self._assigned(inner, function)
             if self._may_hold(field, value)
         }
+
+    def _cleared_in_branch(self, statement: ast.stmt, function: FunctionType) -> set[str]:
+        """Return the fields that `statement` may clear before any wait, if it is an `if`."""
+        if not isinstance(statement, ast.If) or _contains([statement.test], _WAITS):
+            return set()
+        cleared = set()
+        for branch in statement.body, statement.orelse:
+            for inner in branch:
+                if _contains([inner], _WAITS):
+                    break
+                for field, value in self._assigned(inner, function):
+                    if not self._may_hold(field, value):
+                        cleared.add(field)
+        return cleared
 
     def _in_sequence(
         self, block: list[ast.stmt], function: FunctionType, callers: tuple[FunctionType, ...]

@@ -61,6 +61,23 @@ class ClearsInWith(Holder):
             self.holding = 0
 
 
+class ClearsInBranch(Holder):
+    def work(self):
+        self.holding = 1
+        if not self.is_done:
+            self.holding = 0
+            return
+        self.is_done = False
+
+
+class WaitsInBranch(Holder):
+    async def _work(self, host):
+        self.holding = 1
+        if not self.is_done:
+            await host.sleep(1)
+            self.holding = 0
+
+
 class Toggles(Holder):
     def work(self):
         if self.is_done:
@@ -84,11 +101,13 @@ def verdict_on(kind):
     return check(mutual_exclusion(scenario, holds="holding"), by=bfs())
 
 
-@pytest.mark.parametrize("kind", [Counts, Unpacks, SetsInBranch, SetsInTry, ClearsInWith])
+@pytest.mark.parametrize(
+    "kind", [Counts, Unpacks, SetsInBranch, SetsInTry, ClearsInWith, ClearsInBranch]
+)
 def test_a_brief_hold_is_a_doubt(kind):
     assert f"skipped:{kind.__name__}.work" in [doubt.waiver for doubt in verdict_on(kind).doubts]
 
 
-@pytest.mark.parametrize("kind", [Holder, Toggles, Returns])
+@pytest.mark.parametrize("kind", [Holder, Toggles, Returns, WaitsInBranch])
 def test_a_flag_that_outlasts_its_step_is_not_a_doubt(kind):
     assert verdict_on(kind).holds
