@@ -147,7 +147,10 @@ def test_the_search_finds_the_reply_of_a_plain_server(plain, script):
     ann = program("ann", last_reply, ("db", 6379), f"{FILL}; {script}")
     found, approximations = searched(redis_server("db"), ann)
     assert last_reply(plain, f"{FILL}; {script}") in found
-    assert (len(found), approximations) == (2, set())
+    name = lines_of(script)[-1].split()[0]
+    # Redis does not promise that a small scan takes one page.
+    expected = {f"one order of {name}"} if name.endswith("SCAN") else set()
+    assert (len(found), approximations) == (2, expected)
 
 
 def test_each_exact_command_is_compared():
