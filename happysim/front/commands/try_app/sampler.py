@@ -20,7 +20,7 @@ from happysim.programs.packets import DATA, RESET, Packet
 from happysim.programs.schedulers.node import Program
 from happysim.programs.schedulers.runs.server_run import ServerRun
 from happysim.programs.servers.machine import Input, Machine, Move
-from happysim.programs.shims.files.disk_image import Disk, File
+from happysim.programs.shims.files.disk_image import Disk, left_by_crash
 from happysim.programs.states.cancellation import cancel_text
 from happysim.programs.states.captions.task_text import globals_text, task_texts, thread_texts
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET, TURNS_MAX, Instance
@@ -273,11 +273,9 @@ class _RandomRun(ServerRun):
         old.close()
         self._enter(None)
         self.app = self.runs[APP] = Instance(old.isolation, TURNS_MAX)
-        left = (
-            File(each.name, (each.contents[0 if loses else -1],)) if each.contents else each
-            for each in disk
-        )
-        self._take(Step(f"{event}; restart"), BEGIN, tuple(left))
+        version = 0 if loses else -1
+        left = left_by_crash(disk, lambda file: file.contents[version], lambda file: file.modes[-1])
+        self._take(Step(f"{event}; restart"), BEGIN, left)
 
     def _take(self, step: Step, kind: str, what: Any) -> None:
         if self.records:

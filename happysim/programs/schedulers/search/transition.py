@@ -5,7 +5,7 @@ from __future__ import annotations
 import copy
 import math
 from collections.abc import Callable, Sequence
-from functools import lru_cache
+from functools import lru_cache, partial
 from hashlib import blake2b
 from operator import attrgetter
 from typing import Any, Self
@@ -27,7 +27,12 @@ from happysim.programs.schedulers.search.picks import Mode, Picks
 from happysim.programs.schedulers.search.search_scheduler import SearchScheduler
 from happysim.programs.schedulers.search.timeline import EPOCH, NOW, Event, arrival, pending_events
 from happysim.programs.shims.files.crash_points import CRASHES_MIDWAY, GOES_THROUGH, CrashPoint
-from happysim.programs.shims.files.disk_image import NAMES_SURVIVE, names_after_crash
+from happysim.programs.shims.files.disk_image import (
+    NAMES_SURVIVE,
+    left_by_crash,
+    modes_after_crash,
+    names_after_crash,
+)
 from happysim.programs.shims.files.reordered_writes import after_reordering
 from happysim.programs.shims.files.virtual_disk import File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
@@ -296,14 +301,20 @@ class Transition(SearchScheduler):
                 disk = tuple(each for each in disk[:1] if not each.contents)
             if (ways := names_after_crash(disk)).keys() - {NAMES_SURVIVE}:
                 disk = self._pick(ways)
-            disk = tuple(self._after_crash(name, each) if each.contents else each for each in disk)
+            disk = left_by_crash(
+                disk, partial(self._content_after_crash, name), self._mode_after_crash
+            )
         cache = self.caches[name]
         self.programs[name] = cache.down(disk)
         if self.is_live and cache.live is not None:
             self.programs[name] = cache.live.before_start(self.programs[name])
         self._step(name, BEGIN, disk)
 
-    def _after_crash(self, name: str, file: File) -> File:
+    def _mode_after_crash(self, file: File) -> int:
+        mode: int = self._pick(modes_after_crash(file))
+        return mode
+
+    def _content_after_crash(self, name: str, file: File) -> bytes:
         config = self.caches[name].config
         ways = {
             text: (paid, left)
@@ -313,7 +324,7 @@ class Transition(SearchScheduler):
         paid, left = self._pick(ways)
         if paid:
             self.spent.append(paid)
-        return File(file.name, (left,))
+        return bytes(left)
 
     def _step(self, name: str, kind: str, what: Any) -> None:
         """Give the program `name` an input, and run it until it is idle or an event may interleave.

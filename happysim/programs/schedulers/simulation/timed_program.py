@@ -43,7 +43,7 @@ from happysim.programs.schedulers.simulation.channel import (
     Segment,
 )
 from happysim.programs.shims.files.crash_points import CrashPoint
-from happysim.programs.shims.files.disk_image import names_after_crash, present
+from happysim.programs.shims.files.disk_image import left_by_crash, names_after_crash, present
 from happysim.programs.shims.files.reordered_writes import after_reordering
 from happysim.programs.shims.files.virtual_disk import Disk, File, after_crash
 from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
@@ -228,18 +228,21 @@ class _HandlerScheduler(Scheduler):
             disk, *undone = names_after_crash(self.local.disk).values()
             if undone:
                 disk = self.choose([disk, *undone])
-            disk = tuple(self._after_crash(each) if each.contents else each for each in disk)
+            disk = left_by_crash(disk, self._content_after_crash, self._mode_after_crash)
             self.local = node.happysim_down(disk)
             self._step(BEGIN, disk)
 
-    def _after_crash(self, file: File) -> File:
+    def _mode_after_crash(self, file: File) -> int:
+        return self.choose(file.modes[::-1])
+
+    def _content_after_crash(self, file: File) -> bytes:
         allowed = ("", "tears") if self._has("tears", self.config.faults.tears) else ("",)
         if file.contents[-1] and (self.node.file or {}).get(file.name, True) is not True:
             allowed = ("rots",)
         ways = *after_crash(file), *after_reordering(file, self.config)
         _, paid, left = self.choose([each for each in ways if each[1] in allowed])
         self.node.spent += paid and f" {paid}"
-        return File(file.name, (left,))
+        return left
 
     def receive(self, sender: str, message: Any) -> None:
         """Queue the arrival of `message`, and `finish`."""
@@ -390,7 +393,8 @@ class _HandlerScheduler(Scheduler):
         node.disk = disk
         node.lanes = " ".join(calls)
         if disk or node.file != {}:
-            node.file = {file.name: True for file in present(disk) if any(file.contents[-1:])}
+            files = (file for file in present(disk) if not file.same_as)
+            node.file = {file.name: True for file in files if any(file.contents[-1:])}
 
     def _sync_at(self, points: Sequence[CrashPoint]) -> tuple[int, int]:
         """Sync at each of the `points` of a step, because a node can crash at a sync.

@@ -26,6 +26,8 @@ class Node:
     # Its contents since the last sync, except the latest; and the one that was synced before.
     unsynced: list[bytes] = field(default_factory=list)
     older: bytes | None = None
+    # Its permissions since the last sync, except the latest.
+    unsynced_modes: list[int] = field(default_factory=list)
 
 
 @dataclass(eq=False)

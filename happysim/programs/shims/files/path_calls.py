@@ -75,8 +75,10 @@ def _vacant(disk: VirtualDisk, found: str) -> str:
 
 def _changed(disk: VirtualDisk, path: Any, dir_fd: _Fd, follows: bool) -> tuple[Any, Node]:
     """Prepare a change to the metadata of `path`. Return its real path or descriptor, and inode."""
-    disk.drop_snapshot()
     if isinstance(path, int) and (file := disk.file(path)).node is not None:
+        if (name := disk.path_of(file)) is not None:
+            disk.before_change(name)
+        disk.drop_snapshot()
         return file.real, file.node
     found = _existing(disk, path, dir_fd, follows, changes=True)
     return disk.writable(found), disk.node_at(found)
@@ -259,12 +261,14 @@ def _chmod(
     disk: VirtualDisk, path: Any, mode: int, *, dir_fd: _Fd = None, follow_symlinks: bool = True
 ) -> None:
     real, node = _changed(disk, path, dir_fd, follow_symlinks)
+    old_mode = stat.S_IMODE(system.stat(real, follow_symlinks=isinstance(real, int)).st_mode)
     if node.mode is not None:
         node.mode = stat.S_IFMT(node.mode) | stat.S_IMODE(mode)
     elif follow_symlinks:
         system.chmod(real, mode)
     else:
         system.chmod(real, mode, follow_symlinks=False)
+    disk.after_chmod(node, old_mode)
 
 
 def _chown(

@@ -10,7 +10,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from happysim.programs.shims.files.disk_image import UNDONE, File
+from happysim.programs.shims.files.disk_image import UNDONE, File, with_hard_links
 from happysim.programs.shims.files.inodes import Node
 
 # Older changes count as saved, so that a program that never syncs a folder has few states. Its
@@ -95,9 +95,10 @@ class UnsyncedNames:
                 caption += f" #{captions[caption]}"
             prefix = f"{UNDONE}{caption}{UNDONE}"
             yield File(prefix)
-            paths = dict(_paths(_entries_without(undone, present), None, prefix))
-            for path in sorted(paths):
-                yield latest[paths[path]]._replace(name=path)
+            paths = _paths(_entries_without(undone, present), None, "")
+            listing = [(latest[node]._replace(name=path), node) for path, node in paths]
+            for file in with_hard_links(listing):
+                yield file._replace(name=prefix + file.name)
 
     def _undoable(self) -> list[list[_Change]]:
         """Return each set of changes, except the empty one, that has a suffix of every log."""

@@ -29,7 +29,14 @@ from happysim.programs.loop import Loop
 from happysim.programs.net.approximations import DESCRIPTORS_MAX
 from happysim.programs.shims.files import shared_paths
 from happysim.programs.shims.files.crash_points import CrashPoints
-from happysim.programs.shims.files.disk_image import Disk, File, after_crash, first_disk, present
+from happysim.programs.shims.files.disk_image import (
+    Disk,
+    File,
+    after_crash,
+    first_disk,
+    present,
+    with_hard_links,
+)
 from happysim.programs.shims.files.inodes import Node, OpenFile, virtual_status
 from happysim.programs.shims.files.overlay import (
     HAS_OVERLAY,
@@ -156,19 +163,27 @@ class VirtualDisk:
         shared_paths.record_folder(self.loop, self.declared)
         for suffix in ("", *BESIDE):
             self.overlay.claim(self.declared + suffix)
-        for name, contents, _, link in present(disk):
-            path = self.declared + "".join(name.partition("/")[1:])
+        folders = []
+        for file in present(disk):
+            path = self._path_named(file.name)
             real, first = self.overlay.root + path, status_of(path)
-            if link:
-                system.symlink(link, real)
-            elif contents:
-                is_same = first is not None and stat.S_ISREG(first.st_mode)
-                write_file(real, contents[-1], first.st_mode if first and is_same else 0o644)
+            if file.same_as:
+                original = self.overlay.root + self._path_named(file.same_as)
+                system.link(original, real, follow_symlinks=False)
+                continue
+            if file.link:
+                system.symlink(file.link, real)
+            elif file.contents:
+                write_file(real, file.contents[-1], file.modes[-1])
             else:
                 system.mkdir(real)
+                folders.append((real, file.modes[-1]))
             node = self._new_node(path, system.lstat(real))
             if first is not None and self.loop.config.real_clocks:
                 node.times = (first.st_mtime_ns,) * 3
+        # Last, because a folder's mode may forbid the creation of its entries.
+        for real, mode in reversed(folders):
+            system.chmod(real, mode)
         self._scanned = None
         # After a crash, runs begin with different files, so "as at the start" would be ambiguous.
         self._first_rest = [] if self._may_crash else self._scan()[1]
@@ -445,8 +460,14 @@ class VirtualDisk:
             node.unsynced.append(self.content(path, node)[0])
         self.touch(node)
 
+    def after_chmod(self, node: Node, old_mode: int) -> None:
+        """Record that `node` had the permissions `old_mode`, if a crash may restore them."""
+        self._scanned = None
+        if self._unsynced_names is not None and not node.is_database:
+            node.unsynced_modes.append(old_mode)
+
     def sync(self, node: Node | None) -> None:
-        """Emulate `os.fsync`: a crash can no longer revert `node` to its unsynced contents.
+        """Emulate `os.fsync`: a crash can no longer revert `node` to an unsynced content or mode.
 
         For a folder, it can no longer undo the changes of its names.
         """
@@ -456,6 +477,9 @@ class VirtualDisk:
         if self.crash_points is not None:
             self.crash_points.before("a sync", self.image())
         if self._unsynced_names is not None and self._unsynced_names.sync(node):
+            self._scanned = None
+        if node.unsynced_modes:
+            node.unsynced_modes = []
             self._scanned = None
         if node.unsynced:
             if self.loop.config.faults.images_kept:
@@ -525,6 +549,10 @@ class VirtualDisk:
         """Return the name that `path`, which is in the declared folder, has in a snapshot."""
         return os.path.basename(self.loop.config.folder) + path[len(self.declared) :]
 
+    def _path_named(self, name: str) -> str:
+        """Return the path of the entry `name` of a snapshot; the inverse of `_name_of`."""
+        return self.declared + "".join(name.partition("/")[1:])
+
     def _entries(self) -> Iterator[tuple[str, os.stat_result, Node]]:
         found = dict(sorted(self.overlay.walk()))
         for path, status in found.items():
@@ -563,9 +591,10 @@ class VirtualDisk:
                 is_tracked = self.loop.config.faults.tracks_writes and not node.is_database
                 earlier = node.unsynced if is_tracked else ()
                 contents = () if data is None else (*earlier, data)
-                listing.append((File(self._name_of(path), contents, node.older, link), node))
+                modes = () if link else _modes_of(node, status)
+                listing.append((File(self._name_of(path), contents, node.older, link, modes), node))
         deleted = [each for each in overlay.owned if not overlay.status(each) and status_of(each)]
-        disk = sorted(file for file, _ in listing)
+        disk = [*with_hard_links(listing)]
         if self._unsynced_names is not None:
             disk += self._unsynced_names.earlier_files(listing)
         self._listing = listing
@@ -615,6 +644,12 @@ class VirtualDisk:
             if "_fd" in vars(file):
                 file._fd = -1
         self.overlay.close()
+
+
+def _modes_of(node: Node, status: os.stat_result) -> tuple[int, ...]:
+    """Return the distinct permissions that `node` has had since its last sync, the latest last."""
+    latest = stat.S_IMODE(status.st_mode)
+    return *sorted(set(node.unsynced_modes) - {latest}), latest
 
 
 def _hashed(entries: list[Any], declared: str) -> str:
