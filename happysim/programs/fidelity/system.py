@@ -21,6 +21,12 @@ SOCKETS.exact(
     "HTTP and WebSockets of an ASGI app",
     f"{_FOLDER}/test_asgi_probes.py::test_a_probe_has_the_outcomes_of_uvicorn",
 )
+LONG_SEGMENT = SOCKETS.sampled(
+    "A partial read of a long TCP segment",
+    "few cuts of long segments",
+    "a segment of over {} bytes was split at only a few positions; for a proof without partial "
+    "reads, write program(..., cuts=0)",
+)
 TIME_WAIT = SOCKETS.approximated(
     "Binding a port again without `SO_REUSEADDR`",
     "time-wait",

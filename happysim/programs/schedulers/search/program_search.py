@@ -31,7 +31,7 @@ from happysim.programs.schedulers.search.nontermination import LookAhead, nonter
 from happysim.programs.schedulers.search.option import Option
 from happysim.programs.schedulers.search.picks import Mode, Picks
 from happysim.programs.schedulers.search.timeline import Event, PlainTimeline
-from happysim.programs.schedulers.search.transition import CUT_EVERYWHERE_MAX, Transition
+from happysim.programs.schedulers.search.transition import Transition
 from happysim.programs.shims.files.virtual_disk import first_disk
 from happysim.programs.states.large_states import LargeStateCache
 from happysim.programs.states.local_state import LocalState
@@ -310,13 +310,6 @@ class ProgramSearch(Control):
                         "partial reads",
                         "no partial reads",
                         detail="cuts",
-                    )
-                )
-            elif cuts and len(packet.data) > CUT_EVERYWHERE_MAX:
-                self.notes.assumptions.add(
-                    assumption(
-                        "long segments were only split near their ends and in the middle",
-                        "few cuts of long segments",
                     )
                 )
         may_drop = self.faults.may_drop(packet.end.client, packet.end.server)

@@ -16,8 +16,10 @@ from happysim.model.program_runs import PickKind
 from happysim.model.raised import AFTER_RAISE, AfterRaise
 from happysim.programs import packets
 from happysim.programs.errors import Stuck
+from happysim.programs.fidelity import system as rows
 from happysim.programs.net import os_rules
 from happysim.programs.net.connection_numbers import Numbering, renumbered
+from happysim.programs.net.cut_points import CUT_EVERYWHERE_MAX, cut_points
 from happysim.programs.packets import End, Packet
 from happysim.programs.scheduler import PACES, STEPWISE
 from happysim.programs.schedulers.search.branches import Branch
@@ -39,9 +41,6 @@ from happysim.programs.states.instance import BEGIN, CANCEL, DUE, GO_ON, PACKET
 from happysim.programs.states.local_state import LocalState
 from happysim.programs.states.replay import Step
 from happysim.sandbox import error_marks
-
-# A segment of at most this many bytes is cut at every position.
-CUT_EVERYWHERE_MAX = 32
 
 
 class Transition(SearchScheduler):
@@ -167,10 +166,11 @@ class Transition(SearchScheduler):
         The rest arrives when the whole would have.
         """
         whole: Any = self.timeline.event(at).packet
-        size = len(whole.data)
         self.spent.append(f"cuts {whole.end.owner}")
-        cuts = range(1, size) if size <= CUT_EVERYWHERE_MAX else (1, size // 2, size - 1)
-        cut = self._pick({f"after byte {each}": each for each in cuts})
+        if len(whole.data) > CUT_EVERYWHERE_MAX:
+            notes = self.caches[whole.end.owner].config.notes
+            notes.gaps.add(rows.LONG_SEGMENT.note(CUT_EVERYWHERE_MAX))
+        cut = self._pick({f"after byte {length}": length for length in cut_points(whole.data)})
         self.timeline.replace(at, self._arrival(whole._replace(data=whole.data[cut:])))
         first = self._arrival(whole._replace(data=whole.data[:cut]))
         self.happen(self.timeline.add(first, -self.timeline.bound(0, at), math.inf))
