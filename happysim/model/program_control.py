@@ -11,6 +11,7 @@ from typing import Any, Protocol
 
 from happysim.errors import DeterminismError, HappysimError, SearchRestart
 from happysim.model.choice import Choice
+from happysim.model.faults import Faults
 from happysim.model.note import Note, approximation, doubt
 from happysim.model.program_runs import Decisions, Guide, GuidedRun, PickKind
 from happysim.model.program_step import Observation, ProgramStep
@@ -91,6 +92,14 @@ class ProgramControl(Protocol):
     @property
     def has_servers(self) -> bool:
         """True if the programs talk to a real server process, such as a database."""
+
+    @property
+    def own_faults(self) -> Faults:
+        """The faults that the programs inject themselves, which their tables may not have."""
+
+    @property
+    def has_folders(self) -> bool:
+        """True if a program has files that survive a crash."""
 
     @property
     def has_preemptions(self) -> bool:

@@ -42,6 +42,12 @@ class Untried(NamedTuple):
     option: str
 
 
+class Uninjected(NamedTuple):
+    """The `detail` of the note that no run has injected a fault of `budget` into a program."""
+
+    budget: str
+
+
 @contextmanager
 def finer_steps(options: tuple[str, ...]) -> Iterator[None]:
     """Give 1 for each of `options` to the programs that leave it out, and now join a world."""

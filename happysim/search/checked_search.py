@@ -253,7 +253,10 @@ class CheckedSearch:
         ]
         expected = Facts(faults=BUDGETS.keys() - impossible)
         notes = evidence_notes(Facts(faults=used), expected, declared=faults)
-        return notes + [impossible_disk_fault(name, getattr(faults, name)) for name in impossible]
+        is_bounded = self.bounds.within is not None
+        for name in impossible:
+            notes.append(impossible_disk_fault(name, getattr(faults, name), is_bounded))
+        return notes
 
     def vacuity_notes(self, exploration: Exploration) -> list[Note]:
         """Return the notes on faults never injected, and on properties with nothing to check."""
@@ -265,8 +268,8 @@ class CheckedSearch:
         is_certain = not (is_sample or self.tables.gap)
         # A liveness search does not go beyond a goal, which may be true from the start.
         sorts = {prop.sort for prop in self.properties} - {Sort.NO_RAISE, Sort.EVENTUALLY}
-        is_complete = is_certain and bool(sorts) and self.bounds.within is None
-        is_complete = is_complete and not self.tables.has_programs  # They tear their own files.
+        # Programs tear their own files; see `vacuity/impossible_disk_faults.py`.
+        is_complete = is_certain and bool(sorts) and not self.tables.has_programs
         found = [] if exploration.depth_limited else self._unused_faults(is_complete)
         if is_sample or is_of_suite(self.scenario):
             # A sample lists its faults anyway, and a suite has chosen them itself.

@@ -168,12 +168,12 @@ class _VacuityCheck:
     def _note_on_impossible(self, budget: str, size: float) -> Note:
         """Return the note or the doubt that a complete search gives on a fault that no run has."""
         tables = self.searched.tables
-        if budget not in DISK_BUDGETS or self.bounds.within or is_of_suite(self.searched):
+        if budget not in DISK_BUDGETS or is_of_suite(self.searched):
             return never_injected(budget, size)
         base = DISK_BUDGETS[budget]
         if not getattr(tables.faults, base) or base in _unused_budgets(tables):
             return never_injected(budget, size)
-        return impossible_disk_fault(budget, size)
+        return impossible_disk_fault(budget, size, is_bounded=self.bounds.within is not None)
 
 
 def _unused_budgets(tables: Tables) -> dict[str, float]:

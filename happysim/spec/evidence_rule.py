@@ -125,12 +125,21 @@ def never_injected(budget: str, size: float, scope: str = "") -> Note:
     return vacuous(lack + scope, lack)
 
 
-def impossible_disk_fault(budget: str, size: float) -> Note:
-    """Return the doubt that no run at all can have the disk fault with this `budget` and `size`."""
-    need = _NEEDED_FOR.get(budget, "a durable field that changes")
+def impossible_fault(budget: str, size: float, scope: str = "", need: str = "") -> Note:
+    """Return the note that no run can have the disk fault with this `budget` and `size`.
+
+    `need` says what is missing, if that is not what a node needs.
+    """
+    need = need or _NEEDED_FOR.get(budget, "a durable field that changes")
     lack = never_injected(budget, size).text
-    note = vacuous(f"{lack}, because it needs {need}", lack)
-    return doubt(note, "remove it from Faults", waiver=f"unused:{budget}")
+    return vacuous(f"{lack}{scope}, because it needs {need}", lack)
+
+
+def impossible_disk_fault(budget: str, size: float, is_bounded: bool = False) -> Note:
+    """Return `impossible_fault` as a doubt. If it `is_bounded`, it is on the runs in the bound."""
+    scope = " within the bound" if is_bounded else ""
+    answer = "widen the bound, or remove it from Faults" if is_bounded else "remove it from Faults"
+    return doubt(impossible_fault(budget, size, scope), answer, waiver=f"unused:{budget}")
 
 
 def _on_witnesses(reached: Facts, expected: Facts, scope: str) -> Iterator[Note]:

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from happysim import Faults, Node, check, message, on, ordered, suites, unlimited
+from happysim import Faults, Node, check, durable, message, on, ordered, suites, unlimited
 from happysim.faults import Crash, Degrade, Echo, LoseUnsynced, Partition
 from happysim.model.choice import BUDGETS, REPAIRS
 from happysim.networks import causal, duplicating, local_network
@@ -103,7 +103,7 @@ class Request:
 
 class Server(Node):
     log: tuple = ()
-    term: int = 0
+    term: int = durable(0)
     leads: bool = False
 
     @on(Request)

@@ -8,6 +8,7 @@ from happysim.model.note import Note
 from happysim.search.vacuity.absent_classes import absent_class_doubt, absent_classes, classes_in
 from happysim.search.vacuity.idle_fault_options import idle_option_doubts
 from happysim.search.vacuity.idle_handlers import idle_handlers
+from happysim.search.vacuity.impossible_disk_faults import disk_fault_doubts
 from happysim.search.vacuity.notes import passing_in, starts_of
 from happysim.search.vacuity.other_scenarios import OtherScenarios, Search
 from happysim.spec.property import Property, Sort
@@ -29,6 +30,8 @@ def unused_code_doubts(
     if not starts:
         return
     yield from idle_option_doubts(report, starts[0])
+    is_complete = _has_seen_runs_in_bound(report, passing, bounds, starts[0])
+    yield from disk_fault_doubts(report, starts[0].tables, is_complete)
     # Each scenario of a suite tests only a part of the code, and `required.py` looks at them all.
     if starts[0].tables.has_programs or is_of_suite(report.scenario):
         return
@@ -46,6 +49,15 @@ def unused_code_doubts(
     for owner, handlers, note in idle:
         if not others.may_run(owner, handlers, search):
             yield note
+
+
+def _has_seen_runs_in_bound(
+    report: Report, properties: Sequence[Property], bounds: Bounds, start: World
+) -> bool:
+    """Return whether `report` has a proof that covers all runs inside the user's `within`."""
+    if is_of_suite(report.scenario) or bounds.max_depth is not None:
+        return False
+    return any(report[prop].holds and _follows_runs(prop, start) for prop in properties)
 
 
 def _has_seen_all_runs(

@@ -1,8 +1,25 @@
-"""A declared disk fault that a complete search never finds possible is a doubt."""
+"""A declared disk fault that no run can have is a doubt."""
+
+import asyncio
+import os
+from pathlib import Path
 
 import pytest
 
-from happysim import Faults, Node, World, action, always, bfs, durable, explore
+from happysim import (
+    Faults,
+    Node,
+    World,
+    action,
+    always,
+    bfs,
+    check,
+    durable,
+    explore,
+    no_deadlock,
+    program,
+    suites,
+)
 from happysim.spec import gate
 
 
@@ -38,3 +55,117 @@ def test_a_disk_fault_must_be_possible(budget, allows, passes, by):
     prop = always(bank, budget=budget, allows=allows)(keeps_money)
     report = explore(prop.scenario, prop, by=by)
     assert gate.passes(report, prop) == passes
+
+
+def waivers_of(prop, **options):
+    report = explore(prop.scenario, prop, **options)
+    return {doubt.waiver for doubt in getattr(report[prop], "doubts", ())}
+
+
+class Journal(Node):
+    entries: list[int] = durable([])
+
+    @action()
+    def append(self, host):
+        self.entries.append(0)
+        host.sync()
+
+
+def journal(budget):
+    return World.of(Journal("s"), faults=Faults(crashes=1, **{budget: 1}))
+
+
+@pytest.mark.parametrize("by", [None, bfs()])
+@pytest.mark.parametrize(("length", "waivers"), [(1, {"unused:misdirects"}), (2, set())])
+def test_it_must_be_possible_within_the_bound(length, waivers, by):
+    prop = always(journal, budget="misdirects")(lambda world: len(world["s"].entries) >= 0)
+    assert waivers_of(prop, within=lambda w: len(w["s"].entries) <= length, by=by) == waivers
+
+
+class Counter(Node):
+    count: int | None = durable(None)
+
+    @action()
+    def add(self, host):
+        self.count = (self.count or 0) + 1
+        host.sync()
+
+
+class LateList(Node):
+    entries: list[int] | None = durable(None)
+
+    @action()
+    def append(self, host):
+        self.entries = [*(self.entries or ()), 0]
+
+
+def torn(kind):
+    return World.of(kind("s"), faults=Faults(crashes=1, tears=1))
+
+
+@pytest.mark.parametrize(("kind", "waivers"), [(Counter, {"unused:tears"}), (LateList, set())])
+def test_the_types_of_the_durable_fields_decide_in_a_sample(kind, waivers):
+    prop = always(torn, kind=kind)(lambda world: world["s"].name == "s")
+    assert waivers_of(prop, max_worlds=3) == waivers
+
+
+class Leader(Node):
+    term: int = durable(0)
+    leads: bool = False
+
+    @action(when=lambda self: self.term < 2)
+    def campaign(self, host):
+        self.term += 1
+        host.sync()
+        self.leads = True
+
+
+@pytest.mark.parametrize(
+    ("budget", "allows", "waivers"),
+    [("tears", [], {"unused:tears"}), ("tears", ["unused:tears"], set()), ("lies", [], set())],
+)
+def test_a_suite_must_be_able_to_inject_it(budget, allows, waivers):
+    faults = Faults(crashes=1, **{budget: 1})
+    suite = suites.leader_election(
+        Leader, leads="leads", term="term", nodes=1, faults=faults, allows=allows
+    )
+    assert waivers_of(suite["single_leader_per_term[1_nodes_given_faults]"]) == waivers
+
+
+async def saves(syncs):
+    with Path("vault/note").open("w") as file:
+        file.write("some text")
+        file.flush()
+        if syncs:
+            os.fsync(file.fileno())
+    await asyncio.sleep(1)
+
+
+async def sleeps(syncs):
+    await asyncio.sleep(1)
+
+
+@pytest.mark.usefixtures("finer_steps")
+@pytest.mark.parametrize(
+    ("main", "folder", "syncs", "budget", "is_possible"),
+    [
+        (saves, "vault", True, "tears", True),
+        (saves, "vault", True, "lies", True),
+        (saves, "vault", True, "fills", True),
+        (saves, "vault", False, "lies", False),
+        (saves, "vault", True, "misdirects", False),
+        (sleeps, "vault", False, "tears", False),
+        (sleeps, "vault", False, "fills", False),
+        (sleeps, None, False, "wipes", False),
+    ],
+)
+def test_a_program_must_be_able_to_have_it(main, folder, syncs, budget, is_possible):
+    def scenario():
+        app = program("app", main, syncs, folder=folder)
+        return World.of(app, faults=Faults(crashes=1, **{budget: 1}))
+
+    prop = no_deadlock(scenario)
+    if budget == "fills" and is_possible:
+        assert "No space left" in check(prop).reason
+    else:
+        assert waivers_of(prop) == (set() if is_possible else {f"unused:{budget}"})

@@ -12,6 +12,7 @@ from typing import Any, cast
 from happysim.content.garbage_collection import no_collection
 from happysim.content.overriding import overriding
 from happysim.model.choice import Choice
+from happysim.model.faults import Faults
 from happysim.model.note import (
     FEWER_ORDERS,
     LATE_POLLS,
@@ -68,6 +69,14 @@ class Control(ProgramControl):
     @property
     def stops_daemons(self) -> bool:
         return any(each.config.daemons for each in self.caches.values())
+
+    @property
+    def own_faults(self) -> Faults:
+        return next(iter(self.caches.values())).config.faults
+
+    @property
+    def has_folders(self) -> bool:
+        return any(cache.config.folder for cache in self.caches.values())
 
     @property
     def is_alone(self) -> bool:

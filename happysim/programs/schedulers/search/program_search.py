@@ -13,7 +13,7 @@ from happysim.content.overriding import overriding
 from happysim.model.disk import STALE_LIMIT
 from happysim.model.faults import DISK_BUDGETS
 from happysim.model.note import assumption
-from happysim.model.program_form import CUTS, FILE_CHANGES, Untried
+from happysim.model.program_form import CUTS, FILE_CHANGES, Uninjected, Untried
 from happysim.model.program_node import RunPhase
 from happysim.model.program_runs import Guide, GuidedRun
 from happysim.model.splits import LISTED_NODES_MAX, drawn_partitions_note, sides_of
@@ -409,11 +409,12 @@ class ProgramSearch(Control):
         # If a second search crashes among the changes of files, its notes on crashes replace these.
         untried = Untried(FILE_CHANGES)
         is_first = any(getattr(note, "detail", None) == untried for note in self.notes.assumptions)
+        replaced = ("crashes", *DISK_BUDGETS) if is_first else ()
         return [
             assumption(
                 f"the fault budget allows {each}, but none was injected into a program",
                 f"no {each} in programs",
-                detail=untried if is_first and each in ("crashes", *DISK_BUDGETS) else None,
+                detail=untried if each in replaced else Uninjected(each),
             )
             for each in declared
             if each not in self._spent
