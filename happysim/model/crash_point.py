@@ -17,6 +17,9 @@ request is still in flight, or more were sent. An invariant of the fields cannot
 the network may never deliver them. Fairness, quiescence and `World.in_flight` can, so their
 searches compare the messages too (`exact`).
 
+If the messages of an ordered link may outlive their sender, a crash after the handler spares all
+of them or none. So it does not stand for one before a send, which can spare only the earlier ones.
+
 A crash after the handler stands for one inside it only if the search may enter the state between
 the two steps. If a state constraint may exclude that state, the crash inside is new.
 
@@ -98,7 +101,8 @@ class HandlerRun(NamedTuple):
     """One run of a handler of the node `name`, from which its crash points are computed.
 
     `stops` are its syncs, then its return. `before` has the disk contents that a crash before the
-    handler may leave. `receivers` names the receiver of each message that it sent.
+    handler may leave. `receivers` names the receiver of each message that it sent. `spares_links`
+    says that a crash may leave an ordered link as it is.
     """
 
     name: str
@@ -106,6 +110,7 @@ class HandlerRun(NamedTuple):
     stops: Sequence[Stop]
     receivers: Sequence[str]
     is_ordered: bool
+    spares_links: bool = False
 
     def new_crashes(
         self,
@@ -129,7 +134,7 @@ class HandlerRun(NamedTuple):
             stop, here = self.stops[sync - 1], []
             links = self._links(stop)
             sent = sum(map(len, links))
-            done = stop.effects, sent if exact else 0
+            done = stop.effects, sent if exact or self.spares_links else 0
             for text, left in stop.disks.items():
                 # A crash that needs no disk fault makes an equal one that does redundant.
                 budgets = "", budget_of(text)

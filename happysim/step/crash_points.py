@@ -20,14 +20,16 @@ MESSAGES = "(messages)"
 ANYTHING = "(anything)"
 
 
-def interrupted(
+def interrupted(  # noqa: PLR0913 - most are optional
     disk: NodeDisk,
     outcome: Outcome,
     is_ordered: bool,
     wanted: str = "",
+    *,
     exact: bool = False,
     constrained: frozenset[str] = frozenset(),
     omissions: Omissions = all_omissions,
+    spares_links: bool = False,
 ) -> Iterator[tuple[CrashPoint, Outcome, list[int]]]:
     """Yield each distinct way to crash inside the handler that gave `outcome`.
 
@@ -36,14 +38,15 @@ def interrupted(
     `is_ordered` says whether the network's links are FIFO. If `wanted` is the text of a crash
     point, yield only that one, distinct or not, if it is possible.
     `constrained` names the fields and other parts by which the search may exclude a state.
-    For `exact` and `omissions`, see `new_crashes`.
+    For `exact` and `omissions`, see `new_crashes`, and for `spares_links`, `HandlerRun`.
     """
     assert outcome.progress is not None
     before, syncs, (event, *_) = outcome.progress
     if outcome.state.status == FAILING:
         return
     out_of_reach = _out_of_reach(disk, outcome, is_ordered, constrained) if constrained else []
-    if not (wanted or out_of_reach) and _syncs_first(disk, outcome, exact):
+    counts_sends = exact or (spares_links and bool(outcome.sends))
+    if not (wanted or out_of_reach) and _syncs_first(disk, outcome, counts_sends):
         return
     synced = [each.fields for each in syncs]
     states = [disk.written(before, fields, synced[:at]) for at, fields in enumerate(synced)]
@@ -54,7 +57,7 @@ def interrupted(
         for mark, state in zip(marks, (*states, outcome.state), strict=True)
     ]
     name, receivers = disk.site.name, [to for to, _, _ in outcome.sends]
-    run = HandlerRun(name, _after_crashes(disk, before), stops, receivers, is_ordered)
+    run = HandlerRun(name, _after_crashes(disk, before), stops, receivers, is_ordered, spares_links)
     if wanted:
         point = CrashPoint.parse(wanted)
         points = [point] if point is not None and run.allows(point) else []

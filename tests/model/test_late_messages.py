@@ -152,3 +152,57 @@ def test_a_message_of_a_node_outlives_it_beside_a_program_too():
 
     assert check(stays_clean.over(beside, outlives_sender=True)).broken
     assert check(stays_clean.over(beside, outlives_sender=False)).holds
+
+
+class Ledger(Node):
+    events: tuple[str, ...] = ()
+
+    @remote
+    def note(self, host, event):
+        self.events += (event,)
+
+
+class Relay(Node):
+    @remote
+    def forward(self, host, event):
+        host.send("ledger", Ledger.note(event))
+
+
+class Payer(Node):
+    boots: int = durable(0)
+    has_paid: bool = durable(False)
+
+    def on_start(self, host):
+        self.boots += 1
+        if self.boots == 1:
+            host.send("ledger", Ledger.note("begin"))
+        elif self.has_paid:
+            host.send("relay", Relay.forward("recovered"))
+            host.send("ledger", Ledger.note("next"))
+
+    @action(when=lambda self: self.boots == 1 and not self.has_paid)
+    def pay(self, host):
+        self.has_paid = True
+        host.sync()
+        host.send("ledger", Ledger.note("end"))
+
+
+def payment(outlives_sender=True):
+    nodes = Payer("payer"), Ledger("ledger"), Relay("relay")
+    faults = Faults(crashes=1, crashable=["payer"])
+    return World.of(*nodes, network=ordered(outlives_sender=outlives_sender), faults=faults)
+
+
+@always(payment)
+def late_begin_is_ended(world):
+    return world["ledger"].events != ("recovered", "begin", "next")
+
+
+@pytest.mark.parametrize("by", [None, bfs(), state_sets()], ids=str)
+def test_an_invariant_sees_that_message_arrive_without_the_unsent_one(by):
+    verdict = check(late_begin_is_ended, by=by)
+    assert "crashing at sync 1 leaving messages to ledger" in str(verdict.schedule)
+
+
+def test_it_holds_if_no_message_outlives_its_sender():
+    assert check(late_begin_is_ended.over(payment, outlives_sender=False)).holds

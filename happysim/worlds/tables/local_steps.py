@@ -661,9 +661,10 @@ class LocalSteps:
             outcome,
             is_ordered,
             wanted,
-            self.has_all_crashes,
-            self.constrained,
-            self._omissions,
+            exact=self.has_all_crashes,
+            constrained=self.constrained,
+            omissions=self._omissions,
+            spares_links=self.spares_links,
         )
         for point, left, surviving in crashes:
             crash = replace(choice, crashing=point._replace(spared=()).text)
