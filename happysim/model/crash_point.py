@@ -35,12 +35,22 @@ from typing import NamedTuple
 
 from happysim.model.fault_steps import with_spared
 from happysim.model.fault_text import budget_of, crash_point_fields
+from happysim.model.note import sampled
 from happysim.model.splits import sides_of
 
 # The most omissions that a search lists for one crash: those of a broadcast to 12 nodes.
 OMISSIONS_MAX = 4096
 # The value of `CrashPoint.sync` for a crash at a handler's return. Syncs count from 1.
 RETURN = 0
+# What a connected object's node records if a flush in the constructor is not a crash point.
+FLUSH_OF_START = sampled(
+    "no crash fell at a flush in the constructor of a connected object, which did not hold its "
+    "durable part yet or used an alias; for a proof, flush in a method that start= names"
+)
+FLUSH_OF_RESTART = sampled(
+    "no crash fell at a flush in the constructor of a restarted connected object, whose durable "
+    "part may not have been restored yet; for a proof, recover in a method that start= names"
+)
 
 # The disk contents after each possible crash, by the text of its `DiskFault`.
 Disks = Mapping[str, Hashable]

@@ -37,6 +37,7 @@ from happysim.model.adoption.connection import (
     parameters_of,
     timers_of,
 )
+from happysim.model.crash_point import FLUSH_OF_RESTART, FLUSH_OF_START
 from happysim.model.host import Host, listed
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node, durable, ghost, on
@@ -121,6 +122,8 @@ class Connected(Node):
             makers=Makers.of_factory(self.connection.construct),
         )[1]
         effects = connected_calls.first_effects()
+        if effects.has_missed_flush:
+            host._site.assumed.add(FLUSH_OF_START if saved is None else FLUSH_OF_RESTART)
         effects.timers = self._first_timers(host, effects.timers)
         self._perform(host, effects, is_first=True)
 

@@ -22,9 +22,9 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import FreezeError, HappysimError, ProtocolError
 from happysim.model.adoption.adopted_outside import AdoptedSandbox
 from happysim.model.adoption.connected_flushes import (
+    ConstructorWatch,
     FlushWatch,
     under_construction,
-    watch_constructor,
 )
 from happysim.model.adoption.connected_loop import ClockLoop, set_running_loop
 from happysim.model.adoption.connected_schedule import Schedule, checked_delay
@@ -68,6 +68,17 @@ class Closed(NamedTuple):
 Event = Sent | Closed | Snapshot
 
 
+class _EarlySync(NamedTuple):
+    """A sync of `part` inside the constructor of `owner`, which was taken for the connected object.
+
+    `is_restored` says that the part is the saved one itself, or that nothing was saved.
+    """
+
+    owner: Any
+    part: Snapshot
+    is_restored: bool
+
+
 class Effects:
     """What one call on the object `made` has done.
 
@@ -86,8 +97,9 @@ class Effects:
         self.result: Any = None
         self.has_read_clock = False
         self._kept: Any = None
-        # Each sync of the constructor, with the object that was taken for the connected one.
-        self._early_syncs: list[tuple[Any, Snapshot]] = []
+        self._early_syncs: list[_EarlySync] = []
+        # Whether the constructor has flushed at a moment for which `events` has no snapshot.
+        self.has_missed_flush = False
         # As for the snapshot of the whole object, so that both keep the same globals.
         self._way = Way.METHOD if made is None else Way.MODULE
 
@@ -110,30 +122,52 @@ class Effects:
         """Create the object."""
         self.made = self.connection.construct(*arguments, **keywords)
 
-    def construct_watched(self, arguments: list[Any], keywords: dict[str, Any], kept: Any) -> None:
-        """Create the object, and sync at each of its flushes. `kept` is the part that was saved."""
+    def construct_watched(
+        self, arguments: list[Any], keywords: dict[str, Any], saved: Snapshot | None, kept: Any
+    ) -> None:
+        """Create the object, and sync at each of its flushes. `kept` is its copy of `saved`."""
         self._kept = kept
-        create = partial(self.construct, arguments, keywords)
-        watch_constructor(create, self.connection.sync, self.sync_early)
-        wrong = {id(part) for owner, part in self._early_syncs if owner is not self.made}
-        self.events[:] = [event for event in self.events if id(event) not in wrong]
+        connection = self.connection
+        watch = ConstructorWatch(connection.sync, synced, self.sync_early)
+        watch.run(partial(self.construct, arguments, keywords))
+        wrong = [early for early in self._early_syncs if not self._was_on_disk(early, saved)]
+        dropped = {id(early.part) for early in wrong}
+        self.events[:] = [event for event in self.events if id(event) not in dropped]
+        if connection.durable is not None and not self._restores_later:
+            self.has_missed_flush |= bool(wrong) or watch.has_missed_flush(self.made)
+
+    def _was_on_disk(self, early: _EarlySync, saved: Snapshot | None) -> bool:
+        """Return whether the disk has certainly held the part of the sync `early`.
+
+        At a restart, a part that is not the saved one itself may not have been restored yet.
+        """
+        if early.owner is not self.made:
+            return False
+        return early.is_restored or early.part in (saved, self.durable())
 
     def sync_early(self) -> None:
-        """Record a sync inside the constructor, if the durable part is complete by then.
-
-        At a restart that must be the saved part itself, because any other may not be restored yet.
-        """
+        """Record a sync inside the constructor, if the durable part is complete by then."""
+        if self.connection.durable is None or self._restores_later:
+            return
         made = under_construction(sys._getframe())
         if made is None:
+            self.has_missed_flush = True
             return
         try:
             value = self._durable_part(made)
         except exception_or_panic():  # The constructor has yet to assign some of it.
+            self.has_missed_flush = True
             return
-        if self._kept is None or value is self._kept:
-            part = self._snapshot(made, value)
-            self._early_syncs.append((made, part))
-            self.events.append(part)
+        part = self._snapshot(made, value)
+        self._early_syncs.append(_EarlySync(made, part, self._kept is None or value is self._kept))
+        self.events.append(part)
+
+    @property
+    def _restores_later(self) -> bool:
+        """Whether the saved attributes are assigned after the constructor, which lacks them."""
+        connection = self.connection
+        has_attributes = isinstance(connection.durable, tuple) and self._kept is not None
+        return has_attributes and not connection.takes("saved")
 
     def invoke(self, member: Member, *arguments: Any) -> Any:
         """Call `member` of the object, and return its result."""
@@ -402,7 +436,7 @@ def constructed(kind: Any, values: dict[str, Any], saved: Snapshot | None) -> An
     arguments = [values[value] for it, value in taken if it.kind is it.POSITIONAL_ONLY]
     keywords = {it.name: values[value] for it, value in taken if it.kind is not it.POSITIONAL_ONLY}
     with RUNNING.create(connection) as effects:
-        effects.construct_watched(arguments, keywords, kept)
+        effects.construct_watched(arguments, keywords, saved, kept)
         made = effects.made
         connection.check_object(made, bool(values["peers"]))
         if isinstance(connection.durable, tuple) and kept and not connection.takes("saved"):

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from functools import partial
 from operator import attrgetter
-from types import FrameType, FunctionType, MethodType
+from types import CodeType, FrameType, FunctionType, MethodType
 from typing import Any
 
 from happysim.errors import ProtocolError
@@ -73,7 +73,9 @@ class FlushWatch:
         function: Any = self._function
         if event != "return" or (code := frame.f_code) is not function.__code__:
             return
-        if code.co_code[frame.f_lasti] not in _RETURNS or self._is_in_wrapper(frame):
+        if code.co_code[frame.f_lasti] not in _RETURNS:
+            return
+        if _is_called_by(self._wrapper, frame, FlushWatch.run):
             return
         method, values = self._method(), frame.f_locals
         # The methods under one decorator share their code, and differ in their closures.
@@ -90,45 +92,90 @@ class FlushWatch:
         except Exception as error:  # The object must not get it from its own method.
             self._error = error
 
-    def _is_in_wrapper(self, frame: FrameType | None) -> bool:
-        while frame is not None and frame.f_code is not FlushWatch.run.__code__:
-            if frame.f_code is self._wrapper.__code__:
-                return True
-            frame = frame.f_back
-        return False
 
+class ConstructorWatch:
+    """Calls `sync` whenever the method at `path` of the object under construction returns.
 
-def watch_constructor(
-    create: Callable[[], None], path: str | None, sync: Callable[[], None]
-) -> None:
-    """Run `create`, and call `sync` whenever the new object's method at `path` returns."""
-    errors: list[Exception] = []
+    `wrapper` is as for `FlushWatch`. A saved storage has it already.
+    """
 
-    def see(frame: FrameType, event: str, argument: Any) -> None:
-        if event != "return" or path is None or frame.f_code.co_name != path.rpartition(".")[2]:
+    def __init__(
+        self, path: str | None, wrapper: Callable[..., Any], sync: Callable[[], None]
+    ) -> None:
+        self._path = path
+        self._name = (path or "").rpartition(".")[2]
+        self._wrapper = wrapper
+        self._sync = sync
+        self._error: Exception | None = None
+        # The code of the functions of another name that have returned.
+        self._others: set[CodeType] = set()
+        # The code and the first argument of each call of that name that was not the object's.
+        self._unplaced: list[tuple[CodeType, Any]] = []
+
+    def run(self, create: Callable[[], None]) -> None:
+        """Run `create`, which constructs the object."""
+        with nullcontext() if self._path is None else profiling(self._see):
+            create()
+        if self._error is not None:
+            raise self._error
+
+    def has_missed_flush(self, made: Any) -> bool:
+        """Return whether the method of the finished object `made` has run without a sync."""
+        method = self._method_of(made)
+        if type(method) is partial and method.func is self._wrapper:
+            method = method.args[0]
+        function = _function_of(method)
+        if function is None:
+            return False
+        if function.__code__ in self._others:
+            return True
+        owners = [owner for code, owner in self._unplaced if code is function.__code__]
+        if type(method) is MethodType:
+            return any(owner is method.__self__ for owner in owners)
+        return bool(owners)
+
+    def _method_of(self, made: Any) -> Any:
+        try:
+            return attrgetter(self._path)(made) if self._path else None
+        except AttributeError:  # The object has no storage yet.
+            return None
+
+    def _see(self, frame: FrameType, event: str, argument: Any) -> None:
+        code = frame.f_code
+        if event != "return" or code in self._others:
             return
-        if frame.f_code.co_code[frame.f_lasti] not in _RETURNS:
+        if code.co_code[frame.f_lasti] not in _RETURNS:
+            return
+        if _is_called_by(self._wrapper, frame, ConstructorWatch.run):
+            return
+        if code.co_name != self._name:
+            self._others.add(code)
+            return
+        method = self._method_of(under_construction(frame))
+        if type(method) is not MethodType or method.__self__ is not _first_argument(frame):
+            self._unplaced.append((code, _first_argument(frame)))
             return
         try:
-            method = attrgetter(path)(under_construction(frame))
-        except AttributeError:  # The object has no storage yet.
-            return
-        if type(method) is MethodType and method.__self__ is _first_argument(frame):
-            try:
-                sync()
-            except Exception as error:  # The object must not get it from its own method.
-                errors.append(error)
+            self._sync()
+        except Exception as error:  # The object must not get it from its own method.
+            self._error = self._error or error
 
-    with nullcontext() if path is None else profiling(see):
-        create()
-    if errors:
-        raise errors[0]
+
+def _is_called_by(
+    caller: Callable[..., Any], frame: FrameType | None, outermost: Callable[..., Any]
+) -> bool:
+    """Return whether `frame` runs inside a call of `caller`, and that inside one of `outermost`."""
+    while frame is not None and frame.f_code is not outermost.__code__:
+        if frame.f_code is caller.__code__:
+            return True
+        frame = frame.f_back
+    return False
 
 
 def under_construction(frame: FrameType | None) -> Any:
-    """Return `self` of the outermost `__init__` from `watch_constructor` to `frame`, or None."""
+    """Return `self` of the outermost `__init__` from `ConstructorWatch` to `frame`, or None."""
     found = None
-    while frame is not None and frame.f_code is not watch_constructor.__code__:
+    while frame is not None and frame.f_code is not ConstructorWatch.run.__code__:
         if frame.f_code.co_name in ("__init__", "__post_init__"):
             found = _first_argument(frame)
         frame = frame.f_back

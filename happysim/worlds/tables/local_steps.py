@@ -19,6 +19,8 @@ from happysim.content.overriding import overriding
 from happysim.errors import HappysimError, NoClock, ProtocolError
 from happysim.model.choice import BUDGET_OF, Choice, Kind
 from happysim.model.crash_point import (
+    FLUSH_OF_RESTART,
+    FLUSH_OF_START,
     OMISSIONS_MAX,
     RETURN,
     all_omissions,
@@ -191,6 +193,7 @@ class LocalSteps:
         texts = {text for version in versions for text in version.assumed}
         texts.update(text for process in self.processes for text in process.site.assumed)
         texts.update(self.envelopes.assumed)
+        texts -= {FLUSH_OF_START, FLUSH_OF_RESTART}  # See `crash_gap`.
         of_classes = (version.kind.happysim_assumption() for version in versions)
         return (*filter(None, of_classes), *sorted(texts))
 
@@ -244,7 +247,18 @@ class LocalSteps:
         """The reason why some crashes are missing, or "" if there is none."""
         versions = (version for node in self.nodes for version in node.versions)
         has_omitted = any(version.disk.has_omitted_losses for version in versions)
-        return _TOO_MANY_LOSSES if has_omitted else self.start_gap
+        return _TOO_MANY_LOSSES if has_omitted else self.start_gap or self._flush_gap()
+
+    def _flush_gap(self) -> str:
+        """Return why a flush that a crash could interrupt has no crash point, or ""."""
+        faults = self.faults
+        crashable = (node for node in self.nodes if node.name in (faults.crashable or self.names))
+        noted = {text for node in crashable for text in node.site.assumed}
+        # A crash inside a restart follows another one.
+        crashes_again = faults.crashes > 1 or bool(faults.crashes and faults.fills)
+        if FLUSH_OF_START in noted and (crashes_again or (faults.crashes and faults.start_crashes)):
+            return FLUSH_OF_START
+        return FLUSH_OF_RESTART if FLUSH_OF_RESTART in noted and crashes_again else ""
 
     @property
     def has_flushing_objects(self) -> bool:

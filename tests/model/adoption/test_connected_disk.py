@@ -134,3 +134,94 @@ def test_a_simulated_crash_does_the_same():
 def test_a_barrier_or_a_single_log_keeps_the_order(options):
     prop = has_its_commits.over(log, **options)
     assert gate.passes(explore(prop.scenario, prop, by=bfs()), prop)
+
+
+class FormatsFirst:
+    """It formats its disk before it assigns it."""
+
+    def __init__(self, saved):
+        disk = saved or Disk()
+        if not disk.magic:
+            disk.magic = True
+            disk.flush()
+            disk.root = True
+            disk.flush()
+        self.disk = disk
+
+    def idle(self): ...
+
+
+def formatted_by_a_factory(saved, sync):
+    store = Store(saved, ("magic", "root"), sync)
+    store.format()
+    return store
+
+
+class Committing(Disk):
+    def commit(self): ...
+
+    flush = commit
+
+
+class Recovers:
+    """It loads a copy of its state, and counts each start in `writes` synced steps."""
+
+    def __init__(self, saved, sync, writes):
+        self.starts = saved or 0
+        for _ in range(writes if saved else 1):
+            self.starts += 1
+            sync()
+
+    def dump(self):
+        return self.starts
+
+    def idle(self): ...
+
+
+UNSEEN = {
+    "before the assignment": (FormatsFirst, {"durable": "disk", "sync": "disk.flush"}),
+    "in a factory": (formatted_by_a_factory, {"durable": "disk"}),
+    "under another name": (
+        lambda saved: Store(saved or Committing(), ("magic", "root"), None, True),
+        {"durable": "disk", "sync": "disk.flush"},
+    ),
+    "at a restart": (lambda saved, sync: Recovers(saved, sync, 2), {"durable": "dump"}),
+}
+
+
+def report_on(construct, options, **faults):
+    def scenario():
+        kind = connect(construct, timeouts="idle", **options)
+        return World.of(kind("a"), faults=Faults(**faults))
+
+    prop = always(scenario)(lambda world: world["a"].is_up or world["a"].impl is None)
+    report = explore(scenario, prop, by=bfs())
+    return report, prop
+
+
+@pytest.mark.parametrize("case", UNSEEN)
+def test_a_flush_without_a_crash_point_makes_a_sample(case):
+    report, prop = report_on(*UNSEEN[case], crashes=2)
+    assert report[prop].is_sampled
+    assert not report[prop].doubts
+    assert "start=" in report[prop].reason
+
+
+@pytest.mark.parametrize(
+    ("construct", "options", "faults"),
+    [
+        (*UNSEEN["before the assignment"], {}),
+        (*UNSEEN["before the assignment"], {"crashes": 1, "start_crashes": False}),
+        (*UNSEEN["at a restart"], {"crashes": 1}),
+        (lambda saved, sync: Recovers(saved, sync, 1), {"durable": "dump"}, {"crashes": 2}),
+        (lambda name, sync: Recovers(None, sync, 1), {"durable": ["starts"]}, {"crashes": 2}),
+        (
+            lambda saved: Store(saved, ("root", "magic"), None, True),
+            {"durable": "disk", "sync": "disk.flush"},
+            {"crashes": 2},
+        ),
+    ],
+)
+def test_the_proof_stays_if_no_crash_is_missing(construct, options, faults):
+    report, prop = report_on(construct, options, **faults)
+    assert report[prop].holds
