@@ -194,6 +194,18 @@ def operands(frame: FrameType, count: int) -> list[Any]:
     return [...] * count if top is None else _slots(frame, top - count, top)
 
 
+def next_callee(frame: FrameType) -> Any:
+    """Return what `frame` is about to call, or None if that is unreadable.
+
+    Call it only from a trace function, while `frame` is paused before a call instruction.
+    """
+    try:
+        site = _sites(frame.f_code).get(frame.f_lasti) if is_supported() else None
+    except Unreadable:
+        return None
+    return None if site is None else _callee(frame, site)
+
+
 @cache
 def is_supported() -> bool:
     """Return whether this interpreter lays out its frames as expected."""

@@ -1,22 +1,24 @@
 """Finds the points inside a line at which a thread may be preempted, and traces them.
 
-CPython can switch threads after a call of a function in C, so `h[k] = h.get(k, 0) + 1` can lose an
-update, and `self.n += 1` cannot. A point follows each call in an assignment to an attribute, an
-item or an outer variable.
+CPython can switch threads after a call of a class or of a function in C, so
+`h[k] = h.get(k, 0) + 1` can lose an update, and `self.n += 1` cannot. A point follows each such
+call, unless the rest of its line touches nothing that another thread could see. CPython's other
+switches, at the start of a function and at a backward jump, come with a line event.
 
-The calls are chosen in the source, and those are left out that a version of Python compiles to
-something else. So all versions have the same points.
+The calls are chosen in the source, because each version of Python adds calls of its own.
 """
 
 from __future__ import annotations
 
 import ast
+import enum
+import inspect
 import sys
 from builtins import id
 from collections.abc import Callable, Iterator
 from functools import lru_cache, partial
 from itertools import pairwise
-from types import CodeType, FrameType
+from types import CodeType, FrameType, FunctionType, MethodType
 from typing import Any, NamedTuple
 
 from happysim.sandbox.code_observer import monitoring_tool
@@ -24,22 +26,35 @@ from happysim.sandbox.cpython import instructions
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.patching import PATCHES
 from happysim.sandbox.source_files import parsed, source_at
+from happysim.sandbox.stacks import next_callee
 
 _MONITORING: Any = getattr(sys, "monitoring", None)
 _CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX")
-_OWN_SCOPES = (ast.Lambda, ast.GeneratorExp, ast.ListComp, ast.SetComp, ast.DictComp)
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
-_BLOCKS = ("body", "orelse", "finalbody", "handlers", "cases")
+# Python compiles these to calls, which may end where a call in the source does.
+_HIDDEN_CALLS = (ast.GeneratorExp, ast.With, ast.AsyncWith, ast.Assert, ast.ClassDef)
+_SUSPENDS = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _KNOWN_MAX = 10_000
 
 
 class _FileCalls(NamedTuple):
     """The calls of one file."""
 
-    # The line and the column at which each call before a store ends, and its statement's lines.
-    before_stores: dict[tuple[int | None, int | None], range]
-    # The lines of the `return` statements that make a call.
-    returning_lines: set[int]
+    # The line and the column at which each call before a point ends, and its lines.
+    before_points: dict[tuple[int | None, int | None], range]
+    # The positions of `_HIDDEN_CALLS`.
+    hidden: set[tuple[int | None, ...]]
+
+
+class Callee(enum.Enum):
+    """What a call runs, which decides whether CPython can switch threads after it."""
+
+    # It can.
+    IN_C = enum.auto()
+    # It can at the function's own points. If those are not traced, this one stands for them.
+    FUNCTION = enum.auto()
+    # It cannot, because the call only creates a generator or a coroutine.
+    SUSPENDED = enum.auto()
 
 
 class Points(NamedTuple):
@@ -49,7 +64,6 @@ class Points(NamedTuple):
     calls: frozenset[int]
     after_calls: frozenset[int]
     lines: frozenset[int]
-    returning_lines: set[int]
 
 
 # By the `id` of the code, whose hash takes longer the more lines it has.
@@ -67,55 +81,116 @@ def points_of(frame: FrameType) -> Points:
     return points
 
 
+def callee_of(frame: FrameType) -> Callee:
+    """Return what the call runs before which `frame` is paused."""
+    callee = next_callee(frame)
+    if type(callee) is MethodType:
+        callee = callee.__func__
+    if callee is None:
+        return Callee.FUNCTION
+    if type(callee) is not FunctionType:
+        return Callee.IN_C
+    return Callee.SUSPENDED if callee.__code__.co_flags & _SUSPENDS else Callee.FUNCTION
+
+
 def _find_points(code: CodeType, source: str) -> Points:
     found = _calls_in(source)
     calls: set[int] = set()
     after_calls: set[int] = set()
     lines: set[int] = set()
     ends = {(end_line, end_column) for _, end_line, _, end_column in code.co_positions()}
-    if not ends.isdisjoint(found.before_stores):
+    if not ends.isdisjoint(found.before_points):
         for step, following in pairwise(instructions(code)):
-            if step.opname in _CALLS and step.positions:
+            if step.opname in _CALLS and step.positions and step.positions not in found.hidden:
                 end = step.positions.end_lineno, step.positions.end_col_offset
-                if end in found.before_stores:
+                if end in found.before_points:
                     calls.add(step.offset)
                     after_calls.add(following.offset)
-                    lines.update(found.before_stores[end])
-    return Points(
-        code, frozenset(calls), frozenset(after_calls), frozenset(lines), found.returning_lines
-    )
+                    lines.update(found.before_points[end])
+    return Points(code, frozenset(calls), frozenset(after_calls), frozenset(lines))
 
 
 @lru_cache(maxsize=256)
 def _calls_in(source: str) -> _FileCalls:
     found = _FileCalls({}, set())
-    if syntax := parsed(source):
-        _add_calls(syntax.tree, found, "", set())
+    syntax = parsed(source)
+    if not syntax:
+        return found
+    nodes = [*ast.walk(syntax.tree)]
+    # By line: the column at which its last statement begins.
+    starts = dict(sorted((it.lineno, it.col_offset) for it in nodes if isinstance(it, ast.stmt)))
+    left_out = set(_calls_without_point(syntax.tree, starts, "", set()))
+    for node in nodes:
+        if isinstance(node, _HIDDEN_CALLS):
+            found.hidden.add((node.lineno, node.end_lineno, node.col_offset, node.end_col_offset))
+        elif isinstance(node, ast.Call) and node not in left_out and not _is_super(node):
+            lines = range(node.lineno, (node.end_lineno or node.lineno) + 1)
+            found.before_points[node.end_lineno, node.end_col_offset] = lines
     return found
 
 
-def _add_calls(node: ast.AST, found: _FileCalls, function: str, outer: set[str]) -> None:
-    """Add the calls in `node` to `found`. `outer` has the names that `function` has declared."""
+def _is_super(call: ast.Call) -> bool:
+    """Return whether `call` is `super()`, which is not a call from Python 3.12 on."""
+    return isinstance(call.func, ast.Name) and call.func.id == "super"
+
+
+def _calls_without_point(
+    node: ast.AST, starts: dict[int, int], function: str, outer: set[str]
+) -> Iterator[ast.expr]:
+    """Yield the calls in `node` for which the switch before the next line stands.
+
+    `starts` has the column of each line's last statement, and `outer` the names that `function`
+    has declared.
+    """
     if isinstance(node, _FUNCTIONS):
         function, outer = node.name, set()
     if isinstance(node, ast.Global | ast.Nonlocal):
         outer.update(node.names)
-    elif isinstance(node, ast.Return):
-        if any(_direct_calls(node)):
-            found.returning_lines.update(_lines_of(node))
-    elif isinstance(node, ast.Assign | ast.AugAssign | ast.AnnAssign):
-        targets = node.targets if isinstance(node, ast.Assign) else [node.target]
-        if any(_may_be_shared(target, function, outer) for target in targets):
-            for call in _direct_calls(node):
-                found.before_stores[call.end_lineno, call.end_col_offset] = _lines_of(node)
-    else:
-        for block in _BLOCKS:
-            for statement in getattr(node, block, ()):
-                _add_calls(statement, found, function, outer)
+    elif isinstance(node, ast.withitem):
+        # From Python 3.12 on, the call of `__exit__` has the same position.
+        yield from _last_calls(node.context_expr)
+    elif value := _private_value(node, function, outer):
+        ends_line = starts.get(value.end_lineno or 0, 0) < (value.end_col_offset or 0)
+        if ends_line:
+            yield from _last_calls(value)
+    # The call that applies a decorator has its position too.
+    yield from getattr(node, "decorator_list", ())
+    for part in ast.iter_child_nodes(node):
+        if not isinstance(part, ast.expr):
+            yield from _calls_without_point(part, starts, function, outer)
 
 
-def _lines_of(statement: ast.stmt) -> range:
-    return range(statement.lineno, (statement.end_lineno or statement.lineno) + 1)
+def _private_value(node: ast.AST, function: str, outer: set[str]) -> ast.expr | None:
+    """Return the value of the statement `node`, unless that returns it or may share it."""
+    match node:
+        case ast.Assign(targets=targets):
+            is_shared = any(_may_be_shared(target, function, outer) for target in targets)
+            return None if is_shared else node.value
+        case ast.AugAssign(target=target) | ast.AnnAssign(target=target):
+            return None if _may_be_shared(target, function, outer) else node.value
+        case ast.Expr(value=value) | ast.For(iter=value) | ast.If(test=value):
+            return value
+        case ast.While(test=value) | ast.Assert(test=value):
+            return value
+        case ast.Raise():
+            return node.exc
+    return None
+
+
+def _last_calls(value: ast.expr) -> Iterator[ast.expr]:
+    """Yield the calls in `value` after which it computes only with their result and constants."""
+    match value:
+        case ast.Call():
+            yield value
+        case ast.UnaryOp(operand=last) | ast.Await(value=last) | ast.BoolOp(values=[*_, last]):
+            yield from _last_calls(last)
+        case ast.BinOp(left=last, right=ast.Constant()):
+            yield from _last_calls(last)
+        case ast.Compare(left=last, comparators=[ast.Constant()]):
+            yield from _last_calls(last)
+        case ast.IfExp(body=body, orelse=other):
+            yield from _last_calls(body)
+            yield from _last_calls(other)
 
 
 def _may_be_shared(target: ast.expr, function: str, outer: set[str]) -> bool:
@@ -128,17 +203,6 @@ def _may_be_shared(target: ast.expr, function: str, outer: set[str]) -> bool:
         case ast.Attribute(value=ast.Name(id="self")):
             return function != "__init__"
     return isinstance(target, ast.Attribute | ast.Subscript)
-
-
-def _direct_calls(node: ast.AST) -> Iterator[ast.Call]:
-    """Yield the calls that the frame of `node` makes on every Python, except the awaited ones."""
-    for part in ast.iter_child_nodes(node):
-        if isinstance(part, ast.Call) and not isinstance(node, ast.Await):
-            is_super = isinstance(part.func, ast.Name) and part.func.id == "super"
-            if not (is_super or any(isinstance(each, ast.GeneratorExp) for each in part.args)):
-                yield part
-        if not isinstance(part, _OWN_SCOPES):
-            yield from _direct_calls(part)
 
 
 def trace_points(frame: FrameType, tracer: Callable[..., Any]) -> bool:

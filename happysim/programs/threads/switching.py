@@ -19,7 +19,6 @@ from collections import Counter
 from collections.abc import Callable
 from contextvars import copy_context
 from functools import lru_cache, partial
-from inspect import CO_GENERATOR
 from itertools import count
 from operator import attrgetter
 from types import FrameType
@@ -44,7 +43,7 @@ from happysim.programs.heap.isolated_modules import is_isolated, is_own
 from happysim.programs.pending_event import Pending
 from happysim.programs.scheduler import UNSCHEDULED
 from happysim.programs.tasks import eager_task
-from happysim.programs.threads.inside_lines import points_of, trace_points
+from happysim.programs.threads.inside_lines import Callee, callee_of, points_of, trace_points
 from happysim.programs.threads.job_races import JobRaces
 from happysim.programs.threads.shared_lines import SharedLines
 from happysim.programs.threads.strand import HANG_SECONDS, Gone, Hangs
@@ -137,10 +136,8 @@ class ThreadScheduler:
         self._preempts_inside_lines = self._is_by_default or (
             INSIDE_LINES in loop.config.finer_options
         )
-        # The `id` of each frame that is making a call before a store; see `inside_lines.py`.
-        self._calling: set[int] = set()
-        # That of the frame to which a call has just returned with no chance of a switch, or 0.
-        self._returned_to = 0
+        # By `id`: the frames that are making a call before a point; see `inside_lines.py`.
+        self._calling: dict[int, Callee] = {}
         least, most = loop.config.latency
         self._delay = least // 2, most // 2
         # Whether a thread that is notified may go on at once.
@@ -541,10 +538,9 @@ class ThreadScheduler:
         return self._trace_line
 
     def _watch_calls(self, frame: FrameType) -> None:
-        """Trace the calls before a store in the line that `frame` begins, if they can matter."""
-        self._returned_to = 0
+        """Trace the points of the line that `frame` begins, if they can matter."""
         if self._calling:
-            self._calling.discard(id(frame))
+            self._calling.pop(id(frame), None)
         if self.preemptions == self.loop.config.preemptions:
             if frame.f_trace_opcodes:
                 frame.f_trace_opcodes = False
@@ -552,30 +548,25 @@ class ThreadScheduler:
             self.loop.config.notes.gaps.add(_NO_MONITORING)
 
     def _trace_return(self, frame: FrameType) -> None:
-        """Note it if CPython cannot switch between the last read of `frame` and its return."""
-        code = frame.f_code
-        self._calling.discard(id(frame))
-        # Such code is called from C, or inlined by a later Python.
-        if code.co_name.startswith("<") or code.co_flags & CO_GENERATOR:
-            return
-        has_call = frame.f_lineno in points_of(frame).returning_lines
-        may_switch = has_call and self._returned_to != id(frame)
-        self._returned_to = 0 if may_switch else id(frame.f_back)
+        """Drop the point after the call of `frame`, unless that has come through C."""
+        self._calling.pop(id(frame), None)
+        caller = id(frame.f_back)
+        if self._calling.get(caller) is Callee.FUNCTION:
+            del self._calling[caller]
 
     def _trace_instruction(self, frame: FrameType, me: ProgramThread) -> None:
-        """Let the scheduler preempt the thread `me`, if a call before a store has just returned."""
+        """Let the scheduler preempt the thread `me`, if a call before a point has just returned."""
         if not self._preempts_inside_lines:
             return
         points, offset = points_of(frame), frame.f_lasti
-        if offset in points.after_calls and id(frame) in self._calling:
-            self._calling.remove(id(frame))
-            if self._returned_to != id(frame) and self._is_preempted_after_call(frame):
+        if offset in points.after_calls:
+            callee = self._calling.pop(id(frame), Callee.SUSPENDED)
+            if callee is not Callee.SUSPENDED and self._is_preempted_after_call(frame):
                 me.traced, me.is_inside_line = frame, True
                 self._pause(me, _always, Wait.TURN)
                 me.traced, me.is_inside_line = None, False
         if offset in points.calls:
-            self._calling.add(id(frame))
-            self._returned_to = 0
+            self._calling[id(frame)] = callee_of(frame)
 
     def _is_preempted_after_call(self, frame: FrameType) -> bool:
         if self.preemptions == self.loop.config.preemptions or not self._may_preempt():

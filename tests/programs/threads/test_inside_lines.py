@@ -1,6 +1,7 @@
-"""A thread is preempted inside a line only where CPython can: after a call, before a store."""
+"""A thread is preempted inside a line only where CPython can: after a call into C."""
 
 import threading
+from contextlib import suppress
 
 import pytest
 
@@ -24,6 +25,24 @@ class Counter:
     def by_method(self):
         return self.by_item()
 
+    @property
+    def count(self):
+        return self.hits.get("k")
+
+    async def read(self):
+        return self.hits.get("k")
+
+    async def read_item(self):
+        return self.hits["k"]
+
+    def each(self):
+        yield 1
+
+
+class Reading:
+    def __init__(self, counter):
+        self.k = counter.hits["k"]
+
 
 def get_and_store(counter):
     counter.hits["k"] = counter.hits.get("k", 0) + 1
@@ -39,6 +58,65 @@ def stale_operand(counter):
 
 def call_in_getter(counter):
     counter.hits["k"] = counter.by_call() + 1
+
+
+def after_init(counter):
+    counter.hits["k"] = Reading(counter).k + 1
+
+
+def in_property(counter):
+    counter.hits["k"] = counter.count + 1
+
+
+def in_awaited_call(counter):
+    async def add():
+        counter.hits["k"] = await counter.read() + 1
+
+    finish(add())
+
+
+def in_comprehension(counter):
+    [counter.hits.update(k=counter.hits.get(key) + 1) for key in "k"]
+
+
+def after_generator(counter):
+    counter.hits["k"] = next(counter.hits[key] + 1 for key in "k")
+
+
+def in_argument(counter):
+    counter.hits.update(k=counter.hits.get("k") + 1)
+
+
+def in_lambda(counter):
+    counter.hits["k"] = (lambda: counter.hits.get("k"))() + 1  # noqa: PLC3002
+
+
+def in_one_line(counter):
+    if (seen := counter.hits.get("k")) >= 0: counter.hits["k"] = seen + 1  # fmt: skip  # noqa: E701
+
+
+def finish(coroutine):
+    with suppress(StopIteration):
+        coroutine.send(None)
+
+
+def plain_awaited_call(counter):
+    async def add():
+        counter.hits["k"] = await counter.read_item() + 1
+
+    finish(add())
+
+
+def new_generator(counter):
+    counter.hits["k"] += 1 if counter.each() else 0
+
+
+def plain_argument(counter):
+    counter.hits.update(k=counter.hits["k"] + 1)
+
+
+def plain_comprehension(counter):
+    counter.hits["k"] = [counter.hits["k"] + 1 for _ in ()] or counter.hits["k"] + 1
 
 
 def under_lock(counter):
@@ -75,14 +153,18 @@ def verdict_of(add, **options):
     return check(no_deadlock(lambda: World.of(program("main", twice, add, **options))), by=bfs())
 
 
-@pytest.mark.parametrize("add", [get_and_store, add_result, stale_operand, call_in_getter])
+RACY = [get_and_store, add_result, stale_operand, call_in_getter, after_init, in_property]
+RACY += [in_awaited_call, in_comprehension, after_generator, in_argument, in_lambda, in_one_line]
+ATOMIC = [under_lock, without_call, call_before_read, call_not_made, plain_getter]
+ATOMIC += [plain_awaited_call, new_generator, plain_argument, plain_comprehension]
+
+
+@pytest.mark.parametrize("add", RACY)
 def test_an_update_is_lost_after_a_call(add):
     assert verdict_of(add).broken
 
 
-@pytest.mark.parametrize(
-    "add", [under_lock, without_call, call_before_read, call_not_made, plain_getter]
-)
+@pytest.mark.parametrize("add", ATOMIC)
 def test_an_update_that_cpython_cannot_lose_is_proved(add):
     assert verdict_of(add).holds
 
