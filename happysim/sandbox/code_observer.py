@@ -103,16 +103,29 @@ class CodeObserver:
             self._reported[_address(code)] = code
 
 
-@cache
-def monitoring_tool() -> int | None:
-    """Claim an id of `sys.monitoring`. Return None if other tools have all of them."""
+def _claim_tool(name: str) -> int | None:
+    """Claim an id of `sys.monitoring` for `name`. Return None if other tools have all of them."""
     for tool in _TOOL_IDS:
         if _MONITORING.get_tool(tool) is None:
-            _MONITORING.use_tool_id(tool, "happysim handlers")
-            _MONITORING.register_callback(tool, _MONITORING.events.PY_START, _on_start)
-            _MONITORING.register_callback(tool, _MONITORING.events.PY_RESUME, _on_start)
+            _MONITORING.use_tool_id(tool, name)
             return tool
     return None
+
+
+@cache
+def monitoring_tool() -> int | None:
+    """Return the id of `sys.monitoring` for handlers and threads, or None if none was free."""
+    tool = _claim_tool("happysim handlers")
+    if tool is not None:
+        _MONITORING.register_callback(tool, _MONITORING.events.PY_START, _on_start)
+        _MONITORING.register_callback(tool, _MONITORING.events.PY_RESUME, _on_start)
+    return tool
+
+
+@cache
+def shim_tool() -> int | None:
+    """Return the id of `sys.monitoring` for shims and sets, or None if none was free."""
+    return None if _MONITORING is None else _claim_tool("happysim shims")
 
 
 def _start_monitoring() -> bool:

@@ -225,6 +225,11 @@ def awaits_next(frame: types.FrameType) -> bool:
     return next(later, None) == dis.opmap["GET_AWAITABLE"]
 
 
+def is_at_loop(code: types.CodeType, offset: int) -> bool:
+    """Return whether the instruction at `offset` makes the iterator of a loop."""
+    return code.co_code[offset] == dis.opmap["GET_ITER"]
+
+
 def set_handled(error: BaseException | None) -> None:
     """Make `error` the exception that is being handled, until the current `except` block ends."""
     _SET_HANDLED(ctypes.py_object(error))
@@ -410,6 +415,49 @@ class PythonSlots:
                 slot.value = real
 
 
+class RedirectedBuiltin:
+    """A context manager in which the built-in `function` of one argument calls `ours` instead.
+
+    `real` does what `function` did. Nothing is redirected if the memory layout is not the expected
+    one.
+    """
+
+    def __init__(self, function: Any, ours: Callable[[Any], Any]) -> None:
+        self.real = function
+        self._depth = 0
+        # The address of its `PyMethodDef`, and the first argument of the C function in that.
+        two_words = ctypes.c_void_p * 2
+        self._words = memoryview(two_words()).cast("B")
+        self._before = self._during = bytes(self._words)
+        if type(function) is not types.BuiltinFunctionType:
+            return
+        words = two_words.from_address(_id(function) + object.__basicsize__)
+        if words[1] != _id(function.__self__):
+            return
+        self.real = _new_builtin(words[0], function.__self__, function.__module__)
+        # A function whose first argument is a module is named and pickled as a global.
+        kind = type("Module", (types.ModuleType,), {"__call__": staticmethod(ours)})
+        module = kind(function.__module__)
+        definition = (ctypes.c_void_p * 4)()
+        ctypes.memmove(definition, words[0], ctypes.sizeof(definition))
+        definition[1] = ctypes.cast(ctypes.pythonapi["PyObject_CallOneArg"], ctypes.c_void_p)
+        # The function holds both without counting, so they must never be freed.
+        _add_reference(module)
+        _add_reference(definition)
+        self._words = memoryview(words).cast("B")
+        self._before = bytes(words)
+        self._during = bytes(two_words(ctypes.addressof(definition), _id(module)))
+
+    def __enter__(self) -> None:
+        self._depth += 1
+        self._words[:] = self._during  # In one step, because other threads call the function.
+
+    def __exit__(self, *error: object) -> None:
+        self._depth -= 1
+        if not self._depth:
+            self._words[:] = self._before
+
+
 def _word_of(kind: type, word: int) -> ctypes.c_void_p:
     return ctypes.c_void_p.from_address(_id(kind) + word * ctypes.sizeof(ctypes.c_void_p))
 
@@ -446,7 +494,17 @@ def _clear_vectorcall(kind: type) -> None:
 
 
 # The offsets of some slots in a type, in words, and their numbers in `PyType_GetSlot`.
-_SLOTS = {"__hash__": (15, 59), "__iter__": (27, 62), "__init__": (37, 60), "vectorcall": (50, 82)}
+_SLOTS = {
+    "__repr__": (11, 66),
+    "__hash__": (15, 59),
+    "__iter__": (27, 62),
+    "__init__": (37, 60),
+    "vectorcall": (50, 82),
+}
+_new_builtin = ctypes.PYFUNCTYPE(
+    ctypes.py_object, ctypes.c_void_p, ctypes.py_object, ctypes.py_object
+)(("PyCFunction_NewEx", ctypes.pythonapi))
+_add_reference = ctypes.PYFUNCTYPE(None, ctypes.py_object)(("Py_IncRef", ctypes.pythonapi))
 _slot_of = ctypes.PYFUNCTYPE(ctypes.c_void_p, ctypes.py_object, ctypes.c_int)(
     ("PyType_GetSlot", ctypes.pythonapi)
 )

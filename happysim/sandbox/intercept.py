@@ -110,6 +110,9 @@ class Sandbox:
         if self.reverses_sets:
             self.reverses(elements, caller)
 
+    def see_text_hash(self, caller: FrameType) -> None:
+        """Record that `caller` has called `hash` on text, outside a `__hash__`."""
+
 
 class _Here(threading.local):
     sandbox: Sandbox | None = None

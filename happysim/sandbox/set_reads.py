@@ -10,25 +10,34 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator
 from functools import cache, partial
+from types import FrameType
 from typing import Any
 
 from happysim.sandbox.cpython import LISTS_READ_SETS_DIRECTLY, PythonSlots, attribute_writer
+from happysim.sandbox.direct_set_reads import DirectReads
 from happysim.sandbox.intercept import here
 from happysim.sandbox.patching import CALLS, PATCHES, Patch
 
 _SET_ITER = set.__iter__
 _FROZENSET_ITER = frozenset.__iter__
 _SET_POP = set.pop
+_SET_REPR = set.__repr__
+_FROZENSET_REPR = frozenset.__repr__
 _LIST_INIT = list.__init__
+_FROM_KEYS = vars(dict)["fromkeys"]
 
 
-def _show_to_sandbox(elements: Any) -> None:
-    """Tell the sandbox that the caller of the calling method reads `elements`, if it is a set."""
-    if type(elements) not in (set, frozenset) or len(elements) < 2:
+def _show_to_sandbox(elements: Any, caller: FrameType | None = None) -> None:
+    """Tell the sandbox that `caller` reads `elements`, if that is a set.
+
+    By default that is the caller of the calling method.
+    """
+    kind = type(elements)
+    if (kind is not set and kind is not frozenset) or len(elements) < 2:
         return
     sandbox = here.sandbox
     if sandbox is not None:
-        sandbox.see_set_order(_real_iterator(elements), sys._getframe(2))
+        sandbox.see_set_order(_real_iterator(elements), caller or sys._getframe(2))
 
 
 def _real_iterator(elements: Any) -> Iterator[Any]:
@@ -53,16 +62,41 @@ def _fill_list(made: list[Any], *arguments: Any, **keywords: Any) -> None:
     _LIST_INIT(made, *arguments, **keywords)
 
 
+def _from_keys(kind: type, keys: Any, value: Any = None, /) -> Any:
+    _show_to_sandbox(keys)
+    return _FROM_KEYS(kind, keys, value)
+
+
+def _text(elements: Any) -> str:
+    _show_to_sandbox(elements)
+    real: Any = _SET_REPR if issubclass(type(elements), set) else _FROZENSET_REPR
+    text: str = real(elements)
+    return text
+
+
 _METHODS: dict[tuple[type, str], Any] = {
     (set, "__iter__"): _iterate,
     (frozenset, "__iter__"): _iterate,
     (set, "pop"): _pop,
+    (dict, "fromkeys"): classmethod(_from_keys),
 }
 if LISTS_READ_SETS_DIRECTLY:
     _METHODS[list, "__init__"] = _fill_list
+    _METHODS[set, "__repr__"] = _text
+    _METHODS[frozenset, "__repr__"] = _text
+
+_DIRECT_READS = DirectReads(_show_to_sandbox)
+
+
+class _SetSlots(PythonSlots):
+    def __enter__(self) -> None:
+        if LISTS_READ_SETS_DIRECTLY:
+            _DIRECT_READS.start()
+        super().__enter__()
+
 
 # While this is entered, `for` and the built-in functions call those methods.
-SET_SLOTS = PythonSlots((kind, name) for kind, name in _METHODS if name.startswith("__"))
+SET_SLOTS = _SetSlots((kind, name) for kind, name in _METHODS if name.startswith("__"))
 
 
 @cache

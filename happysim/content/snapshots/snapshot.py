@@ -45,12 +45,12 @@ class Snapshot:
     `left_behind` has the mutable global objects of which an adopted object got copies when it was
     made. It is neither compared nor pickled, because its notes are taken at that time. The same
     goes for `tokens`, the number of its constructor's random draws that were ids such as UUIDs, and
-    for `has_seen_set_order`, which is true if its constructor has iterated over a set of its own.
+    for `notes`, which say what its constructor has seen that differs between processes.
     """
 
     left_behind: tuple[LeftBehind, ...] = ()
     tokens = 0
-    has_seen_set_order = False
+    notes: frozenset[str] = frozenset()
 
     def __init__(
         self,

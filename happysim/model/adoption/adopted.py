@@ -25,7 +25,6 @@ from happysim.model.adoption.adopted_operators import forwarding, proxy_class
 from happysim.model.adoption.adopted_outside import (
     RANDOMNESS_ASSUMED,
     UNTRIED_DRAWS,
-    UNTRIED_ORDERS,
     Outside,
 )
 from happysim.model.adoption.adopted_sharing import (
@@ -246,8 +245,7 @@ def assumed_of(frozen: Frozen) -> Iterator[str]:
     if type(frozen) is Snapshot:
         yield from unshared_globals(frozen)
         yield from cached_method_doubts(frozen)
-        if frozen.has_seen_set_order:
-            yield UNTRIED_ORDERS
+        yield from frozen.notes
     if type(frozen) is tuple and frozen:
         if frozen[0] is Adopted and (held := thaw(frozen)._happysim).outside.draws:
             yield RANDOMNESS_ASSUMED
@@ -357,7 +355,7 @@ def constructed(
     made = maker.run((), function, arguments, keywords)
     snapshot = snapshot_of(made, lambda: tuple(maker.calls), parts, interns, is_value)
     snapshot.tokens = maker.tokens
-    snapshot.has_seen_set_order = maker.has_seen_set_order
+    snapshot.notes = maker.notes
     if makers is not None:
         snapshot.left_behind = left_behind(snapshot.tree, snapshot.held, parts, makers)
     proxy = _adopted(snapshot, maker.outside, parts, maker.arguments)

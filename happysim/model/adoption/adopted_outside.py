@@ -16,10 +16,15 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import DeterminismError, FreezeError, ProtocolError, SearchRestart
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
 from happysim.model.adoption.seeded_hashes import has_seeded_hash
-from happysim.model.adoption.set_orders import ignores_order, is_reversed_at, sees_varying_order
+from happysim.model.adoption.set_orders import (
+    ignores_order,
+    is_checked_code,
+    is_reversed_at,
+    sees_varying_order,
+)
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
-from happysim.model.note import MAY_ACCUSE, assumption, doubt, unexplored
+from happysim.model.note import MAY_ACCUSE, Note, assumption, doubt, unexplored
 from happysim.model.program_form import DRAWS, SET_ORDERS, Untried
 from happysim.model.site import OLD_CLOCKS, Site
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
@@ -79,6 +84,9 @@ UNTRIED_ORDERS = assumption(
     "only one iteration order was tried for the sets of adopted objects that Python does not sort",
     "one order of sets",
     detail=Untried(SET_ORDERS),
+)
+ONE_TEXT_HASH = unexplored(
+    "`hash` of a string had one value in an adopted object, but differs between processes"
 )
 PID_ASSUMED = doubt(
     unexplored("all adopted objects had the same process id", detail=MAY_ACCUSE),
@@ -149,8 +157,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     """
 
     has_read_clock = False
-    # Whether the call has seen the order of a set that it has built, which follows the hash seed.
-    has_seen_set_order = False
+    # The notes on what the call has seen of the hash seed.
+    notes: frozenset[Note] = frozenset()
     # How many of the call's draws were tokens, whose one value does not prevent a proof.
     tokens = 0
     # Whether `connect` makes the call, and an error to raise even if the object has caught it.
@@ -302,14 +310,27 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         return is_reversed
 
     def see_set_order(self, elements: Iterable[object], caller: FrameType) -> None:
-        if self.has_seen_set_order or not self._asks_host:
+        is_new = self._asks_host and UNTRIED_ORDERS not in self.notes
+        if is_new and sees_varying_order(elements, caller):
+            self._note_hash_seed()
+
+    def see_text_hash(self, caller: FrameType) -> None:
+        if self._asks_host and ONE_TEXT_HASH not in self.notes and is_checked_code(caller):
+            self.notes |= {ONE_TEXT_HASH}
+            if self._site is not None:
+                self._site.assumed.add(ONE_TEXT_HASH)
+            self._note_hash_seed()
+
+    def _note_hash_seed(self) -> None:
+        """Make the result a sample, because the call has seen what follows the hash seed."""
+        self.notes |= {UNTRIED_ORDERS}
+        site = self._site
+        if site is None:
             return
-        self.has_seen_set_order = sees_varying_order(elements, caller)
-        if self.has_seen_set_order and (site := self._site) is not None:
-            if not site.receivers:
-                site.assumed.add(SET_ORDER_ASSUMED)
-            elif SET_ORDERS not in site.finer_options:
-                site.assumed.add(UNTRIED_ORDERS)
+        if not site.receivers:
+            site.assumed.add(SET_ORDER_ASSUMED)
+        elif SET_ORDERS not in site.finer_options:
+            site.assumed.add(UNTRIED_ORDERS)
 
     @cached_property
     def _polling(self) -> Polling:

@@ -34,6 +34,7 @@ from happysim.sandbox.finalizers import FINALIZERS
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.panics import exception_or_panic
 from happysim.sandbox.real_files import CHECKED
+from happysim.sandbox.text_hashes import HASH_CALLS
 
 ABSENT: Any = object()
 _LEAVES = (Snapshot,)
@@ -120,9 +121,9 @@ def _is_constant(value: Any) -> bool:
 
 
 def _observed(sandbox: AdoptedSandbox, function: Any, /, *arguments: Any) -> Any:
-    """Return `function(*arguments)`, run in `sandbox`, which also sees the reads of sets."""
+    """Return `function(*arguments)`, run in `sandbox`, which also sees sets and hashes."""
     set_reads.install()
-    with set_reads.SET_SLOTS:
+    with set_reads.SET_SLOTS, HASH_CALLS:
         return sandboxed(sandbox, function, *arguments)
 
 
@@ -144,8 +145,8 @@ class AdoptedState:
     has_read_clock = False
     # See `AdoptedSandbox.tokens`.
     tokens = 0
-    # See `AdoptedSandbox.has_seen_set_order`.
-    has_seen_set_order = False
+    # See `AdoptedSandbox.notes`.
+    notes: frozenset[str] = frozenset()
     # The site of its node, once a property has read it from there.
     site: Site | None = None
     _object = ABSENT
@@ -253,7 +254,7 @@ class AdoptedState:
             self.outside = around.outside
             self.has_read_clock |= around.has_read_clock
             self.tokens += around.tokens
-            self.has_seen_set_order |= around.has_seen_set_order
+            self.notes |= around.notes
             if around.rejected is not None:
                 raise around.rejected
         return result

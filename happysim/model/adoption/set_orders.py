@@ -14,9 +14,11 @@ from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
 from types import CodeType, FrameType
+from typing import NamedTuple
 from weakref import ref
 
 from happysim.model.site import Site
+from happysim.sandbox.cpython import is_at_loop
 from happysim.sandbox.intercept import sandboxed
 from happysim.sandbox.source_files import nodes_in, source_of
 
@@ -32,6 +34,13 @@ _HELPER_MODULES = frozenset({"collections", "heapq"})
 ELEMENTS_MAX = 16
 _COMPREHENSIONS = (ast.GeneratorExp, ast.ListComp, ast.SetComp)
 _EFFECTS = (ast.Call, ast.Await, ast.NamedExpr)
+
+
+class _Read(NamedTuple):
+    """The evaluation of `expression`, or if it `is_loop`, the start of a loop at its position."""
+
+    expression: ast.expr
+    is_loop: bool = False
 
 
 class Order(enum.Enum):
@@ -76,12 +85,17 @@ def is_reversed_at(site: Site) -> bool:
     return site.name not in alike[1::2]
 
 
+def is_checked_code(frame: FrameType) -> bool:
+    """Return whether `frame` runs code of the user or of a library."""
+    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    return package != "happysim" and package not in sys.stdlib_module_names
+
+
 def sees_varying_order(elements: Iterable[object], caller: FrameType) -> bool:
     """Return whether `caller` is user code that sees a varying order of the set of `elements`."""
     while caller.f_globals.get("__name__") in _HELPER_MODULES and caller.f_back is not None:
         caller = caller.f_back
-    package = str(caller.f_globals.get("__name__")).partition(".")[0]
-    if package == "happysim" or package in sys.stdlib_module_names:
+    if not is_checked_code(caller):
         return False
     return order_of(islice(elements, ELEMENTS_MAX)) is not Order.FIXED and not ignores_order(caller)
 
@@ -94,48 +108,55 @@ def ignores_order(frame: FrameType) -> bool:
 @lru_cache(maxsize=1024)
 def _ignores_order_at(code: CodeType, file: str, offset: int) -> bool:
     position = next(islice(code.co_positions(), offset // 2, None))
-    return position in sandboxed(None, _orderless_positions, source_of(file))
+    reads = sandboxed(None, _orderless_reads, source_of(file))
+    # A loop may have the position of its iterable, as in `for x in set(names)`.
+    return (position, is_at_loop(code, offset)) in reads
 
 
 @lru_cache(maxsize=32)
-def _orderless_positions(source: str) -> frozenset[tuple[int | None, ...]]:
-    parts = (part for node in nodes_in(source) for part in _orderless_parts(node))
+def _orderless_reads(source: str) -> frozenset[tuple[tuple[int | None, ...], bool]]:
+    reads = (read for node in nodes_in(source) for read in _orderless_parts(node))
     return frozenset(
-        (part.lineno, part.end_lineno, part.col_offset, part.end_col_offset) for part in parts
+        ((part.lineno, part.end_lineno, part.col_offset, part.end_col_offset), is_loop)
+        for part, is_loop in reads
     )
 
 
-def _orderless_parts(node: ast.AST) -> Iterator[ast.expr]:
-    """Yield the expressions in `node` that may iterate, although its value ignores their order."""
+def _orderless_parts(node: ast.AST) -> Iterator[_Read]:
+    """Yield the reads in `node` that may iterate, although its value ignores their order."""
     match node:
         case ast.Call(func=ast.Name(id=name), args=[argument]) if name in _ORDERLESS:
             has_key = any(keyword.arg != "reverse" for keyword in node.keywords)
             if not (has_key or _called(argument) in _ORDERED_ITEMS):
-                yield node
+                yield _Read(node)
                 yield from _plain_copies(argument)
         case ast.SetComp():
             yield from _plain_copies(node)
         case ast.Compare(ops=[ast.In() | ast.NotIn()], comparators=[container]):
-            yield node
+            yield _Read(node)
             yield from _plain_copies(container)
         case ast.Compare() | ast.BinOp():  # A view of a dict iterates over the other set.
-            yield node
+            yield _Read(node)
 
 
-def _plain_copies(node: ast.expr) -> Iterator[ast.expr]:
-    """Yield `node`, and the parts of it, that only collect elements, without a side effect."""
+def _plain_copies(node: ast.expr) -> Iterator[_Read]:
+    """Yield the reads in `node` that only collect elements, without a side effect."""
     if isinstance(node, ast.Call) and _called(node) in _LISTERS:
         if not any(_called(argument) in _ORDERED_ITEMS for argument in node.args):
-            yield node
+            yield _Read(node)
+    elif isinstance(node, ast.List | ast.Tuple):
+        yield _Read(node)
     elif isinstance(node, _COMPREHENSIONS):
         first, *inner = node.generators
         if _called(first.iter) in _ORDERED_ITEMS:
             return
         repeated = (part for tree in (node.elt, *first.ifs, *inner) for part in ast.walk(tree))
         if not any(isinstance(part, _EFFECTS) for part in repeated):
-            yield node
+            yield _Read(node)
+            yield _Read(node, is_loop=True)
+            yield _Read(first.iter, is_loop=True)
             if not isinstance(first.iter, ast.Call) or _called(first.iter) in _LISTERS:
-                yield first.iter
+                yield _Read(first.iter)
 
 
 def _called(node: ast.expr) -> str:

@@ -19,10 +19,8 @@ from happysim.programs.internal_errors import (
     is_ours,
     rejection,
 )
+from happysim.sandbox.code_observer import shim_tool
 from happysim.sandbox.intercept import here
-
-# Python reserves the others for debuggers, coverage, profilers and optimizers.
-_TOOL_IDS = (4, 3)
 
 
 def reject_if_accident(loop: Any, error: BaseException) -> None:
@@ -35,13 +33,12 @@ def reject_if_accident(loop: Any, error: BaseException) -> None:
 def watch_accidents() -> None:
     """Check each exception that leaves a frame for a bug in a shim, if `sys.monitoring` exists."""
     monitoring: Any = getattr(sys, "monitoring", None)
-    free = [each for each in _TOOL_IDS if monitoring and monitoring.get_tool(each) is None]
-    if free:
-        monitoring.use_tool_id(free[0], "happysim shims")
-        monitoring.register_callback(free[0], monitoring.events.PY_UNWIND, _unwinds)
-        monitoring.set_events(free[0], monitoring.events.PY_UNWIND)
+    tool = shim_tool()
+    if tool is not None:
+        monitoring.register_callback(tool, monitoring.events.PY_UNWIND, _unwinds)
+        monitoring.set_events(tool, monitoring.get_events(tool) | monitoring.events.PY_UNWIND)
         # Generators are still closed after Python has cleared the globals of this module.
-        atexit.register(monitoring.set_events, free[0], 0)
+        atexit.register(monitoring.set_events, tool, 0)
 
 
 def _unwinds(code: CodeType, offset: int, error: BaseException) -> None:

@@ -16,7 +16,7 @@ from happysim.programs.frames import callers, is_aside, own_caller, package_of, 
 from happysim.programs.heap.isolated_modules import is_isolated
 from happysim.programs.heap.patches import Patches
 from happysim.programs.net.network_loop import ProgramLoop
-from happysim.programs.shims import set_order
+from happysim.programs.shims import set_order, text_hashes
 from happysim.programs.shims.draw_sites import StepDraws
 from happysim.programs.shims.files.overlay import HAS_OVERLAY, WITHOUT_OVERLAY
 from happysim.programs.shims.files.virtual_disk import VirtualDisk
@@ -113,6 +113,9 @@ class ProgramSandbox(VirtualSystem, Sandbox):
     def reverses(self, elements: Iterable[object], caller: FrameType) -> bool:
         set_order.observe(self.loop.config, elements, caller)
         return False
+
+    def see_text_hash(self, caller: FrameType) -> None:
+        text_hashes.observe(self.loop.config, caller)
 
     def _draws_by_site(self) -> StepDraws:
         self._step_draws = self._step_draws or StepDraws(self.loop.config.ownership)

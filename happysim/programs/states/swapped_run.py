@@ -12,7 +12,7 @@ from happysim.content.garbage_collection import is_collection_rare
 from happysim.programs.compiled_code_guard import GUARD
 from happysim.programs.net.network_loop import ProgramLoop
 from happysim.programs.scheduler import UNSCHEDULED
-from happysim.programs.shims import signals, text_hashes
+from happysim.programs.shims import signals
 from happysim.programs.shims.captures import follow_streams
 from happysim.programs.shims.time_and_random import ProgramSandbox
 from happysim.programs.states.isolation import Isolation
@@ -24,6 +24,7 @@ from happysim.sandbox.intercept import here, sandboxed
 from happysim.sandbox.output import mute_streams
 from happysim.sandbox.patching import PATCHES, SHIMS
 from happysim.sandbox.set_reads import SET_SLOTS
+from happysim.sandbox.text_hashes import HASH_CALLS
 from happysim.sandbox.uninterrupted import uninterrupted
 
 
@@ -109,7 +110,7 @@ class SwappedRun:
         self._outer_origins = mark_coroutines()
         SCHEDULED.__enter__()
         SET_SLOTS.__enter__()
-        text_hashes.start_observing()
+        HASH_CALLS.__enter__()
         GUARD.arm()
         signals.enter(self.loop)
 
@@ -118,7 +119,7 @@ class SwappedRun:
         """Give the process back its own globals, hooks and patches."""
         LINGERING.run = None
         GUARD.disarm()
-        text_hashes.stop_observing()
+        HASH_CALLS.__exit__()
         SET_SLOTS.__exit__()
         SCHEDULED.__exit__()
         sys.set_coroutine_origin_tracking_depth(self._outer_origins)

@@ -39,6 +39,11 @@ CHOICES = {
     "popped built": lambda member: len(set("ab").pop()),
     "least built": lambda member: min(set("ab")),
     "first built int": lambda member: next(iter(set(range(20, 22)))),
+    "keys built": lambda member: len(dict.fromkeys(set("ab"))),
+    "star built": lambda member: len([*set("ab")].pop()),
+    "shard": lambda member: hash("key") % 1,
+    "early hash": lambda member, of=hash: of("key") % 3,
+    "int hash": lambda member: hash((1, 2)) % 3,
     "first int": lambda member: next(iter(member.numbers)),
 }
 
@@ -96,6 +101,10 @@ def test_another_outcome_is_found_and_its_trace_replays(how, pytestconfig):
         ("twice", agree.function),
         ("first built", agree.function),
         ("popped built", agree.function),
+        ("keys built", agree.function),
+        ("star built", agree.function),
+        ("shard", agree.function),
+        ("early hash", agree.function),
         ("float id", differ),
         ("int id", differ),
         ("long id", differ),
@@ -108,7 +117,9 @@ def test_correct_code_passes_as_a_sample(how, condition):
     assert gate.passes(report, prop)
 
 
-@pytest.mark.parametrize("how", ["least", "sorted", "first int", "least built", "first built int"])
+@pytest.mark.parametrize(
+    "how", ["least", "sorted", "first int", "least built", "first built int", "int hash"]
+)
 def test_an_order_that_cannot_differ_leaves_the_proof(how):
     assert check(agree.over(pair, how=how), by=bfs()).exhaustive
 

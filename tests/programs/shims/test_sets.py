@@ -41,6 +41,12 @@ def first_in_loop():
         return name
 
 
+def added_to_list():
+    listed = []
+    listed += names()
+    return listed
+
+
 # In this process, each of these gives the same name whenever it is called outside a program.
 FIRSTS = {
     "iter": lambda: next(iter(names())),
@@ -52,6 +58,15 @@ FIRSTS = {
     "tie": lambda: min(names(), key=len),
     "tuples": lambda: next(iter({(1, "ann"), (2, "bob")})),
     "numbered": lambda: sorted(enumerate(names())),
+    "loop over a call": lambda: [name for name in frozenset(names())],  # noqa: C416
+    "loop over a difference": lambda: [name for name in names() - {"cy"}],  # noqa: C416
+    "keys": lambda: next(iter(dict.fromkeys(names()))),
+    "star": lambda: [*names()],
+    "arguments": lambda: "{}{}{}".format(1, *names()),
+    "extend": lambda: (listed := [], listed.extend(names()))[0],
+    "add": added_to_list,
+    "sorted tie": lambda: sorted(names(), key=len),
+    "text": lambda: f"{names()}",
 }
 
 
@@ -119,6 +134,8 @@ ORDERLESS = {
     "sorted": lambda held: sorted(held, reverse=True) == ["bob", "ann"] and max(held) == "bob",
     "sorted copy": lambda held: sorted(list(held)),  # noqa: C414
     "generator": lambda held: sorted(name[0] for name in held),
+    "generator of a call": lambda held: sorted(name for name in frozenset(held)),
+    "sorted star": lambda held: sorted([*held]),
     "all": lambda held: all(name != "cy" for name in held),
     "set": lambda held: {name[0] for name in held},
     "view": lambda held: {"ann": 1, "cy": 2, "di": 3}.keys() & held,
