@@ -100,6 +100,11 @@ class HostHooks:
     # -- for adopted and connected objects -------------------------------------------------------
 
     @property
+    def _is_simulated(self) -> bool:
+        """Whether the handler runs in a simulation, which proves nothing."""
+        return False
+
+    @property
     def _drives_object_clock(self) -> bool:
         """Whether a tick sets a connected object's clock by `_object_reading`."""
         return self._readings.has_object_time()

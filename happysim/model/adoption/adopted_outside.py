@@ -14,6 +14,7 @@ from typing import Any, ClassVar, NamedTuple
 from happysim.content.describe import digest
 from happysim.content.snapshots.snapshot import Snapshot
 from happysim.errors import DeterminismError, FreezeError, ProtocolError, SearchRestart
+from happysim.model.adoption import unique_ids
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
 from happysim.model.adoption.seeded_hashes import has_seeded_hash
 from happysim.model.adoption.set_orders import (
@@ -25,7 +26,7 @@ from happysim.model.adoption.set_orders import (
 from happysim.model.host import Host
 from happysim.model.latency import NS_PER_S
 from happysim.model.note import MAY_ACCUSE, Note, assumption, doubt, unexplored
-from happysim.model.program_form import DRAWS, SET_ORDERS, Untried
+from happysim.model.program_form import DRAWS, FINER_STEPS, SET_ORDERS, Untried
 from happysim.model.site import OLD_CLOCKS, Site
 from happysim.sandbox.intercept import InterceptedCall, Sandbox, here, sandboxed
 from happysim.sandbox.output import Output, mute_streams
@@ -76,6 +77,9 @@ RANDOMNESS_ASSUMED = unexplored(
 UNTRIED_DRAWS = unexplored(
     "only one outcome was tried for the large random draws of adopted objects",
     detail=Untried(DRAWS),
+)
+FEW_ID_VALUES = unexplored(
+    "an adopted object may use a random id for more than its identity, and few values were tried"
 )
 SET_ORDER_ASSUMED = assumption(
     "only one iteration order was tried for the sets of adopted objects", "one order of sets"
@@ -157,7 +161,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     """
 
     has_read_clock = False
-    # The notes on what the call has seen of the hash seed.
+    # The notes on what the call has seen of the hash seed and of random ids.
     notes: frozenset[Note] = frozenset()
     # How many of the call's draws were tokens, whose one value does not prevent a proof.
     tokens = 0
@@ -411,7 +415,34 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
         if length < _TOKEN_BYTES_MIN:
             return self.chosen.randbytes(length)
         self.tokens += 1
-        return self.below(1 << 8 * length, is_token=True).to_bytes(length, "little")
+        drawn = self.below(1 << 8 * length, is_token=True).to_bytes(length, "little")
+        if self.watches_ids:
+            unique_ids.register(drawn)
+        return drawn
+
+    @property
+    def watches_ids(self) -> bool:
+        """Whether a proof could rest on this call, if it uses random ids only as identities."""
+        if not self._asks_host:
+            return False
+        if self._host is not None and (self._host._is_real or self._host._is_simulated):
+            return False
+        site = self._site
+        if site is not None and (not site.receivers or UNTRIED_DRAWS in site.assumed):
+            return False
+        return not self._mirrors_ids
+
+    @property
+    def _mirrors_ids(self) -> bool:
+        """Whether this is a second search, in which any two ids have the other order."""
+        return DRAWS in (FINER_STEPS.get() if self._site is None else self._site.finer_options)
+
+    def note_id_values(self) -> None:
+        """Make the result a sample, because the call may depend on the values of random ids."""
+        notes = {FEW_ID_VALUES, UNTRIED_DRAWS}
+        self.notes |= notes
+        if self._site is not None:
+            self._site.assumed |= notes
 
     def default_seed(self) -> int:
         return self.below(1 << 64)
@@ -442,6 +473,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             found = random.Random(seed).getrandbits(outcomes.bit_length() + 32) % outcomes
             if is_token:
                 self._assume(RANDOMNESS_ASSUMED)
+                found = outcomes - 1 - found if self._mirrors_ids else found
             else:
                 found = self._varied(found, outcomes)
         self.drawn.append(found)

@@ -22,10 +22,12 @@ from happysim.content.snapshots.snapshot import Snapshot
 from happysim.content.snapshots.text import Texts
 from happysim.content.snapshots.tree import BOOL, INSTANCE
 from happysim.errors import DeterminismError, FreezeError, ProtocolError
+from happysim.model.adoption import unique_ids
 from happysim.model.adoption.adopted_originals import call_with_originals
 from happysim.model.adoption.adopted_outside import AdoptedSandbox, Outside
 from happysim.model.adoption.adopted_sharing import Sharing, note_copied_globals, on_stack, parts_of
 from happysim.model.adoption.connected_calls import fired
+from happysim.model.adoption.id_use import depends_on_ids
 from happysim.model.host import Host
 from happysim.model.site import Site, SiteOwner
 from happysim.sandbox import set_reads
@@ -149,6 +151,8 @@ class AdoptedState:
     notes: frozenset[str] = frozenset()
     # The site of its node, once a property has read it from there.
     site: Site | None = None
+    # Whether it holds a random id, or one of its calls has drawn or got one.
+    _has_ids = False
     _object = ABSENT
     _sharing: Sharing | None = None
 
@@ -254,10 +258,34 @@ class AdoptedState:
             self.outside = around.outside
             self.has_read_clock |= around.has_read_clock
             self.tokens += around.tokens
+            if unique_ids.are_drawn() and not has_raised:
+                self._check_ids(around)
             self.notes |= around.notes
             if around.rejected is not None:
                 raise around.rejected
         return result
+
+    def _check_ids(self, around: AdoptedSandbox) -> None:
+        """Note it if the last call, which ran in `around`, depends on the values of random ids."""
+        call = self.calls[-1]
+        inputs = self.snapshot, call.given, call.drawn
+        self._has_ids = self._has_ids or unique_ids.has_ids(inputs)
+        if not self._has_ids or OBSERVED.by is not None or not around.watches_ids:
+            return
+
+        def repeat(given: Snapshot, drawn: tuple[int, ...], *target: Any) -> Any:
+            return call._replace(given=given, drawn=drawn).repeat(*target)
+
+        def before() -> tuple[Any, ...]:
+            if not around.target:
+                return ()
+            made = self.snapshot.copy()
+            repeat_calls(self.calls[:-1], made)
+            return (made,)
+
+        given = _recorded(call).given
+        if given is None or depends_on_ids(repeat, before, given, call.drawn):
+            around.note_id_values()
 
     def _site_of_reader(self) -> Site | None:
         """Return the site of the node whose guard, or a property, is using the object."""

@@ -1,0 +1,117 @@
+"""Tells whether a call of an adopted object uses its random ids for more than their identity.
+
+This is a metamorphic test. The call is repeated on two copies, one of which has the mirror image of
+each id (`unique_ids.py`). If ids are only stored, sent and compared for equality, the outcomes are
+mirror images too. Anything else, such as a tie that the greater id wins, leaves no proof.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, Protocol
+
+from happysim.content.snapshots.snapshot import Snapshot
+from happysim.errors import FreezeError
+from happysim.model.adoption.connected_calls import RUNNING, Effects
+from happysim.model.adoption.set_orders import is_checked_code
+from happysim.model.adoption.unique_ids import mirrored
+from happysim.sandbox.intercept import here
+from happysim.sandbox.panics import exception_or_panic
+
+_LEAVES = (Snapshot,)
+# The methods of `UUID` that compute with its number, unlike those that copy or format it.
+_NUMERIC = frozenset({"__int__", "__lt__", "__le__", "__gt__", "__ge__"})
+
+
+class Repeat(Protocol):
+    """Repeats a call on `target` with its function and arguments `given`, and the draws `drawn`."""
+
+    def __call__(self, given: Snapshot, drawn: tuple[int, ...], *target: Any) -> Any: ...
+
+
+def depends_on_ids(
+    repeat: Repeat, before: Callable[[], tuple[Any, ...]], given: Snapshot, drawn: tuple[int, ...]
+) -> bool:
+    """Return whether the call `repeat` depends on the values of ids, or may do so.
+
+    `before` returns a tuple with the object as it was, or an empty one if the call creates it.
+    """
+    try:
+        target = _snapshot(before())
+        with _numeric_reads() as reads:
+            plain = _outcome(repeat, target, given, drawn, _unchanged)
+        return bool(reads) or plain != _outcome(repeat, target, given, drawn, mirrored)
+    except exception_or_panic():  # Other ids raise, or the call cannot be repeated on a copy.
+        return True
+
+
+def _outcome(
+    repeat: Repeat,
+    target: Snapshot,
+    given: Snapshot,
+    drawn: tuple[int, ...],
+    change: Callable[[Any], Any],
+) -> Any:
+    """Return the outcome of the call with `change` applied to its input, and again to its output."""
+    made = _changed(target, change).copy()
+    outer = vars(RUNNING).pop("first", None)
+    try:
+        result = repeat(_changed(given, change), tuple(map(change, drawn)), *made)
+    finally:
+        first = vars(RUNNING).pop("first", None)
+        if outer is not None:
+            RUNNING.first = outer
+    return _changed(_snapshot((made, _data_of(result), _data_of(first))), change).tree
+
+
+def _data_of(result: Any) -> Any:
+    if not isinstance(result, Effects):
+        return result
+    delays = result.schedule and result.schedule.delays
+    return result.events, result.saved, result.timers, result.result, delays
+
+
+def _snapshot(value: Any) -> Snapshot:
+    found = Snapshot.of(value, leaves=_LEAVES)
+    if found.uncopied:
+        raise FreezeError(f"a {found.uncopied} cannot be copied")
+    return found
+
+
+def _changed(tree: Any, change: Callable[[Any], Any]) -> Any:
+    """Return the snapshot or `tree` with `change` applied to its atoms."""
+    if type(tree) is tuple:
+        return tuple([_changed(part, change) for part in tree])
+    if type(tree) is Snapshot:
+        # A new snapshot of a copy has the elements of its sets in their new order.
+        return _snapshot(Snapshot(_changed(tree.tree, change)).copy())
+    return change(tree)
+
+
+def _unchanged(atom: Any) -> Any:
+    return atom
+
+
+@contextmanager
+def _numeric_reads() -> Iterator[list[str]]:
+    """Collect the functions that use a `UUID` as a number, which one other value may not reveal."""
+    reads: list[str] = []
+    kind = getattr(sys.modules.get("uuid"), "UUID", None)
+    if kind is None or "__getattribute__" in vars(kind):
+        yield reads
+        return
+
+    def read(uuid: Any, name: str) -> Any:
+        if name == "int" and here.sandbox is not None:
+            reader = sys._getframe(1)
+            if reader.f_code.co_name in _NUMERIC or is_checked_code(reader):
+                reads.append(reader.f_code.co_name)
+        return object.__getattribute__(uuid, name)
+
+    kind.__getattribute__ = read
+    try:
+        yield reads
+    finally:
+        del kind.__getattribute__

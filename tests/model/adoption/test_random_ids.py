@@ -1,0 +1,156 @@
+"""A random id leaves a proof only if an unmodified object uses it as nothing but an identity."""
+
+import json
+import secrets
+import uuid
+import zlib
+from typing import Any
+
+import pytest
+
+from happysim import Node, World, action, adopt, always, bfs, check, explore
+from happysim.sans_io import Timeout, connect
+from happysim.spec import gate
+from happysim.trace.file.format import dumps
+from happysim.trace.file.parser import loads
+from happysim.trace.file.record import trace_of
+from happysim.trace.replay import replay
+
+pytestmark = pytest.mark.usefixtures("finer_steps")
+
+IDS = {
+    "uuid": lambda: uuid.uuid4(),  # noqa: PLW0108 - a check replaces the function
+    "text": lambda: str(uuid.uuid4()),
+    "hex": lambda: uuid.uuid4().hex,
+    "short": lambda: f"req-{uuid.uuid4().hex[:8]}",
+    "bytes": lambda: uuid.uuid4().bytes,
+    "token": lambda: secrets.token_urlsafe(12),
+}
+WINS = {
+    "never": lambda own, other: other == own,
+    "in a set": lambda own, other: len({own, other}) == 1,
+    "greater": lambda own, other: other > own,
+    "sorted": lambda own, other: sorted([own, other]).pop() == other,
+    "first digit": lambda own, other: other[0] < "8",
+    "number": lambda own, other: other.int % 1000 == 0,
+    "checksum": lambda own, other: zlib.crc32(other.encode()) % 1000,
+}
+
+
+class Bidder:
+    def __init__(self, name, peers, form, wins):
+        self.peers = peers
+        self.wins = wins
+        self.id = IDS[form]()
+        self.seen = set()
+        self.has_bid = False
+        self.has_lost = False
+        self.outbox = []
+
+    def bid(self):
+        self.has_bid = True
+        self.outbox += [(peer, {"id": self.id}) for peer in self.peers]
+
+    def receive(self, message):
+        self.seen.add(message["id"])
+        self.has_lost = WINS[self.wins](self.id, message["id"])
+
+
+def auction(form="text", wins="greater"):
+    server = connect(
+        lambda name, peers: Bidder(name, peers, form, wins),
+        receive="receive",
+        outbox="outbox",
+        timeouts=[Timeout("bid", when=lambda bidder: not bidder.has_bid)],
+        durable=["id"],
+    )
+    return World.of(server("a"), server("b"))
+
+
+def sees_only_the_other(world):
+    return all(node.impl.id not in node.impl.seen for node in world.nodes() if node.impl)
+
+
+@always(auction)
+def a_never_loses(world):
+    return not (world["a"].impl and world["a"].impl.has_lost)
+
+
+@always(auction)
+def b_never_loses(world):
+    return not (world["b"].impl and world["b"].impl.has_lost)
+
+
+@pytest.mark.parametrize("wins", ["never", "in a set"])
+@pytest.mark.parametrize("form", IDS)
+def test_an_identity_leaves_the_proof(form, wins):
+    assert check(always(auction, form=form, wins=wins)(sees_only_the_other), by=bfs()).exhaustive
+
+
+@pytest.mark.parametrize("prop", [a_never_loses, b_never_loses])
+@pytest.mark.parametrize(
+    ("form", "wins"), [("uuid", "greater"), ("hex", "sorted"), ("short", "greater")]
+)
+def test_either_id_can_win_a_tie(prop, form, wins):
+    assert check(prop.over(auction, form=form, wins=wins), by=bfs()).broken
+
+
+@pytest.mark.parametrize("prop", [a_never_loses, b_never_loses])
+def test_the_trace_of_a_tie_replays(prop, pytestconfig):
+    text = dumps(trace_of(check(prop, by=bfs())))
+    assert replay(loads(text), pytestconfig.rootpath).as_recorded
+
+
+@pytest.mark.parametrize(
+    ("form", "wins"),
+    [("text", "greater"), ("text", "first digit"), ("uuid", "number"), ("hex", "checksum")],
+)
+def test_correct_code_that_computes_with_an_id_passes_as_a_sample(form, wins):
+    prop = always(auction, form=form, wins=wins)(sees_only_the_other)
+    report = explore(prop.scenario, prop, by=bfs())
+    assert report[prop].is_sampled
+    assert gate.passes(report, prop)
+    assert any("random id" in note for note in (*report.notes, *report[prop].notes))
+
+
+class Ledger:
+    def __init__(self):
+        self.entries = {str(uuid.uuid4()): "first"}
+
+    def add(self):
+        entry = str(uuid.uuid4())
+        self.entries[entry] = "second"
+        return json.dumps({"id": entry}).encode()
+
+    def latest(self):
+        return self.entries[max(self.entries)]
+
+    def count(self):
+        return len(self.entries)
+
+
+class Clerk(Node):
+    ledger: Any
+    receipt: bytes = b""
+
+    @action(when=lambda self: self.ledger.count() < 2)
+    def add(self, host):
+        self.receipt = self.ledger.add()
+
+
+def office():
+    return World.of(Clerk("a", adopt(Ledger)))
+
+
+@pytest.mark.parametrize("latest", ["first", "second"])
+def test_an_order_that_only_a_property_sees_is_varied(latest):
+    @always(office)
+    def is_latest(world):
+        return not world["a"].receipt or world["a"].ledger.latest() == latest
+
+    assert check(is_latest, by=bfs()).broken
+
+
+def test_an_adopted_object_that_only_keeps_and_encodes_ids_is_proved():
+    prop = always(office)(lambda world: world["a"].ledger.count() <= 2)
+    assert check(prop, by=bfs()).exhaustive
