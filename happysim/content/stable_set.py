@@ -97,12 +97,13 @@ class StableSet(set[Any]):
         if sandbox is not None and len(self) > 1:
             sandbox.note_set_order()
         if sandbox is not None and sandbox.copies_iterators:
-            is_reversed = len(self) > 1 and sandbox.reverses(set.__iter__(self), sys._getframe(1))
-            return _SizeCheckingIterator(self, is_reversed)
+            order = listed_in_order(self)
+            if len(order) > 1:
+                order = sandbox.set_order(order, sys._getframe(1))
+            return _SizeCheckingIterator(self, order)
         if sandbox is not None and sandbox.reverses_sets and len(self) > 1:
             order = listed_in_order(self)
-            is_reversed = sandbox.reverses(order, sys._getframe(1))
-            return _while_same_size(self, order[::-1] if is_reversed else order)
+            return _while_same_size(self, sandbox.set_order(order, sys._getframe(1)))
         for sort in _Ordering.faster:
             return _while_same_size(self, sort(set.__iter__(self)))
         return _while_same_size(self, in_order(set.__iter__(self), _Ordering.text))
@@ -170,10 +171,10 @@ class _SizeCheckingIterator:
 
     __slots__ = ("_elements", "_rest", "_size")
 
-    def __init__(self, elements: StableSet, is_reversed: bool) -> None:
-        order = listed_in_order(elements)
+    def __init__(self, elements: StableSet, order: list[Any]) -> None:
         self._elements: StableSet | None = elements
-        self._rest, self._size = iter(order[::-1] if is_reversed else order), len(elements)
+        self._rest = iter(order)
+        self._size = len(elements)
 
     def __iter__(self) -> Iterator[Any]:
         return self
@@ -207,7 +208,7 @@ class StableFrozenSet(frozenset[Any]):
         if order is None:
             order = self._order = in_order(frozenset.__iter__(self), _Ordering.text)
         if sandbox is not None and (sandbox.copies_iterators or sandbox.reverses_sets):
-            return iter(order[::-1] if sandbox.reverses(order, sys._getframe(1)) else order)
+            return iter(sandbox.set_order(order, sys._getframe(1)))
         return iter(order)
 
     def __reduce__(self) -> tuple[type, tuple[list[Any]]]:

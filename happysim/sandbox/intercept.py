@@ -105,6 +105,10 @@ class Sandbox:
         """Return whether `caller` iterates over the set of `elements` in reverse order."""
         return False
 
+    def set_order(self, elements: list[Any], caller: FrameType) -> list[Any]:
+        """Return the order in which `caller` iterates over the set of the sorted `elements`."""
+        return elements[::-1] if self.reverses(elements, caller) else elements
+
     def see_set_order(self, elements: Iterable[object], caller: FrameType) -> None:
         """Record that `caller` reads a built-in set of `elements`, which keeps Python's order."""
         if self.reverses_sets:

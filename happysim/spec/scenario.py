@@ -178,8 +178,8 @@ class Scenario:
     has_old_send_order: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # For a trace of an earlier release: a handler goes on in the step that wakes or starts it.
     has_old_wakes: bool = field(default=False, compare=False, repr=False, kw_only=True)
-    # For a trace of an earlier release: only a declared client pauses before a `host.invoke`, and
-    # the start of a connected object has one sync.
+    # For a trace of an earlier release: only a declared client pauses before a `host.invoke`, the
+    # start of a connected object has one sync, and no set of an object keeps the order of a list.
     has_old_steps: bool = field(default=False, compare=False, repr=False, kw_only=True)
     # Whether daemons go on after the other programs have ended, as liveness assumes.
     is_endless: bool = field(default=False, compare=False, repr=False, kw_only=True)

@@ -41,8 +41,10 @@ from happysim.model.adoption.adopted_state import (
     snapshot_of,
 )
 from happysim.model.adoption.cached_methods import cached_method_doubts
+from happysim.model.adoption.kept_orders import listed_orders
 from happysim.model.latency import NS_PER_S
 from happysim.model.node import Node
+from happysim.model.site import OLD_STEPS
 from happysim.sandbox.cpython import FIELD_ATOMS, dict_of
 from happysim.sandbox.early_bindings import rebind_from
 from happysim.sandbox.intercept import watch
@@ -154,6 +156,8 @@ class Adopted(View):
             return held.saved()
         if held.outside == _TIMED:
             return held.saved(), "timed"
+        if held.outside.orders:
+            return held.saved(), *held.outside
         length = 4 if held.outside.is_timed else 3 if held.outside.seeded else 2
         return held.saved(), *held.outside[:length]
 
@@ -319,7 +323,8 @@ class _Adopt:
         # The object itself is left out, because it is documented to be copied.
         copied = left_behind(snapshot.tree, snapshot.held, parts, makers)
         snapshot.left_behind = tuple(part for part in copied if part.value is not target)
-        return _adopted(snapshot, Outside(), parts, parts, target)
+        orders = () if OLD_STEPS.get() else listed_orders(snapshot, Snapshot(None))
+        return _adopted(snapshot, Outside(orders=orders), parts, parts, target)
 
     def call(self, adopted: Any, function: Callable[..., _T], /, *given: Any, **named: Any) -> _T:
         """Return `function(object, ...)` for the object in `adopted`, run like its own methods."""

@@ -8,6 +8,7 @@ import threading
 from collections.abc import Callable, Hashable, Iterable, Sequence, Sized
 from contextlib import suppress
 from functools import cached_property
+from itertools import islice
 from types import FrameType
 from typing import Any, ClassVar, NamedTuple
 
@@ -18,6 +19,7 @@ from happysim.model.adoption import unique_ids
 from happysim.model.adoption.adopted_polling import READINGS_MAX, Polling
 from happysim.model.adoption.seeded_hashes import has_seeded_hash
 from happysim.model.adoption.set_orders import (
+    ELEMENTS_MAX,
     ignores_order,
     is_checked_code,
     is_reversed_at,
@@ -150,6 +152,13 @@ class Outside(NamedTuple):
     seeded: Snapshot | None = None
     # Whether it has read its node's clock under a timing. `now_ns` is then only a lower bound.
     is_timed: bool = False
+    # The orders that its sets with those elements keep; see `kept_orders.py`.
+    orders: tuple[tuple[Any, ...], ...] = ()
+
+    def __repr__(self) -> str:
+        """Leave out empty `orders`, because the digests in saved traces include this text."""
+        fields = [*self._asdict().items()][: None if self.orders else -1]
+        return f"Outside({', '.join(f'{name}={value!r}' for name, value in fields)})"
 
 
 class AdoptedSandbox(VirtualSystem, Sandbox):
@@ -163,6 +172,8 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
     has_read_clock = False
     # The notes on what the call has seen of the hash seed and of random ids.
     notes: frozenset[Note] = frozenset()
+    # The elements of the small built-in sets of strings whose order it has seen.
+    seen_sets: frozenset[frozenset[Any]] = frozenset()
     # How many of the call's draws were tokens, whose one value does not prevent a proof.
     tokens = 0
     # Whether `connect` makes the call, and an error to raise even if the object has caught it.
@@ -229,7 +240,7 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             is_timed = self._host is not None and self._host._site.has_timing
             if slept or not is_timed:
                 now = [*self.readings.values()][-1] + slept + (0 if is_timed else MOMENT_NS)
-        return tuple.__new__(Outside, (now, self.draws, seeded, is_timed))
+        return tuple.__new__(Outside, (now, self.draws, seeded, is_timed, self._before.orders))
 
     @property
     def monotonic_start_ns(self) -> int:  # type: ignore[override]
@@ -313,9 +324,21 @@ class AdoptedSandbox(VirtualSystem, Sandbox):
             self.drawn.append(_REVERSED)
         return is_reversed
 
+    def set_order(self, elements: list[Any], caller: FrameType) -> list[Any]:
+        usual = super().set_order(elements, caller)
+        if self._before.orders and type(elements[0]) in (str, bytes):
+            for order in self._before.orders:
+                if len(order) == len(elements) and all(element in order for element in elements):
+                    return list(order)
+        return usual
+
     def see_set_order(self, elements: Iterable[object], caller: FrameType) -> None:
-        is_new = self._asks_host and UNTRIED_ORDERS not in self.notes
-        if is_new and sees_varying_order(elements, caller):
+        if not self._asks_host:
+            return
+        first = [*islice(elements, ELEMENTS_MAX)]
+        if sees_varying_order(first, caller):
+            if all(type(element) in (str, bytes) for element in first):
+                self.seen_sets |= {frozenset(first)}
             self._note_hash_seed()
 
     def see_text_hash(self, caller: FrameType) -> None:

@@ -11,7 +11,7 @@ traces hold such digests. Do not rename them.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Collection, Generator
 from contextlib import suppress
 from functools import lru_cache, partial
 from types import FunctionType, GeneratorType
@@ -28,8 +28,9 @@ from happysim.model.adoption.adopted_outside import AdoptedSandbox, Outside
 from happysim.model.adoption.adopted_sharing import Sharing, note_copied_globals, on_stack, parts_of
 from happysim.model.adoption.connected_calls import fired
 from happysim.model.adoption.id_use import depends_on_ids
+from happysim.model.adoption.kept_orders import Elements, listed_orders
 from happysim.model.host import Host
-from happysim.model.site import Site, SiteOwner
+from happysim.model.site import OLD_STEPS, Site, SiteOwner
 from happysim.sandbox import set_reads
 from happysim.sandbox.cpython import EXACT_ATOMS, FIELD_ATOMS
 from happysim.sandbox.finalizers import FINALIZERS
@@ -220,19 +221,7 @@ class AdoptedState:
         `target` holds the object, as the first argument. It is empty if the call creates it.
         Passing the handler's `host` saves a search of the stack.
         """
-        given: Any = None
-        is_fixed = function is _method or function is getattr
-        is_fixed = is_fixed and not keywords and FIELD_ATOMS.issuperset(map(type, arguments))
-        if target and (is_fixed or function is fired or self._is_value):
-            given, self.arguments = (function, arguments, keywords), []
-        else:
-            parts: list[Any] = []
-            try:
-                given = Snapshot.of((function, arguments, keywords), leaves=_LEAVES, parts=parts)
-                self.arguments = [it for it in parts if it is not keywords]
-                given = None if given.uncopied else given
-            except FreezeError:  # `now` reports this if the call has to be replayed.
-                self.arguments = None
+        given = self._given(target, function, arguments, keywords)
         seed, has_raised = "" if target else given, True
         around = AdoptedSandbox(self.outside, seed, None, () if self._is_value else None)
         around.target = target
@@ -263,7 +252,43 @@ class AdoptedState:
             self.notes |= around.notes
             if around.rejected is not None:
                 raise around.rejected
+        if around.seen_sets:
+            with suppress(FreezeError):  # That is reported after the handler, if it lasts.
+                after = Snapshot.of(target[0] if target else result, is_own=True)
+                self._keep_orders(after, around.seen_sets)
         return result
+
+    def _given(self, target: tuple[Any, ...], function: Any, arguments: Any, keywords: Any) -> Any:
+        """Return `_Call.given` for a call that is about to run, and set `self.arguments`."""
+        is_fixed = function is _method or function is getattr
+        is_fixed = is_fixed and not keywords and FIELD_ATOMS.issuperset(map(type, arguments))
+        if target and (is_fixed or function is fired or self._is_value):
+            self.arguments = []
+            return function, arguments, keywords
+        parts: list[Any] = []
+        try:
+            given = Snapshot.of((function, arguments, keywords), leaves=_LEAVES, parts=parts)
+        except FreezeError:  # `now` reports this if the call has to be replayed.
+            self.arguments = None
+            return None
+        self.arguments = [it for it in parts if it is not keywords]
+        if _has_set((*arguments, *keywords.values())):
+            self._keep_orders(given)
+        return None if given.uncopied else given
+
+    def _keep_orders(self, holder: Snapshot, among: Collection[Elements] | None = None) -> None:
+        """Let the new sets in `holder` keep the order of its lists; see `kept_orders.py`."""
+        if self._is_value:
+            return
+        known = {frozenset(order) for order in self.outside.orders}
+        orders = listed_orders(holder, self.snapshot, among)
+        new = [order for order in orders if frozenset(order) not in known]
+        if new and not self._has_old_steps():
+            self.outside = self.outside._replace(orders=(*self.outside.orders, *new))
+
+    def _has_old_steps(self) -> bool:
+        host = on_stack(Host)
+        return OLD_STEPS.get() if host is None else host._site.has_old_steps
 
     def _check_ids(self, around: AdoptedSandbox) -> None:
         """Note it if the last call, which ran in `around`, depends on the values of random ids."""
@@ -403,6 +428,10 @@ class _ReturnedGenerator(Generator[Any, Any, Any]):
         held.sharing.receive(held.arguments)
         held.sharing.check(held.object)
         return held.checked_result(item)
+
+
+def _has_set(values: tuple[Any, ...]) -> bool:
+    return any(issubclass(type(value), (set, frozenset)) for value in values)
 
 
 def _is_opaque(value: Any) -> bool:

@@ -54,7 +54,7 @@ def _outcome(
     drawn: tuple[int, ...],
     change: Callable[[Any], Any],
 ) -> Any:
-    """Return the outcome of the call with `change` applied to its input, and again to its output."""
+    """Return the call's outcome, with `change` applied to its input, and again to its output."""
     made = _changed(target, change).copy()
     outer = vars(RUNNING).pop("first", None)
     try:

@@ -31,7 +31,8 @@ def with_old_steps(prop: Property, world: World) -> Property | None:
     """Return `prop` with `Scenario.has_old_steps`, if that may change a step of `world`."""
     tables = world.tables
     may_pause = tables.has_waiting_handlers and tables.clients.named(Role.RECORDING)
-    if not (may_pause or tables.has_flushing_objects):
+    kinds = (version.kind for node in tables.nodes for version in node.versions)
+    if not (may_pause or any(kind.happysim_adopts for kind in kinds)):
         return None
     return replace(prop, scenario=replace(prop.scenario, has_old_steps=True), case_of=prop)
 
