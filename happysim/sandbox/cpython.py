@@ -439,7 +439,7 @@ class RedirectedBuiltin:
         kind = type("Module", (types.ModuleType,), {"__call__": staticmethod(ours)})
         module = kind(function.__module__)
         definition = (ctypes.c_void_p * 4)()
-        ctypes.memmove(definition, words[0], ctypes.sizeof(definition))
+        ctypes.memmove(definition, words[0] or 0, ctypes.sizeof(definition))
         definition[1] = ctypes.cast(ctypes.pythonapi["PyObject_CallOneArg"], ctypes.c_void_p)
         # The function holds both without counting, so they must never be freed.
         _add_reference(module)

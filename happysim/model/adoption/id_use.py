@@ -10,6 +10,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import lru_cache
 from typing import Any, Protocol
 
 from happysim.content.snapshots.snapshot import Snapshot
@@ -80,14 +81,17 @@ def _snapshot(value: Any) -> Snapshot:
     return found
 
 
-def _changed(tree: Any, change: Callable[[Any], Any]) -> Any:
-    """Return the snapshot or `tree` with `change` applied to its atoms."""
+@lru_cache(maxsize=1024)
+def _changed(snapshot: Snapshot, change: Callable[[Any], Any]) -> Snapshot:
+    """Return `snapshot` with `change` applied to its atoms."""
+    # A new snapshot of a copy has the elements of its sets in their new order.
+    return _snapshot(Snapshot(_changed_tree(snapshot.tree, change)).copy())
+
+
+def _changed_tree(tree: Any, change: Callable[[Any], Any]) -> Any:
     if type(tree) is tuple:
-        return tuple([_changed(part, change) for part in tree])
-    if type(tree) is Snapshot:
-        # A new snapshot of a copy has the elements of its sets in their new order.
-        return _snapshot(Snapshot(_changed(tree.tree, change)).copy())
-    return change(tree)
+        return tuple([_changed_tree(part, change) for part in tree])
+    return _changed(tree, change) if type(tree) is Snapshot else change(tree)
 
 
 def _unchanged(atom: Any) -> Any:
