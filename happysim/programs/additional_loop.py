@@ -41,6 +41,10 @@ class AdditionalLoop(asyncio.BaseEventLoop):
     def __del__(self) -> None:
         """Do not warn that the loop is unclosed, because a discarded run leaves it open."""
 
+    def close(self) -> None:
+        super().close()
+        self.main.open_loops.discard(id(self))
+
     def parts(self) -> Any:
         """Return the objects of this loop that a state's fingerprint includes."""
         timers = [(each.when(), each) for each in self._scheduled]

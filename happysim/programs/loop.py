@@ -96,6 +96,10 @@ class Loop(TimedLoop):
         self.is_asleep = False
         # Whether `new_event_loop` has given this loop to a plain function.
         self.is_lent = False
+        # The `id` of each unclosed loop from `new_event_loop`, and of the one that the main thread
+        # has passed to `set_event_loop`. No step depends on them.
+        self.open_loops: set[int] = set()
+        self.current_loop = 0
         # `is_entered` is False between steps, when garbage may be collected. `is_over` is True once
         # the run is discarded.
         self.is_entered = self.is_over = False
@@ -350,6 +354,7 @@ class Loop(TimedLoop):
                 self.take(key)
         self._ready.clear()
         self.due.clear()
+        self.open_loops.discard(id(self))
         state = vars(self)
         if (executor := state["_default_executor"]) is not None:
             executor.shutdown(wait=False)

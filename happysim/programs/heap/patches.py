@@ -117,6 +117,10 @@ class Patches:
         for place in self._patched:
             place.write(self._unpatched[place])
 
+    def left_behind(self) -> dict[Place, Held]:
+        """Return the patches that were in effect when the run last paused."""
+        return self._patched
+
     def parts(self) -> list[Any]:
         """Return the owner, name and value of each patch that is in effect, for the fingerprint."""
         return [(place.owner, place.name, held) for place, held in self._changed().items()]

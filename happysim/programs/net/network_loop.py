@@ -321,10 +321,13 @@ class ProgramLoop(SocketMethods, Loop):
         The first call in a synchronous program gets this loop. Any other gets a new
         `AdditionalLoop`.
         """
+        lent: asyncio.AbstractEventLoop = self
         if self.is_lent or not self.config.is_plain:
-            return _FurtherLoop(self)
-        self.is_lent = True
-        return self
+            lent = _FurtherLoop(self)
+        else:
+            self.is_lent = True
+        self.open_loops.add(id(lent))
+        return lent
 
 
 class _FurtherLoop(SocketMethods, AdditionalLoop):

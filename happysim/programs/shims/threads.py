@@ -261,6 +261,8 @@ def _set_loop(sandbox: ProgramSandbox, real: Any, policy: Any, loop: Any) -> Non
     # The main thread of an async program always has its running loop.
     if me is not None and (me.number or sandbox.loop.config.is_plain):
         me.event_loop = loop
+        if not me.number:
+            sandbox.loop.current_loop = id(loop)
 
 
 _POLICY = next(each for each in vars(asyncio.events) if each.endswith("BaseDefaultEventLoopPolicy"))

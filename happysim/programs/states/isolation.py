@@ -17,7 +17,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from functools import partial
-from itertools import chain
+from itertools import chain, count
 from operator import call
 from types import GeneratorType, ModuleType
 from typing import Any, cast
@@ -34,6 +34,7 @@ from happysim.programs.heap.copies import (
     COPIES,
     ITERATORS,
     UNWATCHED,
+    cache_entries,
     can_copy,
     holds_any,
     with_copies,
@@ -84,6 +85,8 @@ class Changed(dict[Place, Held]):
     # The `Isolation.version` with which the run began.
     version = 0
     is_outside = False
+    # Only as `Isolation.fresh` returns it: the run's copies of objects, by the originals' `id`.
+    copies: dict[int, Any]
 
 
 class Isolation:
@@ -267,12 +270,39 @@ class Isolation:
         copies |= self._originals.copies() | {id(sys.modules): late_imports.MODULES_VIEW}
         found = Changed()
         found.version = self.version
+        found.copies = copies
         for place in self._holders:
             found[place] = tuple(with_copies(each, copies) for each in place.first)
         for place in self._modules_with_id:
             space = {"id": program_id, **dict(place.pairs(found.get(place, place.first)))}
             found[place] = (*space, *space.values())
         return found
+
+    def has_changed_copies(self, start: Changed) -> bool:
+        """Return whether the run that began with `start` may have changed one of its copies.
+
+        Counters are left out, because `advance_counters` can repeat that, and so are the caches of
+        libraries.
+        """
+        if self._originals.ids:
+            return True
+        names = self.reachable.names
+        for key, original in self._copied.items():
+            copy = start.copies[key]
+            if type(original) is count or self._is_library_cache(original):
+                continue
+            if type(original) is CACHED:
+                if _results_in(copy) != _results_in(original):
+                    return True
+            elif key not in self._marks or _has_changed(copy, self._marks[key][1], names):
+                return True
+        return False
+
+    def advance_counters(self, start: Changed) -> None:
+        """Advance each `itertools.count` to its copy in the run that began with `start`."""
+        for key, original in self._copied.items():
+            while type(original) is count and repr(original) != repr(start.copies[key]):
+                next(original)
 
     def changed(self) -> dict[Place, Held]:
         """Return the mutable locations that differ from their initial values, with their values."""
@@ -414,12 +444,12 @@ class Isolation:
                 place.write(place.first)
         else:  # Its check may have ended long ago.
             now = dict(rewind_named(*change, self.reachable.all_words) for change in now.items())
-        words, count = dict(self.reachable.words), len(self.reachable.names)
+        words, known = dict(self.reachable.words), len(self.reachable.names)
         self.reachable.extend(roots)
         # The words decide which scheduler calls a run makes, and earlier steps must replay alike.
         if self._has_stepped:
             self.reachable.words = words
-        if moved or len(self.reachable.names) > count:
+        if moved or len(self.reachable.names) > known:
             self.version += 1
             self._analyze()
         for place, held in now.items():
@@ -468,6 +498,10 @@ def _name_of(module: ModuleType) -> str:
     return str(dict_of(module).get("__name__"))
 
 
+def _results_in(cached: Any) -> set[int]:
+    return {id(result) for _, result in cache_entries(cached)}
+
+
 def _has_changed(value: Any, mark: Any, names: dict[int, str]) -> bool:
     try:
         return bool(_mark(value, names) != mark)
@@ -490,6 +524,8 @@ def _mark(value: Any, names: dict[int, str]) -> Any:
         return value.cache_info()
     if type(value) in ITERATORS:  # Only its position, because the container has its own places.
         return [value.__length_hint__()]
+    if id(value) not in names:  # a run's copy
+        return digest(value, known=names)[0]
     name = names.pop(id(value))
     try:
         return digest(value, known=names)[0]

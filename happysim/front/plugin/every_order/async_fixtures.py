@@ -15,7 +15,7 @@ import asyncio
 import inspect
 import threading
 from collections.abc import Callable, Generator, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import lru_cache, partial
 from itertools import count, dropwhile
 from types import CodeType, MethodType
@@ -29,11 +29,9 @@ from happysim.front.plugin.every_order import event_loops
 from happysim.front.plugin.every_order.captured_output import capture_bytes, capture_text
 from happysim.front.plugin.every_order.inside_runs import Call, Subtests, log_phases, mentions
 from happysim.front.plugin.keys import DECLARED, MARK
-from happysim.model.note import doubt, unexplored
 from happysim.programs.threads.thread import is_pooled
 from happysim.sandbox.annotations import signature
 from happysim.sandbox.cpython import instructions
-from happysim.sandbox.intercept import here
 from happysim.sandbox.ownership import Owner, Ownership
 
 # Fixtures of pytest that would capture all runs together, and their per-run replacements.
@@ -69,6 +67,9 @@ class SetUpInEachRun:
     given: dict[str, Any]
     number: float = field(default_factory=count().__next__)
     is_movable: bool = False
+    # Whether plain pytest would not set it up at this point, because it has done so already or
+    # would keep it for later tests.
+    is_repeated: bool = False
     # Its value, once it has been moved outside the runs.
     outside: list[Any] = field(default_factory=list)
 
@@ -97,7 +98,8 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
     )
     is_movable = not needs_run and (bool(deferred) or _wants_run(definition, function, request))
     placeholder = SetUpInEachRun(definition.argname, function, given, is_movable=is_movable)
-    if needs_run or is_movable:
+    is_deferred_at_once = needs_run or is_movable
+    if is_deferred_at_once:
         with overriding(definition, "func", lambda **_: placeholder):
             value = yield
     elif key == _RUNNER and event_loops.is_default(**given):
@@ -116,6 +118,8 @@ def set_up(definition: Any, request: Any) -> Generator[None, object, object]:
             has_thread = not all(map(is_pooled, set(threading.enumerate()) - threads))
             value = placeholder if has_thread or event_loops.is_tied_to_real_io(value) else value
     if type(value) is SetUpInEachRun:
+        if definition.scope != "function" or not is_deferred_at_once:
+            value = replace(value, is_repeated=True)
         definition.cached_result = value, definition.cache_key(request), None
         if definition.scope != "function":
             request.config.stash.setdefault(_WIDER, []).append(definition)
@@ -224,7 +228,7 @@ def _asserts_after_yield(code: CodeType) -> bool:
     )
 
 
-def unseen_teardowns(item: pytest.Function) -> list[str]:
+def checking_teardowns(item: pytest.Function) -> list[str]:
     """Return the wider fixtures of `item` whose teardown checks something, outside the runs.
 
     They are not deferred, because such a check may be about several tests.
@@ -248,14 +252,10 @@ def _raises_after_yield(code: CodeType) -> bool:
     return any(step.opname == "RAISE_VARARGS" and step.arg for step in steps)
 
 
-def doubt_teardown(fixture: str) -> None:
-    """As a fixture of a run, note that the teardown of the wider `fixture` cannot see that run."""
-    if here.sandbox is not None:
-        text = f"the check in the teardown of the fixture `{fixture}` sees no effect of this test"
-        answer = "move that check to a fixture with the scope of a function"
-        note = doubt(unexplored(text), answer, waiver=f"teardown:{fixture}", place=MARK)
-        sandbox: Any = here.sandbox
-        sandbox.loop.note(note)
+def repeats_fixtures(item: pytest.Function) -> bool:
+    """Return whether a run of `item` has effects of a fixture that plain pytest would not have."""
+    results = (each.cached_result for each in item._request._fixture_defs.values())
+    return any(each.is_repeated for each in _deferred_in(result[0] for result in results if result))
 
 
 def calls_of(test: Callable[..., Any], given: dict[str, Any], others: Iterable[Any]) -> list[Call]:

@@ -51,13 +51,17 @@ class Filters:
         `summary` is the first line of that warning.
         """
         loop = live_loop()
-        if loop is None or error is None or not self.has_error:
-            return False
-        lines = sandboxed(None, traceback.format_exception, error)
-        if self._action(f"{summary}\n\n{''.join(lines)}") != "error":
+        if loop is None or error is None or not self.is_error(summary, error):
             return False
         loop.failure = loop.failure or error
         return True
+
+    def is_error(self, summary: str, error: BaseException) -> bool:
+        """Return whether pytest's warning of `error`, which begins with `summary`, is an error."""
+        if not self.has_error:
+            return False
+        lines = sandboxed(None, traceback.format_exception, error)
+        return self._action(f"{summary}\n\n{''.join(lines)}") == "error"
 
     def _action(self, text: str) -> str:
         for action, message, _, module, _ in self._filters:
@@ -70,6 +74,16 @@ def _matches(pattern: Any, text: str) -> bool:
     if pattern is None or isinstance(pattern, str):
         return pattern in (None, text)
     return bool(pattern.match(text))
+
+
+def warn_of_unclosed_loop(config: pytest.Config) -> None:
+    """Warn as the finalizer of an unclosed event loop does. Raise only if pytest would fail it."""
+    try:
+        warnings.warn("unclosed event loop <EventLoop>", ResourceWarning, stacklevel=1)
+    except ResourceWarning as warning:
+        summary = "Exception ignored in: <function BaseEventLoop.__del__>"
+        if Filters(config, "unraisableexception").is_error(summary, warning):
+            raise
 
 
 def failing_on_threads(item: Any) -> AbstractContextManager[object]:

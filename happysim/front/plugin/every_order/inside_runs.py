@@ -13,6 +13,7 @@ import inspect
 import operator
 import socket
 import sys
+import time
 import unittest
 import warnings
 from collections.abc import Callable, Generator
@@ -343,6 +344,7 @@ def run_case(case: unittest.TestCase) -> None:
     _run().patches.follow(unittest.case, "time")
     vars(unittest.case)["time"] = _NO_CLOCK
     case(result)  # type: ignore[arg-type]
+    vars(unittest.case)["time"] = time
     if result.outcome is not None:
         result.outcome()
 

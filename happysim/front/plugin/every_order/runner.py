@@ -20,10 +20,9 @@ from happysim.front.plugin.every_order import event_loops, order_options
 from happysim.front.plugin.every_order.async_fixtures import (
     SetUpInEachRun,
     calls_of,
-    doubt_teardown,
+    checking_teardowns,
     given_value,
     move_outside,
-    unseen_teardowns,
 )
 from happysim.front.plugin.every_order.inside_runs import (
     RETURNED,
@@ -39,6 +38,8 @@ from happysim.front.plugin.keys import FAILURE, MARK
 from happysim.front.plugin.settings import search_settings, unused_limits
 from happysim.front.policy_options import policy_text
 from happysim.front.reporting.errors_as_text import error_as_text
+from happysim.front.reporting.rows import doubt_lines
+from happysim.model.note import answered, doubt, unexplored
 from happysim.programs.errors import ProgramError
 from happysim.search.stages.option_notes import ignored
 
@@ -69,7 +70,7 @@ def check_test(item: pytest.Function) -> None:
         return
     error = None
     try:
-        result = _check_examples(test) if _has_examples(item) else _call(test, {}, Search.result)
+        result = _check(test)
     except HappysimError as raised:
         error = item.stash[FAILURE] = raised
     if error is not None and not isinstance(error, _UNSUPPORTED):
@@ -88,6 +89,38 @@ def check_test(item: pytest.Function) -> None:
         if isinstance(error, DiffersFromStock):
             error.failure.attach_to(failed)
         raise
+
+
+def _check(test: CheckedTest) -> Result:
+    """Check `test`. If it is marked and passes, keep the effects of one run if possible."""
+    is_kept = False
+
+    def search_and_keep(search: Search) -> Result:
+        nonlocal is_kept
+        result = search.result()
+        if test.is_marked and result.extent is not Extent.UNKNOWN:
+            is_kept = search.keep_effects()
+        return result
+
+    result = _check_examples(test) if _has_examples(test.item) else _call(test, {}, search_and_keep)
+    is_all_seen = is_kept and result.extent is Extent.ONE_SCHEDULE
+    if is_all_seen or not test.is_marked or result.extent is Extent.UNKNOWN:
+        return result
+    return _with_teardown_doubts(test, result)
+
+
+def _with_teardown_doubts(test: CheckedTest, result: Result) -> Result:
+    """Return `result` with a doubt for each wider fixture whose check misses a run of `test`."""
+    notes = []
+    for name in checking_teardowns(test.item):
+        text = f"the check in the teardown of the fixture `{name}` misses effects of this test"
+        answer = "move that check to a fixture with the scope of a function"
+        note = doubt(unexplored(text), answer, waiver=f"teardown:{name}", place=MARK)
+        notes.append(answered(note, test.options.get("allows") or ()))
+    line = order_options.allows_line(is_marked=True)
+    if lines := [text for note in notes if note.waiver for text in doubt_lines(note, line)]:
+        return Result(Extent.UNKNOWN, "\n".join(lines))
+    return result._replace(notes=(*result.notes, *notes))
 
 
 def _replay(test: CheckedTest, host: ReplayHost) -> None:
@@ -206,9 +239,6 @@ def _call(
     if factory:
         factory.getbasetemp()  # It is created on first use, which must not be in a run.
         asked.append(SetUpInEachRun("counters", isolate_counters, {"factory": factory}, number=-1))
-    for name in unseen_teardowns(item) if test.is_marked else ():
-        given_name = {"fixture": name}
-        asked.append(SetUpInEachRun(f"teardown of {name}", doubt_teardown, given_name, number=-1))
     while True:
         fixtures = [*asked, *item.funcargs.values()]
         calls = calls_of(function, given, fixtures)

@@ -14,8 +14,10 @@ import pytest
 
 from happysim.errors import HappysimError
 from happysim.front.plugin.every_order import order_options, real_servers
+from happysim.front.plugin.every_order.async_fixtures import repeats_fixtures
 from happysim.front.plugin.every_order.failures import Failure
 from happysim.front.plugin.every_order.inside_runs import ENDED, REJECTED, RETURNED, finds_no_server
+from happysim.front.plugin.every_order.last_run import run_and_keep
 from happysim.front.plugin.every_order.schedules import always_fails, has_one_schedule
 from happysim.front.plugin.every_order.stock_asyncio import passes_on_stock
 from happysim.front.plugin.every_order.summary import Extent, Result, record
@@ -158,6 +160,18 @@ class Search:
         if not self._has_ended:
             raise ProgramError(f"no run of {self.item.name} reached its end: {verdict.reason}")
         return Result(Extent.SAMPLED, verdict.reason, verdict.notes)
+
+    def keep_effects(self) -> bool:
+        """Run the test, which has passed, once more. Return whether that run's effects are kept."""
+        # A server forgets a run, and the last run would ignore these bounds.
+        is_bounded = any(self.options.get(name) for name in ("within", "assuming", "max_depth"))
+        if len(self.programs) > 1 or is_bounded or repeats_fixtures(self.item):
+            return False
+        search: Any = initial_world(self.prop.scenario, "").tables.programs
+        (cache,) = search.caches.values()
+        with suppress(OutOfBudget):
+            return run_and_keep(self.item, cache.isolation, self.test.seconds_left)
+        return False
 
     @property
     def _wants_proof(self) -> bool:

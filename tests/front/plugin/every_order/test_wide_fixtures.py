@@ -3,6 +3,7 @@
 pytest_plugins = ["pytester"]
 
 TESTS = """
+import socket, threading
 import pytest
 
 @pytest.fixture(scope="module")
@@ -31,27 +32,39 @@ def cleans():
 def test_passed_without_the_mark(raises):
     pass
 
-@pytest.mark.every_order
-def test_failed_module(asserts):
-    asserts.append(1)
+def race(leaks):
+    threads = [threading.Thread(target=leaks.clear) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
 
 @pytest.mark.every_order
-def test_failed_session(raises):
-    raises.append(1)
+def test_failed_only_one_schedule_is_seen(asserts):
+    race(asserts)
+
+@pytest.mark.every_order
+def test_failed_effects_are_not_kept(raises):
+    raises.append(socket.socket())
 
 @pytest.mark.every_order(allows=["teardown:asserts"])
 def test_passed_accepted(asserts):
+    race(asserts)
+
+@pytest.mark.every_order
+def test_passed_all_is_seen(asserts, raises):
     asserts.append(1)
+    asserts.remove(1)
 
 @pytest.mark.every_order
 def test_passed_no_check(cleans):
-    cleans.append(1)
+    race(cleans)
 """
 
 
-def test_a_wider_fixture_that_checks_at_its_end_is_a_doubt(pytester):
+def test_a_wider_fixture_whose_check_misses_a_run_is_a_doubt(pytester):
     pytester.makepyfile(TESTS)
     passed, _, failed = pytester.inline_run("-p", "no:cacheprovider").listoutcomes()
-    assert [report.head_line.split("_")[1] for report in passed] == ["passed"] * 3
+    assert [report.head_line.split("_")[1] for report in passed] == ["passed"] * 4
     assert [report.head_line.split("_")[1] for report in failed] == ["failed"] * 2
     assert 'allows=["teardown:asserts"]' in failed[0].longreprtext

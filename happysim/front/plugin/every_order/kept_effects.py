@@ -1,0 +1,207 @@
+"""Makes the effects of an ended run real: its changes to objects, patches, environment and files.
+
+Either all are kept or none, because a part could be a state that the test never leaves. None are
+kept if one has a meaning only inside its run, as an emulated socket or a virtual time has.
+"""
+
+from __future__ import annotations
+
+import _thread
+import gc
+import io
+import logging
+import os
+import threading
+import types
+import weakref
+from collections import deque
+from collections.abc import Iterable, Iterator
+from contextvars import Context
+from functools import cached_property, partial
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from happysim.front.plugin.every_order.kept_files import changed_paths, keep_file
+from happysim.programs.clock import EXACTLY
+from happysim.programs.heap.changes import differ
+from happysim.programs.heap.patches import Environment
+from happysim.programs.heap.places import Attributes, Entries, Held, OfThread, Place, Slots
+from happysim.programs.shims.files.overlay import is_below
+from happysim.programs.states.instance import Instance
+from happysim.programs.states.isolation import Changed
+from happysim.sandbox.cpython import ATOMS, is_in_c
+from happysim.sandbox.patching import ORIGINALS
+
+# A virtual clock that has advanced by at most this is not ahead of the real one after a search.
+_NO_LEAD_US = 5000
+# All runs share these.
+_SHARED = (type, types.ModuleType, types.CodeType, logging.Logger)
+# The classes in C that are hashed by address or not at all, and work outside the run as inside.
+_PORTABLE = (
+    *(dict, list, set, deque, bytearray, types.SimpleNamespace, BaseException, Context),
+    *(types.CellType, partial, property, staticmethod, classmethod, count, io.StringIO, io.BytesIO),
+    *(_thread.LockType, _thread.RLock, type(iter([])), type(iter(()))),
+)
+
+
+class Effects:
+    """The effects of the ended run `instance`, which is swapped out but not closed.
+
+    `start` has the changes with which it began, and `elapsed_us` is the virtual time that it took.
+    """
+
+    def __init__(self, instance: Instance, start: Changed, elapsed_us: int) -> None:
+        self._instance = instance
+        self._start = start
+        self._elapsed_us = elapsed_us
+        self._isolation = instance.isolation
+        self._patches = instance.sandbox.patches.left_behind()
+
+    @property
+    def leaks_loop(self) -> bool:
+        """True if the run has left an event loop open that nothing can refer to any more."""
+        loop = self._instance.loop
+        is_left_open = bool(loop.open_loops - {loop.current_loop})
+        if not is_left_open or self._has_threads or self._isolation.thread_locals:
+            return False
+        return self._are_objects_portable
+
+    def keep(self, temporary: Path | None) -> bool:
+        """Make the effects real if all can be, and return whether.
+
+        Files can be kept only below pytest's folder `temporary`.
+        """
+        disk = self._instance.sandbox.disk
+        paths = [] if disk is None else changed_paths(disk.overlay)
+        if not all(temporary and is_below(path, str(temporary)) for path in paths):
+            return False
+        if self._depends_on_run or not self._are_objects_portable:
+            return False
+        for path in paths:
+            assert disk is not None
+            keep_file(Path(disk.overlay.root + path), Path(path))
+        for place, held in self._changes.items():
+            place.write(held)
+        for place, held in self._patches.items():
+            _keep_patch(place, held)
+        self._isolation.advance_counters(self._start)
+        return True
+
+    @property
+    def _has_threads(self) -> bool:
+        threads = self._instance.loop.threads.all
+        return any(thread.number and not thread.is_idle for thread in threads)
+
+    @property
+    def _depends_on_run(self) -> bool:
+        """Whether the effects may rely on something that ends with the run, or is virtual."""
+        loop = self._instance.loop
+        sandbox = self._instance.sandbox
+        if self._has_threads or not all(task.done() for task in loop.tasks):
+            return True
+        if sandbox.locks.held or any(items for items, _ in sandbox.locks.queues.values()):
+            return True
+        if sandbox.identified or (sandbox.disk is not None and sandbox.disk.open):
+            return True
+        # The run's list of started mocks lacks those of its fixtures, which could then not stop.
+        if any(place.name == "_active_patches" and any(place.read()) for place in self._patches):
+            return True
+        return loop.clock.precision == EXACTLY and self._elapsed_us > _NO_LEAD_US
+
+    @cached_property
+    def _changes(self) -> dict[Place, Held]:
+        """The content that each location which the run has changed gets outside the run."""
+        found = {}
+        for place in self._instance.changed | self._start:
+            before = self._start.get(place, place.first)
+            after = self._instance.changed.get(place, place.first)
+            # The thread of the run has ended, and its last values with it.
+            if not differ(before, after) or type(place) is OfThread:
+                continue
+            has_names = place.is_namespace and isinstance(place, Entries | Attributes | Slots)
+            found[place] = _with_changes(place, before, after) if has_names else after
+        return found
+
+    @cached_property
+    def _are_objects_portable(self) -> bool:
+        """Whether all that the run has stored in older objects works outside the run."""
+        if self._isolation.has_changed_copies(self._start):
+            return False
+        new: list[Any] = []
+        for place, held in (*self._changes.items(), *self._patches.items()):
+            old = set(map(id, place.read()))
+            new += [each for each in held if id(each) not in old and type(each) is not Environment]
+        copies = set(map(id, self._start.copies.values()))
+        found = _reachable(new, self._isolation.reachable.names)
+        return all(id(each) not in copies and _is_portable(each) for each in found)
+
+
+def _with_changes(place: Place, before: Held, after: Held) -> Held:
+    """Return the present namespace of `place`, changed as from `before` to `after`.
+
+    Other names keep their values, of which a run has copies or shims.
+    """
+    old = dict(place.pairs(before))
+    new = dict(place.pairs(after))
+    space = dict(place.pairs(place.read()))
+    for name in old.keys() - new.keys():
+        space.pop(name, None)
+    for name, value in new.items():
+        if name not in old or old[name] is not value:
+            space[name] = value
+    return (*space, *space.values())
+
+
+def _keep_patch(place: Place, held: Held) -> None:
+    if not held or type(held[0]) is not Environment:
+        place.write(held)
+    elif place.owner is os.environ:  # `os.environb` shares its variables.
+        changed, deleted = held[0].parts()
+        for name, value in changed:
+            os.environ[os.fsdecode(name)] = os.fsdecode(value)
+        for name in deleted:
+            del os.environ[os.fsdecode(name)]
+
+
+def _reachable(roots: Iterable[Any], older: Iterable[int]) -> Iterator[Any]:
+    """Yield the objects that `roots` lead to, up to those that all runs share.
+
+    `older` has the `id` of objects that existed before the run.
+    """
+    seen = set(older) - ORIGINALS.keys()
+    waiting = list(roots)
+    for value in waiting:
+        kind = type(value)
+        if kind in ATOMS or id(value) in seen or issubclass(kind, _SHARED):
+            continue
+        seen.add(id(value))
+        if _package_of(kind.__module__) in ("_pytest", "typing"):
+            continue
+        yield value
+        if kind is types.FunctionType:
+            waiting += value.__closure__, value.__defaults__, value.__kwdefaults__, vars(value)
+        elif issubclass(kind, weakref.ref):
+            waiting.append(weakref.ref.__call__(value))
+        else:
+            waiting += gc.get_referents(value)
+
+
+def _is_portable(value: Any) -> bool:
+    """Return whether `value` itself works outside the run that has made it."""
+    kind = type(value)
+    if id(value) in ORIGINALS:  # A shim, which undoing a monkeypatch would install for good.
+        return False
+    if kind is types.FunctionType:
+        return _package_of(value.__globals__.get("__name__")) != "happysim"
+    if any(_package_of(base.__module__) == "happysim" for base in kind.__mro__):
+        return False
+    if issubclass(kind, threading.Thread):
+        return False
+    base: Any = next(filter(is_in_c, kind.__mro__))
+    is_immutable = base.__hash__ not in (None, object.__hash__)
+    return base is object or is_immutable or issubclass(base, _PORTABLE)
+
+
+def _package_of(module: object) -> str:
+    return str(module).partition(".")[0]

@@ -1,0 +1,292 @@
+"""A marked test leaves its effects to teardowns and later tests, as it does under plain pytest.
+
+The second word of each name is its outcome under plain pytest. The tests of a table run in order.
+"""
+
+from __future__ import annotations
+
+import os
+from unittest import mock
+
+import pytest
+
+from tests.front.plugin.every_order.test_same_outcomes import run
+
+pytest_plugins = ["pytester"]
+
+LOOPS = """
+import functools, gc
+
+@pytest.fixture
+def collected():
+    yield
+    gc.collect()
+
+def test_failed_loop_is_left_open(collected):
+    asyncio.new_event_loop().run_until_complete(asyncio.sleep(0.001))
+
+async def test_failed_loop_of_a_thread_is_left_open(collected):
+    await asyncio.to_thread(lambda: asyncio.new_event_loop().run_until_complete(asyncio.sleep(0)))
+
+@pytest.mark.filterwarnings("ignore::ResourceWarning")
+def test_passed_ignored(collected):
+    asyncio.new_event_loop()
+
+@pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+def test_passed_ignored_by_pytest(collected):
+    asyncio.new_event_loop()
+
+def test_passed_closed(collected):
+    loops = [asyncio.new_event_loop(), asyncio.new_event_loop()]
+    asyncio.run(asyncio.sleep(0))
+    for loop in loops:
+        loop.close()
+
+LOOPS = []
+LOCAL = threading.local()
+cached_loop = functools.cache(lambda: asyncio.new_event_loop())
+
+@pytest.fixture(scope="module")
+def closed_later():
+    yield
+    for loop in [*LOOPS, cached_loop(), *vars(LOCAL).values()]:
+        loop.close()
+
+def test_passed_in_a_global(closed_later, collected):
+    LOOPS.append(asyncio.new_event_loop())
+
+def test_passed_in_a_cache(closed_later, collected):
+    cached_loop()
+
+def test_passed_in_a_thread_local(closed_later, collected):
+    LOCAL.loop = asyncio.new_event_loop()
+
+def test_passed_current_loop(collected):
+    asyncio.set_event_loop(asyncio.new_event_loop())
+"""
+
+TEARDOWNS = """
+@pytest.fixture
+def pool():
+    borrowed = set()
+    yield borrowed
+    if borrowed:
+        raise RuntimeError("not returned")
+
+@pytest.fixture
+def version():
+    return subprocess.check_output([sys.executable, "-Sc", "print(1)"])
+
+@pytest.fixture
+def report(tmp_path):
+    yield tmp_path / "out" / "report"
+    (tmp_path / "out" / "report").unlink()
+
+def test_failed_before_the_real_system(pool, version):
+    pool.add(1)
+
+def test_passed_before_the_real_system(pool, report, version):
+    pool.add(1)
+    report.parent.mkdir()
+    report.write_bytes(version)
+    pool.remove(1)
+
+def verify(leaks):
+    assert not leaks
+
+@pytest.fixture(scope="class")
+def by_helper():
+    leaks = []
+    yield leaks
+    verify(leaks)
+
+@pytest.fixture(scope="class")
+def by_finalizer(request):
+    leaks = []
+    request.addfinalizer(lambda: verify(leaks))
+    return leaks
+
+@pytest.fixture(scope="class")
+def by_files(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("spool")
+    (folder / "job").touch()
+    yield folder
+    verify(os.listdir(folder))
+
+class TestHelper:
+    async def test_failed_helper(self, by_helper):
+        await asyncio.gather(*(asyncio.to_thread(by_helper.append, name) for name in "ab"))
+
+class TestFinalizer:
+    def test_failed_finalizer(self, by_finalizer):
+        by_finalizer.append(1)
+
+class TestFiles:
+    def test_failed_files(self, by_files):
+        (by_files / "job").rename(by_files / "job.tmp")
+
+class TestTogether:
+    def test_passed_opens(self, by_helper, by_finalizer, by_files):
+        by_helper.append(1)
+
+    def test_passed_closes(self, by_helper, by_files):
+        by_helper.remove(1)
+        (by_files / "job").unlink()
+"""
+
+POLLUTION = """
+import dataclasses, datetime, itertools
+
+@dataclasses.dataclass
+class User:
+    number: int
+    born: datetime.date
+
+USERS = []
+NUMBERS = itertools.count()
+DEBUG = False
+
+def add_user():
+    USERS.append(User(next(NUMBERS), datetime.date(2000, 1, 1)))
+
+async def test_passed_adds_a_user():
+    await asyncio.sleep(0.01)
+    add_user()
+
+def test_failed_expects_no_user():
+    assert not USERS
+
+def test_passed_numbers_go_on():
+    add_user()
+    assert [user.number for user in USERS] == [0, 1]
+
+class TestCase(unittest.TestCase):
+    def test_passed_sets_a_global(self):
+        global DEBUG
+        DEBUG = True
+
+def test_failed_expects_the_default():
+    assert not DEBUG
+
+def test_passed_sets_a_variable():
+    os.environ["KEPT_MODE"] = "test"
+
+def test_failed_expects_no_variable():
+    assert "KEPT_MODE" not in os.environ
+"""
+
+# Each later test would fail if the effects of the earlier one were kept carelessly.
+INNOCENT = """
+import functools, queue, textwrap, time, uuid
+from unittest import mock
+
+STATE = {}
+SETTINGS = {"mode": "real"}
+ORDERS = {}
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_ids_are_unique(again):
+    before = len(ORDERS)
+    ORDERS[uuid.uuid4()] = again
+    assert len(ORDERS) == before + 1
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_addresses_are_unique(again):
+    made = object()
+    assert id(made) not in STATE
+    STATE[id(made)] = made
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_patches_are_undone(monkeypatch, again):
+    assert SETTINGS == {"mode": "real"} and textwrap.wrap("a") and "KEPT_MODE" not in os.environ
+    monkeypatch.setitem(SETTINGS, "mode", "fake")
+    monkeypatch.setattr(textwrap, "wrap", lambda text: [])
+    monkeypatch.setenv("KEPT_MODE", "fake")
+
+@pytest.fixture
+def real_sleep():
+    return type(time.sleep).__name__
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_patch_of_the_clock_is_undone(monkeypatch, real_sleep, again):
+    assert real_sleep == "builtin_function_or_method"
+    monkeypatch.setattr(time, "sleep", lambda seconds: None)
+
+@pytest.fixture(scope="class")
+def stopped():
+    mock.patch.dict(SETTINGS, mode="outer").start()
+    yield
+    mock.patch.stopall()
+
+class TestStarted:
+    def test_passed_starts_a_patch(self, stopped):
+        mock.patch.dict(SETTINGS, other="inner").start()
+
+def test_passed_patches_are_stopped():
+    assert SETTINGS == {"mode": "real"}
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_time_goes_on(again):
+    assert time.monotonic() >= STATE.get("last", 0)
+    time.sleep(SLEEP)
+    STATE["last"] = time.monotonic()
+
+JOBS = queue.Queue()
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_worker_starts_once(again):
+    if not STATE.get("has worker"):
+        STATE["has worker"] = True
+        threading.Thread(target=lambda: [JOBS.get().set() for _ in "ab"], daemon=True).start()
+    JOBS.put(done := threading.Event())
+    done.wait()
+
+registry = functools.cache(lambda: [])
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_singleton_is_filled_once(again):
+    if not STATE.get("is filled"):
+        STATE["is filled"] = True
+        registry().append("plugin")
+    assert registry() == ["plugin"]
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_file_is_written_once(again):
+    if not STATE.get("is written"):
+        STATE["is written"] = True
+        open("cache", "w").close()
+    assert os.path.exists("cache")
+
+@pytest.fixture(scope="class")
+async def seeded():
+    STATE["seeds"] = STATE.get("seeds", 0) + 1
+
+class TestSeeded:
+    @pytest.mark.parametrize("again", [1, 2])
+    async def test_passed_wider_fixture_runs_once(self, seeded, again):
+        assert STATE["seeds"] == 1
+
+@pytest.mark.parametrize("again", [1, 2])
+def test_passed_socket_is_made_once(again):
+    if "pair" not in STATE:
+        STATE["pair"] = socket.socketpair()
+    STATE["pair"][0].send(b"a")
+    assert STATE["pair"][1].recv(1) == b"a"
+    if again == 2:
+        for end in STATE["pair"]:
+            end.close()
+"""
+
+TABLES = {"loops": LOOPS, "teardowns": TEARDOWNS, "pollution": POLLUTION, "innocent": INNOCENT}
+
+
+@pytest.mark.parametrize("table", TABLES.values(), ids=TABLES)
+def test_the_mark_changes_no_outcome(pytester, table) -> None:
+    with mock.patch.dict(os.environ):
+        marked, _ = run(pytester, table.replace("SLEEP", "60"), "pytest.mark.every_order")
+    assert not (pytester.path / "cache").exists()
+    with mock.patch.dict(os.environ):
+        plain, _ = run(pytester, table.replace("SLEEP", "0.01"), "")
+    assert plain
+    assert plain == {name: name.split("_")[1] for name in plain}
+    assert marked == plain
