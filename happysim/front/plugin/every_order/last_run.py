@@ -18,7 +18,6 @@ from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.runs.random_run import RandomRun
 from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
-from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import Watchdog, interruptible
 
 # Of a packet or a job. Without any, a loop of requests would keep every timer from firing.
@@ -52,7 +51,7 @@ def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | N
     Raises the test's exception, which a sample may have missed, or `OutOfBudget` after `seconds`.
     """
     factory = getattr(item.config, "_tmp_path_factory", None)
-    with patched(), _ended_run(item, isolation, seconds) as effects:
+    with _ended_run(item, isolation, seconds) as effects:
         leaks_loop = effects.leaks_loop
         is_kept = effects.keep(factory and factory._basetemp)
     if leaks_loop:

@@ -93,17 +93,11 @@ def check_test(item: pytest.Function) -> None:
 
 def _check(test: CheckedTest) -> Result:
     """Check `test`. If it is marked and passes, keep the effects of one run if possible."""
-    is_kept = False
-
-    def search_and_keep(search: Search) -> Result:
-        nonlocal is_kept
-        result = search.result()
-        if test.is_marked and result.extent is not Extent.UNKNOWN:
-            is_kept = search.keep_effects()
-        return result
-
-    result = _check_examples(test) if _has_examples(test.item) else _call(test, {}, search_and_keep)
-    is_all_seen = is_kept and result.extent is Extent.ONE_SCHEDULE
+    if _has_examples(test.item):
+        result = _check_examples(test)
+    else:
+        result = _call(test, {}, partial(Search.result, keeps_effects=test.is_marked))
+    is_all_seen = result.has_kept_effects and result.extent is Extent.ONE_SCHEDULE
     if is_all_seen or not test.is_marked or result.extent is Extent.UNKNOWN:
         return result
     return _with_teardown_doubts(test, result)

@@ -35,6 +35,7 @@ from happysim.programs.schedulers.runs.single_run import run_muted
 from happysim.programs.server import ENGINES
 from happysim.programs.servers.relay import relay_of
 from happysim.runner.samples import overrun_text
+from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.schedule import initial_world
@@ -135,14 +136,37 @@ class Search:
         """Whether some run has reached the end of the test."""
         return bool(ENDED.runs > self._ended)
 
-    def result(self) -> Result:
-        """Check the test, and return how thoroughly. If a schedule fails, raise its exception."""
+    def result(self, keeps_effects: bool = False) -> Result:
+        """Check the test, and return how thoroughly. If a schedule fails, raise its exception.
+
+        With `keeps_effects`, a test that passes leaves the effects of one run if possible.
+        """
         found = None
         with self.test.until_deadline(), suppress(WrongMerge):  # The search recovers from that.
             found = self.traces.still_broken(self.prop)
         if found:
             self._fail(*found)
-        verdict, report = self._explore()
+        with patched():  # Patching again would double the cost of the last run.
+            verdict, report = self._explore()
+            if not isinstance(verdict, Broken):
+                result = self._result_of(verdict, report)
+                if keeps_effects and result.extent is not Extent.UNKNOWN:
+                    result = result._replace(has_kept_effects=self._keep_effects())
+                return result
+        self._fail(replace(verdict, notes=()), None)
+
+    def _result_of(self, verdict: Verdict, report: Report) -> Result:
+        """Return the result of a search without a failure. Or skip, fail or stop, if it has to."""
+        if report.stopped == "interrupt":
+            pytest.exit(f"{self.item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
+        for note in verdict.notes:
+            if note.kind is NoteKind.PYTEST_OUTCOME and note not in (REJECTED, RETURNED):
+                function, reason = note.detail
+                getattr(pytest, function)(reason)
+        if REJECTED in verdict.notes and not self._has_ended:
+            from hypothesis import reject  # noqa: PLC0415 - it is slow to import
+
+            reject()
         if isinstance(verdict, Holds):
             is_single = not verdict.bounds and has_one_schedule(initial_world(report.scenario, ""))
             extent = Extent.ONE_SCHEDULE if is_single else Extent.EXHAUSTIVE
@@ -161,7 +185,7 @@ class Search:
             raise ProgramError(f"no run of {self.item.name} reached its end: {verdict.reason}")
         return Result(Extent.SAMPLED, verdict.reason, verdict.notes)
 
-    def keep_effects(self) -> bool:
+    def _keep_effects(self) -> bool:
         """Run the test, which has passed, once more. Return whether that run's effects are kept."""
         # A server forgets a run, and the last run would ignore these bounds.
         is_bounded = any(self.options.get(name) for name in ("within", "assuming", "max_depth"))
@@ -197,7 +221,6 @@ class Search:
             reporter.write(reporter.screen.wrapped(f"{self.item.name}: {text}"))
 
     def _explore(self) -> tuple[Verdict, Report]:
-        """Run the search. Fail or skip the test, or stop pytest, if its result calls for that."""
         budget = self._budget()
         options = self.options | {"seconds": self.test.seconds_left, "budget": budget}
         reporter = reporter_of(self.item.config)
@@ -207,20 +230,7 @@ class Search:
             ),
             reporter.screen.progress(self.item.name),
         ):
-            verdict, report = until_raised(self.prop.scenario, **options)
-        if isinstance(verdict, Broken):
-            self._fail(replace(verdict, notes=()), None)
-        if report.stopped == "interrupt":
-            pytest.exit(f"{self.item.name}: {verdict}", pytest.ExitCode.INTERRUPTED)
-        for note in verdict.notes:
-            if note.kind is NoteKind.PYTEST_OUTCOME and note not in (REJECTED, RETURNED):
-                function, reason = note.detail
-                getattr(pytest, function)(reason)
-        if REJECTED in verdict.notes and not self._has_ended:
-            from hypothesis import reject  # noqa: PLC0415 - it is slow to import
-
-            reject()
-        return verdict, report
+            return until_raised(self.prop.scenario, **options)
 
     def _fail(self, found: Broken, path: Path | None) -> NoReturn:
         """Shrink a counterexample, and raise its exception. `path` is the trace that led to it."""

@@ -57,6 +57,7 @@ class Result(NamedTuple):
     reason: str = ""
     notes: tuple[Note, ...] = ()
     headline: str = ""
+    has_kept_effects: bool = False
 
     @classmethod
     def of_all(cls, results: Sequence[Result]) -> Result:

@@ -290,3 +290,17 @@ def test_the_mark_changes_no_outcome(pytester, table) -> None:
     assert plain
     assert plain == {name: name.split("_")[1] for name in plain}
     assert marked == plain
+
+
+def test_a_failure_of_the_last_run_fails_the_test(pytester) -> None:
+    pytester.makepyfile("""
+        import pytest
+        from happysim.sandbox.intercept import here
+
+        @pytest.mark.every_order
+        def test_unlucky():
+            assert type(here.sandbox.loop.scheduler).__name__ != "_LikeliestRun"
+    """)
+    result = pytester.runpytest("-p", "no:cacheprovider")
+    result.assert_outcomes(failed=1)
+    result.stdout.fnmatch_lines(["*in the test's last run*"])
