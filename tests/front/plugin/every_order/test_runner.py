@@ -111,6 +111,11 @@ def judge(order, wrong):
     if "".join(order) == wrong:
         pytest.fail("the wrong order")
 
+@pytest.fixture(autouse=True)
+def clean():
+    SAID.clear()
+    os.environ.pop("SAID", None)
+
 @pytest.fixture
 def said():
     return SAID
