@@ -38,7 +38,7 @@ _NO_LEAD_US = 5000
 # All runs share these.
 _SHARED = (type, types.ModuleType, types.CodeType, logging.Logger)
 # The classes in C that are hashed by address or not at all, and work outside the run as inside.
-_PORTABLE = (
+_PORTABLE: tuple[type, ...] = (
     *(dict, list, set, deque, bytearray, types.SimpleNamespace, BaseException, Context),
     *(types.CellType, partial, property, staticmethod, classmethod, count, io.StringIO, io.BytesIO),
     *(_thread.LockType, _thread.RLock, type(iter([])), type(iter(()))),

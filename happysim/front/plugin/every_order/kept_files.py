@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 import stat
 from pathlib import Path
 
@@ -16,27 +15,44 @@ def changed_paths(overlay: Overlay) -> list[str]:
 
 def keep_file(copy: Path, real: Path) -> None:
     """Make the file or folder `real` like its `copy`, which may be absent. No link is followed."""
-    wanted = status_of(str(copy))
-    found = status_of(str(real))
-    if wanted and found and stat.S_ISDIR(wanted.st_mode) and stat.S_ISDIR(found.st_mode):
-        for name in {entry.name for folder in (copy, real) for entry in folder.iterdir()}:
+    wanted = _mode_of(copy)
+    found = _mode_of(real)
+    if stat.S_ISSOCK(found) or stat.S_ISFIFO(found):  # A run has only a placeholder for it.
+        return
+    if stat.S_ISDIR(wanted):
+        if not stat.S_ISDIR(found):
+            _remove(real)
+            real.mkdir()
+        for name in {*_open_folder(copy), *_open_folder(real)}:
             keep_file(copy / name, real / name)
-        return
-    is_file = wanted is not None and stat.S_ISREG(wanted.st_mode)
-    data = read_file(str(copy)) if is_file else b""
-    is_alike = is_file and wanted and found and wanted.st_mode == found.st_mode
-    if is_alike and data == read_file(str(real)):
-        return
-    if found and stat.S_ISDIR(found.st_mode):
-        shutil.rmtree(real)
-    elif found:
-        real.unlink()
-    if wanted is None:
-        return
-    if is_file:
-        write_file(str(real), data, stat.S_IMODE(wanted.st_mode))
-    elif stat.S_ISLNK(wanted.st_mode):
-        real.symlink_to(copy.readlink())
+        real.chmod(stat.S_IMODE(wanted))
+    elif stat.S_ISREG(wanted):
+        data = read_file(str(copy))
+        if wanted != found or data != read_file(str(real)):
+            _remove(real)
+            write_file(str(real), data, stat.S_IMODE(wanted))
     else:
-        real.mkdir()
-        keep_file(copy, real)
+        _remove(real)
+        if stat.S_ISLNK(wanted):
+            real.symlink_to(copy.readlink())
+
+
+def _mode_of(path: Path) -> int:
+    """Return the type and the permissions of `path`, or 0 if it does not exist."""
+    status = status_of(str(path))
+    return 0 if status is None else status.st_mode
+
+
+def _open_folder(folder: Path) -> list[str]:
+    """Permit changes in `folder`, which a test may have forbidden, and return its entries."""
+    folder.chmod(stat.S_IRWXU)
+    return [entry.name for entry in folder.iterdir()]
+
+
+def _remove(path: Path) -> None:
+    if stat.S_ISDIR(_mode_of(path)):
+        for name in _open_folder(path):
+            _remove(path / name)
+        path.rmdir()
+    else:
+        path.unlink(missing_ok=True)

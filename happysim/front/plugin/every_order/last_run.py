@@ -16,6 +16,7 @@ from happysim.front.plugin.every_order.ignored_errors import warn_of_unclosed_lo
 from happysim.front.plugin.every_order.kept_effects import Effects
 from happysim.programs.errors import StartAgain
 from happysim.programs.schedulers.runs.random_run import RandomRun
+from happysim.programs.shims.files.disk_image import first_disk
 from happysim.programs.states.instance import TURNS_MAX, Instance
 from happysim.programs.states.isolation import Isolation
 from happysim.sandbox.watchdog import Watchdog, interruptible
@@ -51,9 +52,13 @@ def run_and_keep(item: pytest.Function, isolation: Isolation, seconds: float | N
     Raises the test's exception, which a sample may have missed, or `OutOfBudget` after `seconds`.
     """
     factory = getattr(item.config, "_tmp_path_factory", None)
+    folder = isolation.config.folder
+    files = folder and first_disk(folder)
     with _ended_run(item, isolation, seconds) as effects:
         leaks_loop = effects.leaks_loop
-        is_kept = effects.keep(factory and factory._basetemp)
+        # A real process may write there, and the run's copy would undo that.
+        is_folder_same = not folder or first_disk(folder) == files
+        is_kept = is_folder_same and effects.keep(factory and factory._basetemp)
     if leaks_loop:
         warn_of_unclosed_loop(item.config)
     return is_kept

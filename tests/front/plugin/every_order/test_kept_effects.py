@@ -91,6 +91,24 @@ def test_passed_before_the_real_system(pool, report, version):
     report.write_bytes(version)
     pool.remove(1)
 
+@pytest.fixture
+def pipe(tmp_path):
+    os.mkfifo(tmp_path / "pipe")
+    (tmp_path / "old").mkdir()
+    (tmp_path / "old" / "log").touch()
+    yield tmp_path / "pipe"
+    look_at(tmp_path)
+
+def look_at(folder):
+    assert (folder / "pipe").is_fifo() and (folder / "old").is_symlink()
+    assert (folder / "new").stat().st_mode & 0o777 == 0o500
+    assert os.listdir(folder / "old") == ["log"]
+
+def test_passed_kinds_of_files(pipe, version, tmp_path):
+    (tmp_path / "old").rename(tmp_path / "new")
+    (tmp_path / "old").symlink_to("new")
+    (tmp_path / "new").chmod(0o500)
+
 def verify(leaks):
     assert not leaks
 
