@@ -80,7 +80,7 @@ class Effects:
             return False
         for path in paths:
             assert disk is not None
-            keep_file(Path(disk.overlay.root + path), Path(path))
+            keep_file(disk.overlay.root + path, path)
         for place, held in self._changes.items():
             place.write(held)
         for place, held in self._patches.items():

@@ -1,11 +1,13 @@
-"""Writes the files that a run has changed in its overlay to the real disk."""
+"""Writes the files that a run has changed in its overlay to the real disk.
+
+It avoids `os` and `pathlib`, which the fixtures of the test may have mocked.
+"""
 
 from __future__ import annotations
 
 import stat
-from pathlib import Path
 
-from happysim.programs.shims.files.overlay import Overlay, read_file, status_of, write_file
+from happysim.programs.shims.files.overlay import Overlay, read_file, status_of, system, write_file
 
 
 def changed_paths(overlay: Overlay) -> list[str]:
@@ -13,7 +15,7 @@ def changed_paths(overlay: Overlay) -> list[str]:
     return [path for path in sorted(overlay.owned) if overlay.status(path) or status_of(path)]
 
 
-def keep_file(copy: Path, real: Path) -> None:
+def keep_file(copy: str, real: str) -> None:
     """Make the file or folder `real` like its `copy`, which may be absent. No link is followed."""
     wanted = _mode_of(copy)
     found = _mode_of(real)
@@ -22,37 +24,37 @@ def keep_file(copy: Path, real: Path) -> None:
     if stat.S_ISDIR(wanted):
         if not stat.S_ISDIR(found):
             _remove(real)
-            real.mkdir()
+            system.mkdir(real)
         for name in {*_open_folder(copy), *_open_folder(real)}:
-            keep_file(copy / name, real / name)
-        real.chmod(stat.S_IMODE(wanted))
+            keep_file(f"{copy}/{name}", f"{real}/{name}")
+        system.chmod(real, stat.S_IMODE(wanted))
     elif stat.S_ISREG(wanted):
-        data = read_file(str(copy))
-        if wanted != found or data != read_file(str(real)):
+        data = read_file(copy)
+        if wanted != found or data != read_file(real):
             _remove(real)
-            write_file(str(real), data, stat.S_IMODE(wanted))
+            write_file(real, data, stat.S_IMODE(wanted))
     else:
         _remove(real)
         if stat.S_ISLNK(wanted):
-            real.symlink_to(copy.readlink())
+            system.symlink(system.readlink(copy), real)
 
 
-def _mode_of(path: Path) -> int:
+def _mode_of(path: str) -> int:
     """Return the type and the permissions of `path`, or 0 if it does not exist."""
-    status = status_of(str(path))
+    status = status_of(path)
     return 0 if status is None else status.st_mode
 
 
-def _open_folder(folder: Path) -> list[str]:
+def _open_folder(folder: str) -> list[str]:
     """Permit changes in `folder`, which a test may have forbidden, and return its entries."""
-    folder.chmod(stat.S_IRWXU)
-    return [entry.name for entry in folder.iterdir()]
+    system.chmod(folder, stat.S_IRWXU)
+    return list(system.listdir(folder))
 
 
-def _remove(path: Path) -> None:
+def _remove(path: str) -> None:
     if stat.S_ISDIR(_mode_of(path)):
         for name in _open_folder(path):
-            _remove(path / name)
-        path.rmdir()
-    else:
-        path.unlink(missing_ok=True)
+            _remove(f"{path}/{name}")
+        system.rmdir(path)
+    elif _mode_of(path):
+        system.unlink(path)
