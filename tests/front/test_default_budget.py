@@ -418,7 +418,7 @@ def test_pytest_says_why_each_sample_has_no_proof(pytester, option):
     ("options", "outcome", "said"),
     [
         ("", "passed", "0 exhaustive, 1 sampled"),
-        ("budget='soon'", "failed", "give CPU seconds above 0"),
+        ("budget='soon'", "failed", "give a number above 0"),
         slow_case("max_worlds=40", "failed", "the state budget ran out"),
     ],
 )

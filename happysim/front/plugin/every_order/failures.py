@@ -48,7 +48,10 @@ class Failure:
         with muted(), repeated_failure(run_of(verdict), None) as (raised, frames):
             error = _error_for(verdict.reason) if raised is None else raised
         trace = path or traces.trace_of(verdict, error)
-        diagram = replace(reporter_of(traces.item.config), folder=None).shown(verdict).text
+        reporter = reporter_of(traces.item.config)
+        without_saving = replace(reporter, folder=None)
+        without_saving.limits.shares = reporter.limits.shares
+        diagram = without_saving.shown(verdict).text
         error = error.with_traceback(frames)
         return cls(error, frames, len(verdict.schedule), diagram, traces, trace)
 

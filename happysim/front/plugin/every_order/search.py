@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import AbstractContextManager, ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, NoReturn
@@ -39,6 +39,7 @@ from happysim.sandbox.intercept import patched
 from happysim.sandbox.watchdog import OutOfBudget, Watchdog, interruptible
 from happysim.search.programs.until_raised import until_raised
 from happysim.search.schedule import initial_world
+from happysim.search.strategies.portfolio import Portfolio
 from happysim.spec.bounded import bounded
 from happysim.spec.budget import SECONDS, Awaited, Budget, Overrun
 from happysim.spec.property import no_handler_raises
@@ -50,7 +51,7 @@ from happysim.worlds.world import World
 # A test counts as needing an external server if this many random runs find none.
 _RUNS = 30
 _NO_TIME = 1e-9
-_LIMITS = ("by", "max_depth", "max_worlds", "seconds")
+_LIMITS = ("max_depth", "max_worlds", "seconds")
 _BOUNDS = ("by", "max_depth", "max_worlds", "seconds", "memory_mib", "within", "assuming")
 
 
@@ -142,7 +143,8 @@ class Search:
         With `keeps_effects`, a test that passes leaves the effects of one run if possible.
         """
         found = None
-        with self.test.until_deadline(), suppress(WrongMerge):  # The search recovers from that.
+        # The search recovers from a wrong merge.
+        with self._timed(), self.test.until_deadline(), suppress(WrongMerge):
             found = self.traces.still_broken(self.prop)
         if found:
             self._fail(*found)
@@ -201,16 +203,36 @@ class Search:
     def _wants_proof(self) -> bool:
         return "within" in self.options or self.item.config.getoption("happysim_strict")
 
-    def _budget(self) -> Budget | None:
-        """Return the default budget, unless the test has a strategy or a limit of its own."""
-        if any(self.options.get(name) is not None for name in _LIMITS):
-            return None
+    @property
+    def _budget_size(self) -> float | None:
+        """The size of the default budget, or None if that is lifted."""
         chosen, _ = search_settings(self.item.config)
-        if (seconds := self.options.get("budget", chosen.budget or SECONDS)) == math.inf:
+        size = self.options.get("budget", chosen.budget or SECONDS)
+        if type(size) not in (int, float) or size <= 0:
+            pytest.fail(f"{MARK}(budget={size!r}): give a number above 0", pytrace=False)
+        return None if size == math.inf else float(size)
+
+    @property
+    def _has_budget(self) -> bool:
+        """Whether the default budget applies, because the test has no strategy or limit."""
+        mark = self.item.get_closest_marker(MARK)
+        if mark is not None and mark.kwargs.get("by") is not None:
+            return False
+        # A seed or a number of workers gives the default strategy its own value.
+        policy = self.options.get("by")
+        is_default = policy is None or type(policy) is Portfolio
+        return is_default and all(self.options.get(name) is None for name in _LIMITS)
+
+    def _budget(self) -> Budget | None:
+        size = self._budget_size
+        if size is None or not self._has_budget:
             return None
-        if type(seconds) not in (int, float) or seconds <= 0:
-            pytest.fail(f"{MARK}(budget={seconds!r}): give CPU seconds above 0", pytrace=False)
-        return Budget(seconds, self._wants_proof, on_overrun=self._say_overrun)
+        return Budget(size, self._wants_proof, on_overrun=self._say_overrun)
+
+    def _timed(self) -> AbstractContextManager[None]:
+        """Return a context for a search, whose account limits the shrinking of what it finds."""
+        shares = reporter_of(self.item.config).limits.shares
+        return shares.searching(self.prop.scenario, self._budget_size, self._has_budget)
 
     def _say_overrun(self, overrun: Overrun) -> None:
         text = overrun_text(overrun, has_within=False)
@@ -224,12 +246,7 @@ class Search:
         budget = self._budget()
         options = self.options | {"seconds": self.test.seconds_left, "budget": budget}
         reporter = reporter_of(self.item.config)
-        with (
-            reporter.limits.shares.searching(
-                self.prop.scenario, budget.seconds if budget else None
-            ),
-            reporter.screen.progress(self.item.name),
-        ):
+        with self._timed(), reporter.screen.progress(self.item.name):
             return until_raised(self.prop.scenario, **options)
 
     def _fail(self, found: Broken, path: Path | None) -> NoReturn:
